@@ -21,6 +21,12 @@ pub const MAX_RECORD_VALUES: u64 = 2_000_000;
 /// The characters of a user's text that an error message quotes.
 pub const MAX_QUOTED_CHARS: usize = 100;
 
+/// The memory of an [`crate::ImportCache`].
+pub const MAX_CACHED_IMPORT_BYTES: usize = 32 * 1024 * 1024;
+
+/// The entries of an [`crate::ImportCache`], which are searched one by one.
+pub const MAX_CACHED_IMPORTS: usize = 128;
+
 /// A name in an Avro schema, with its namespace. Types inherit the namespace, so its length multiplies.
 pub const MAX_AVRO_NAME_BYTES: usize = 512;
 

@@ -3,6 +3,7 @@
 use crate::avro::AvroSchema;
 use crate::error::{Incompatibility, RecordError, SchemaError};
 use crate::format::{Dependency, Format};
+use crate::import_cache::ImportCache;
 use crate::json::JsonSchema;
 use crate::protobuf::ProtobufSchema;
 use crate::value::Value;
@@ -23,9 +24,19 @@ enum Parsed {
 
 impl Schema {
     pub fn parse(format: Format, text: &str, dependencies: &[Dependency<'_>]) -> Result<Self, SchemaError> {
+        Self::parse_with(format, text, dependencies, &ImportCache::default())
+    }
+
+    /// Like [`Self::parse`], but takes the parsed dependencies from `imports`, or adds them to it.
+    pub fn parse_with(
+        format: Format,
+        text: &str,
+        dependencies: &[Dependency<'_>],
+        imports: &ImportCache,
+    ) -> Result<Self, SchemaError> {
         Ok(Self(match format {
-            Format::Avro => Parsed::Avro(AvroSchema::parse(text, dependencies)?),
-            Format::Protobuf => Parsed::Protobuf(ProtobufSchema::parse(text, dependencies)?),
+            Format::Avro => Parsed::Avro(AvroSchema::parse(text, dependencies, imports)?),
+            Format::Protobuf => Parsed::Protobuf(ProtobufSchema::parse(text, dependencies, imports)?),
             Format::Json => Parsed::Json(JsonSchema::parse(text, dependencies)?),
         }))
     }
@@ -36,6 +47,17 @@ impl Schema {
             Parsed::Protobuf(_) => Format::Protobuf,
             Parsed::Json(_) => Format::Json,
         }
+    }
+
+    /// An estimate of the memory that the schema keeps alive, with its compiled patterns and the types that it uses
+    /// from its dependencies. Takes linear time, and always returns the same number.
+    pub fn memory_bytes(&self) -> usize {
+        size_of::<Self>()
+            + match &self.0 {
+                Parsed::Avro(schema) => schema.memory_bytes(),
+                Parsed::Protobuf(schema) => schema.memory_bytes(),
+                Parsed::Json(schema) => schema.memory_bytes(),
+            }
     }
 
     /// The text that the registry stores. Texts that differ only in layout have the same stored text.

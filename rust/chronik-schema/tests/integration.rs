@@ -4,3 +4,4 @@
 mod avro;
 mod avro_recorded;
 mod framing;
+mod memory;

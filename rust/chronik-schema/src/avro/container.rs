@@ -8,6 +8,7 @@ use super::AvroSchema;
 use super::decode::{Decoder, read_sequence};
 use super::model::Model;
 use crate::error::RecordError;
+use crate::import_cache::ImportCache;
 use crate::limits::{MAX_AVRO_CONTAINER_BLOCKS, MAX_AVRO_CONTAINER_BYTES};
 use crate::value::Value;
 
@@ -32,7 +33,7 @@ fn read_file(after_magic: &[u8]) -> Result<Value, RecordError> {
         }
         Ok(())
     })?;
-    let schema = AvroSchema::parse(&String::from_utf8_lossy(schema), &[])
+    let schema = AvroSchema::parse(&String::from_utf8_lossy(schema), &[], &ImportCache::default())
         .map_err(|error| RecordError::new(format!("the embedded schema is invalid: {error}")))?;
     let sync_marker = file.take(SYNC_MARKER_BYTES)?;
 

@@ -19,6 +19,7 @@ use self::model::{Model, Type};
 use self::print::{Printer, Style};
 use crate::error::{Incompatibility, RecordError, SchemaError};
 use crate::format::Dependency;
+use crate::import_cache::ImportCache;
 use crate::value::Value;
 
 #[derive(Debug)]
@@ -29,17 +30,29 @@ pub(crate) struct AvroSchema {
 }
 
 impl AvroSchema {
-    pub(crate) fn parse(text: &str, dependencies: &[Dependency<'_>]) -> Result<Self, SchemaError> {
+    pub(crate) fn parse(
+        text: &str,
+        dependencies: &[Dependency<'_>],
+        cache: &ImportCache,
+    ) -> Result<Self, SchemaError> {
         let mut model = Model::default();
-        for dependency in dependencies {
-            let added = Value::from_json(dependency.text)
-                .and_then(|document| parse::add_document(&mut model, dependency.text, &document));
-            added.map_err(|error| error.in_dependency(dependency.name))?;
+        if !dependencies.is_empty() {
+            let imported = cache.get_or_parse(&[], dependencies, || {
+                let model = parse_dependencies(dependencies)?;
+                let bytes = model.memory_bytes();
+                Ok((model, bytes))
+            })?;
+            model = Model::clone(&imported);
         }
         let document = Value::from_json(text)?;
         let root = parse::add_document(&mut model, text, &document)?;
         let text = Printer::new(&model, Style::Stored).print(&document);
+        model.retain_used_by(&root);
         Ok(Self { model, root, text })
+    }
+
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.text.capacity() + self.root.memory_bytes() + self.model.memory_bytes()
     }
 
     pub(crate) fn text(&self) -> &str {
@@ -70,4 +83,14 @@ impl AvroSchema {
     pub(crate) fn encode(&self, value: &Value) -> Result<Vec<u8>, RecordError> {
         encode::write(&self.model, &self.root, value)
     }
+}
+
+fn parse_dependencies(dependencies: &[Dependency<'_>]) -> Result<Model, SchemaError> {
+    let mut model = Model::default();
+    for dependency in dependencies {
+        let added = Value::from_json(dependency.text)
+            .and_then(|document| parse::add_document(&mut model, dependency.text, &document));
+        added.map_err(|error| error.in_dependency(dependency.name))?;
+    }
+    Ok(model)
 }

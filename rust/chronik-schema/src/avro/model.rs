@@ -1,11 +1,13 @@
 //! The types of an Avro schema, without what affects neither compatibility nor records.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use indexmap::{IndexMap, IndexSet};
 
 use super::logical::Logical;
 use super::names;
+use crate::memory;
 use crate::value::Value;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -68,6 +70,19 @@ impl Type {
             other => std::slice::from_ref(other),
         }
     }
+
+    /// The types that are written inside this one.
+    fn children(&self) -> &[Self] {
+        match self {
+            Self::Array(child) | Self::Map(child) => std::slice::from_ref(child),
+            Self::Union(branches) => branches,
+            Self::Primitive(..) | Self::Named(_) => &[],
+        }
+    }
+
+    pub(super) fn memory_bytes(&self) -> usize {
+        2 * size_of::<Self>() + self.children().iter().map(Self::memory_bytes).sum::<usize>()
+    }
 }
 
 #[derive(Debug, PartialEq)]
@@ -107,13 +122,32 @@ pub(super) struct Definition {
     pub(super) aliases: BTreeSet<String>,
 }
 
+impl Definition {
+    fn memory_bytes(&self) -> usize {
+        let field = |(name, field): (&String, &Field)| {
+            let default = field.default.as_ref().map_or(0, memory::of_value);
+            size_of::<Field>()
+                + memory::of_text(name)
+                + memory::of_set(&field.aliases)
+                + field.ty.memory_bytes()
+                + default
+        };
+        let body = match &self.body {
+            Body::Record(fields) => fields.iter().map(field).sum(),
+            Body::Enum { symbols, .. } => symbols.iter().map(|symbol| memory::of_text(symbol)).sum(),
+            Body::Fixed { .. } => 0,
+        };
+        size_of::<Self>() + memory::of_set(&self.aliases) + body
+    }
+}
+
 /// The named types of a schema and its dependencies, by full name.
 ///
 /// A type is declared before it is defined, so that it can refer to itself and to later types. Once a document is
 /// parsed, all of its types are defined.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Model {
-    types: IndexMap<String, Option<Definition>>,
+    types: IndexMap<String, Option<Arc<Definition>>>,
 }
 
 impl Model {
@@ -130,7 +164,7 @@ impl Model {
         if let Some(existing) = &self.types[index] {
             return existing.body == definition.body;
         }
-        self.types[index] = Some(definition);
+        self.types[index] = Some(Arc::new(definition));
         true
     }
 
@@ -142,6 +176,29 @@ impl Model {
         }
         let defined = || self.types.get_index_of(name).filter(|index| self.types[*index].is_some());
         self.types.get_index_of(&names::qualify(name, namespace)).or_else(defined)
+    }
+
+    /// Drops the definitions that a value of the type `root` cannot contain. Their names keep their indexes.
+    pub(super) fn retain_used_by(&mut self, root: &Type) {
+        let mut is_used = vec![false; self.types.len()];
+        let mut pending = vec![root];
+        while let Some(ty) = pending.pop() {
+            pending.extend(ty.children());
+            if let Type::Named(index) = ty
+                && !std::mem::replace(&mut is_used[*index], true)
+                && let Body::Record(fields) = &self.definition(*index).body
+            {
+                pending.extend(fields.values().map(|field| &field.ty));
+            }
+        }
+        for (definition, is_used) in self.types.values_mut().zip(is_used) {
+            definition.take_if(|_| !is_used);
+        }
+    }
+
+    pub(super) fn memory_bytes(&self) -> usize {
+        let definitions = self.types.values().flatten().map(|definition| definition.memory_bytes());
+        self.types.keys().map(|name| memory::of_text(name)).chain(definitions).sum()
     }
 
     pub(super) fn full_name(&self, index: usize) -> &str {

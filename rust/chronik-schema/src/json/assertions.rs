@@ -8,7 +8,11 @@ use serde_json::{Map, Number, Value as Json};
 
 use super::graph::BYTES_PER_STEP;
 use crate::error::truncated;
+use crate::memory;
 use crate::value::Value;
+
+/// A compiled validator without the values of its `enum`.
+const VALIDATOR_BYTES: usize = 2_048;
 
 #[derive(Debug, Default)]
 pub(super) struct Assertions {
@@ -45,6 +49,19 @@ impl Assertions {
 
     pub(super) fn unique_items(&self) -> bool {
         self.unique_items
+    }
+
+    /// Includes the validator, whether or not it has been compiled yet.
+    pub(super) fn memory_bytes(&self) -> usize {
+        if *self == Self::default() {
+            return 0;
+        }
+        // The validator has two copies of each value, in which a nested object takes a tree of its own.
+        let values = self.values.iter().flatten().map(|text| {
+            let (objects, items) = (text.matches('{').count(), text.matches([',', '[']).count());
+            3 * memory::of_text(text) + 4 * (objects * memory::BYTES_PER_TREE + items * size_of::<Json>())
+        });
+        VALIDATOR_BYTES + values.sum::<usize>()
     }
 
     /// Whether any of the keywords concerns this value.

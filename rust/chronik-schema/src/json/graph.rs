@@ -7,6 +7,7 @@ use super::assertions::Assertions;
 use super::pattern::Pattern;
 use super::types::Types;
 use crate::budget::{Budget, Exhausted};
+use crate::memory;
 
 pub(super) type NodeId = usize;
 
@@ -152,6 +153,40 @@ impl Node {
         ])
     }
 
+    /// The same subschemas as [`Self::edges`], in any order.
+    fn edges_mut(&mut self) -> impl Iterator<Item = &mut NodeId> {
+        let lists = (self.all_of.iter_mut().chain(&mut self.branches).chain(&mut self.prefix_items))
+            .chain(self.properties.values_mut().chain(self.dependent_schemas.values_mut()))
+            .chain(self.pattern_properties.iter_mut().map(|(_, id)| id));
+        let single = [
+            &mut self.not,
+            &mut self.condition,
+            &mut self.then,
+            &mut self.otherwise,
+            &mut self.additional_properties,
+            &mut self.unevaluated_properties,
+            &mut self.property_names,
+            &mut self.additional_items,
+            &mut self.unevaluated_items,
+            &mut self.contains,
+        ];
+        lists.chain(single.into_iter().flatten())
+    }
+
+    /// Without patterns, which nodes share.
+    fn memory_bytes(&self) -> usize {
+        let Constraints { assertions, formats, required, dependent_required, .. } = &self.constraints;
+        size_of::<Self>()
+            + 2 * size_of::<NodeId>() * self.edges().flatten().count()
+            + memory::of_keys(self.properties.keys())
+            + memory::of_keys(self.dependent_schemas.keys())
+            + memory::of_keys(formats.values())
+            + memory::of_set(required)
+            + memory::of_keys(dependent_required.keys())
+            + dependent_required.values().map(memory::of_set).sum::<usize>()
+            + assertions.memory_bytes()
+    }
+
     /// Whether this is `true` or `{}`, apart from annotations.
     pub(super) fn is_unconstrained(&self) -> bool {
         self.constraints == Constraints::default() && self.edges().all(|edge| edge.is_none())
@@ -169,6 +204,48 @@ impl Node {
 }
 
 impl Graph {
+    /// Drops the subschemas that the root does not reach, such as the unused definitions of a large reference. The
+    /// others keep their order.
+    pub(super) fn pruned(mut self) -> Self {
+        let mut is_reached = vec![false; self.nodes.len()];
+        let mut pending = vec![self.root];
+        while let Some(id) = pending.pop() {
+            if !std::mem::replace(&mut is_reached[id], true) {
+                pending.extend(self.nodes[id].edges().flatten());
+            }
+        }
+        // A location is relative to its parent, which has a lower id and so is kept, if only as an empty node.
+        let mut is_kept = is_reached.clone();
+        for id in (0..self.nodes.len()).rev() {
+            if let Some(parent) = self.locations[id].parent {
+                is_kept[parent] |= is_kept[id];
+            }
+            if !is_reached[id] {
+                self.nodes[id] = Node::default();
+            }
+        }
+        let kept: Vec<NodeId> = (0..is_kept.len()).filter(|id| is_kept[*id]).collect();
+        let renumber = |id: &mut NodeId| *id = kept.partition_point(|other| other < id);
+        let (mut nodes, mut locations) = (Vec::with_capacity(kept.len()), Vec::with_capacity(kept.len()));
+        for ((mut node, mut location), is_kept) in self.nodes.into_iter().zip(self.locations).zip(is_kept) {
+            if is_kept {
+                node.edges_mut().chain(&mut location.parent).for_each(renumber);
+                nodes.push(node);
+                locations.push(location);
+            }
+        }
+        renumber(&mut self.root);
+        Self { nodes, locations, root: self.root }
+    }
+
+    pub(super) fn memory_bytes(&self) -> usize {
+        let patterns =
+            self.nodes.iter().flat_map(|node| node.patterns().chain(node.constraints.pattern.as_deref()));
+        let patterns: BTreeMap<&str, usize> = patterns.map(|it| (it.source(), it.memory_bytes())).collect();
+        let locations = self.locations.iter().map(|location| memory::of_text(&location.suffix));
+        self.nodes.iter().map(Node::memory_bytes).chain(locations).chain(patterns.into_values()).sum()
+    }
+
     /// Whether two subschemas have the same keywords throughout, apart from annotations such as `title`.
     pub(super) fn is_equal(
         &self,

@@ -39,6 +39,10 @@ impl JsonSchema {
         })
     }
 
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.text.capacity() + self.title.as_ref().map_or(0, String::len) + self.graph.memory_bytes()
+    }
+
     pub(crate) fn text(&self) -> &str {
         &self.text
     }

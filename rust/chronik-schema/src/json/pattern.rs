@@ -24,11 +24,17 @@ pub(super) struct Pattern {
     validator: Validator,
     /// Whether the pattern has lookaround or backreferences, which the linear-time engine lacks.
     backtracks: bool,
+    bytes: usize,
 }
 
 impl Pattern {
     pub(super) fn source(&self) -> &str {
         &self.source
+    }
+
+    /// The forward and the reverse automaton can each reach the size limit.
+    pub(super) fn memory_bytes(&self) -> usize {
+        2 * self.bytes
     }
 
     /// Fails if the budget or the backtracking limit is reached.
@@ -88,7 +94,8 @@ impl PatternCompiler {
                         .with_pattern_options(PatternOptions::regex().size_limit(limit).dfa_size_limit(limit))
                 };
                 if let Ok(validator) = options.build(&schema) {
-                    let pattern = Arc::new(Pattern { source: source.to_owned(), validator, backtracks });
+                    let pattern =
+                        Arc::new(Pattern { source: source.to_owned(), validator, backtracks, bytes });
                     self.compiled.insert(source.to_owned(), Arc::clone(&pattern));
                     self.bytes += bytes;
                     return Ok(pattern);

@@ -24,7 +24,7 @@ macro_rules! options {
 }
 
 /// Counts across all files of one schema.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Checker {
     declarations: usize,
     extensions: usize,

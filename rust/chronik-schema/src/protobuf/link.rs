@@ -4,11 +4,12 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 
 use prost_reflect::{DescriptorPool, DynamicMessage, FileDescriptor, ReflectMessage as _};
 
-use super::built_in;
 use super::check::Checker;
 use super::source::{Source, set_imports};
+use super::{built_in, prune};
 use crate::error::{SchemaError, quoted};
 use crate::format::Dependency;
+use crate::import_cache::ImportCache;
 use crate::limits::{MAX_PROTOBUF_DEPTH, MAX_PROTOBUF_FILES, MAX_PROTOBUF_NAME_BYTES};
 
 /// The name of the file in a serialized descriptor, as Confluent's clients expect it.
@@ -29,20 +30,31 @@ pub(super) struct LinkedFile {
 }
 
 impl LinkedFile {
-    pub(super) fn new(text: &str, dependencies: &[Dependency<'_>]) -> Result<Self, SchemaError> {
+    pub(super) fn new(
+        text: &str,
+        dependencies: &[Dependency<'_>],
+        cache: &ImportCache,
+    ) -> Result<Self, SchemaError> {
+        let source = Source::parse(text)?;
         let mut linker = Linker {
             references: dependencies.iter().map(|dependency| (dependency.name, dependency.text)).collect(),
             ..Linker::default()
         };
+        if !source.proto.dependency.is_empty() {
+            let imported = cache.get_or_parse(&source.proto.dependency, dependencies, || {
+                linker.import_all(&source)?;
+                Ok((linker.files.clone(), prune::memory_bytes(&linker.files.pool)))
+            })?;
+            linker.files = Files::clone(&imported);
+        }
         let mut name = ROOT_NAME.to_owned();
         while linker.references.contains_key(name.as_str()) {
             name.push('_');
         }
-        let source = Source::parse(text)?;
-        linker.checker.check(&source)?;
-        linker.link(&name, &source)?;
+        linker.files.checker.check(&source)?;
+        linker.files.add(&name, &source)?;
         Ok(Self {
-            file: linker.pool.get_file_by_name(&name).expect("the file was just added"),
+            file: linker.files.pool.get_file_by_name(&name).expect("the file was just added"),
             imports: source.proto.dependency,
             public_imports: source.proto.public_dependency,
         })
@@ -61,42 +73,57 @@ impl LinkedFile {
     }
 }
 
-#[derive(Default)]
-struct Linker<'a> {
-    references: HashMap<&'a str, &'a str>,
+/// The files that have been linked.
+#[derive(Clone, Default)]
+struct Files {
     checker: Checker,
     pool: DescriptorPool,
     /// For each linked file, the files that it exports with `import public`, transitively. `prost-reflect` 0.16
     /// follows only one level of these, and takes exponential time on diamonds, so it gets flattened imports.
     exports: HashMap<String, BTreeSet<String>>,
+}
+
+impl Files {
+    /// Links a file whose imports have been added.
+    fn add(&mut self, name: &str, source: &Source) -> Result<(), SchemaError> {
+        let declared = &source.proto.dependency;
+        let (mut visible, mut exports) = (BTreeSet::new(), BTreeSet::new());
+        for (index, import) in (0..).zip(declared) {
+            visible.extend(self.exports[import].iter().cloned());
+            if source.proto.public_dependency.contains(&index) {
+                exports.extend(self.exports[import].iter().chain([import]).cloned());
+            }
+        }
+        let indirect = visible.into_iter().filter(|import| !declared.contains(import));
+        let imports: Vec<String> = declared.iter().cloned().chain(indirect).collect();
+        source.add_to(&mut self.pool, name, &imports)?;
+        self.exports.insert(name.to_owned(), exports);
+        Ok(())
+    }
+}
+
+#[derive(Default)]
+struct Linker<'a> {
+    references: HashMap<&'a str, &'a str>,
+    files: Files,
     /// The chain of imports that leads to the current file.
     chain: Vec<String>,
 }
 
 impl Linker<'_> {
-    fn link(&mut self, name: &str, source: &Source) -> Result<(), SchemaError> {
-        let declared = &source.proto.dependency;
+    fn import_all(&mut self, source: &Source) -> Result<(), SchemaError> {
         let mut seen = HashSet::new();
-        let (mut visible, mut exports) = (BTreeSet::new(), BTreeSet::new());
-        for (index, import) in (0..).zip(declared) {
+        for (index, import) in (0..).zip(&source.proto.dependency) {
             let error = |problem: &str| {
                 source.error_at(&[IMPORTS, index], format!("import {} {problem}", quoted(import)))
             };
             if !seen.insert(import) {
                 return Err(error("is listed twice"));
             }
-            if !self.exports.contains_key(import) {
+            if !self.files.exports.contains_key(import) {
                 self.import(import, error)?;
             }
-            visible.extend(self.exports[import].iter().cloned());
-            if source.proto.public_dependency.contains(&index) {
-                exports.extend(self.exports[import].iter().chain([import]).cloned());
-            }
         }
-        let indirect = visible.into_iter().filter(|import| !seen.contains(import));
-        let imports: Vec<String> = declared.iter().cloned().chain(indirect).collect();
-        source.add_to(&mut self.pool, name, &imports)?;
-        self.exports.insert(name.to_owned(), exports);
         Ok(())
     }
 
@@ -108,7 +135,7 @@ impl Linker<'_> {
         if self.chain.len() >= MAX_PROTOBUF_DEPTH {
             return Err(error(&format!("exceeds the limit of {MAX_PROTOBUF_DEPTH} levels of imports")));
         }
-        if self.exports.len() + self.chain.len() >= MAX_PROTOBUF_FILES {
+        if self.files.exports.len() + self.chain.len() >= MAX_PROTOBUF_FILES {
             return Err(error(&format!("exceeds the limit of {MAX_PROTOBUF_FILES} imported files")));
         }
         if name.len() > MAX_PROTOBUF_NAME_BYTES {
@@ -122,11 +149,11 @@ impl Linker<'_> {
             let text = (self.references.get(name).copied().or_else(|| built_in::source(name)))
                 .ok_or_else(|| error("not found; register that file and add a reference with this name"))?;
             let source = Source::parse(text).map_err(in_import)?;
-            self.checker.check(&source).map_err(in_import)?;
+            self.files.checker.check(&source).map_err(in_import)?;
             source
         };
         self.chain.push(name.to_owned());
-        self.link(name, &source).map_err(in_import)?;
+        self.import_all(&source).and_then(|()| self.files.add(name, &source)).map_err(in_import)?;
         self.chain.pop();
         Ok(())
     }

@@ -12,6 +12,7 @@ mod link;
 mod literals;
 mod names;
 mod print;
+mod prune;
 mod source;
 #[cfg(test)]
 mod tests;
@@ -20,7 +21,7 @@ mod well_known;
 
 use base64::Engine as _;
 use prost::Message as _;
-use prost_reflect::MessageDescriptor;
+use prost_reflect::{DescriptorPool, FileDescriptor, MessageDescriptor};
 
 use self::link::LinkedFile;
 use self::print::Style;
@@ -28,30 +29,56 @@ use self::validate::Validator;
 use crate::budget::Budget;
 use crate::error::{Incompatibility, RecordError, SchemaError, quoted};
 use crate::format::Dependency;
+use crate::import_cache::ImportCache;
 use crate::limits::MAX_RECORD_VALUES;
 use crate::value::Value;
 
-/// A Protobuf file together with its imports.
+/// A Protobuf file together with the imported types that it uses. The texts need all imports, so they are printed
+/// before the others are dropped.
 #[derive(Debug)]
 pub(crate) struct ProtobufSchema {
-    linked: LinkedFile,
+    file: FileDescriptor,
+    /// The `FileDescriptorSet` with all imports, if a message of an earlier version may have moved to one of them.
+    unpruned: Option<Vec<u8>>,
     text: String,
+    normalized_text: String,
+    /// The encoded `FileDescriptorProto`.
+    descriptor: Vec<u8>,
     validator: Validator,
 }
 
 impl ProtobufSchema {
-    pub(crate) fn parse(input: &str, dependencies: &[Dependency<'_>]) -> Result<Self, SchemaError> {
-        let mut linked = LinkedFile::new(input, dependencies)?;
+    pub(crate) fn parse(
+        input: &str,
+        dependencies: &[Dependency<'_>],
+        cache: &ImportCache,
+    ) -> Result<Self, SchemaError> {
+        let mut linked = LinkedFile::new(input, dependencies, cache)?;
         let text = print::print(&linked, Style::Stored);
         if text != input {
             // Later readers get only the stored text, so it must be valid, and it defines the schema. A descriptor
             // can express files that the language forbids.
-            linked = LinkedFile::new(&text, dependencies).map_err(|error| {
+            linked = LinkedFile::new(&text, dependencies, cache).map_err(|error| {
                 SchemaError::new(format!("the file cannot be written as .proto text: {}", error.message))
             })?;
         }
-        let validator = Validator::new(linked.file.parent_pool());
-        Ok(Self { linked, text, validator })
+        let file = prune::prune(&linked.file);
+        let pool = linked.file.parent_pool();
+        let shares_package =
+            pool.files().any(|other| other != linked.file && other.package_name() == file.package_name());
+        Ok(Self {
+            validator: Validator::new(file.parent_pool()),
+            file,
+            unpruned: shares_package.then(|| pool.encode_to_vec()),
+            text,
+            normalized_text: print::print(&linked, Style::Normalized),
+            descriptor: linked.descriptor().encode_to_vec(),
+        })
+    }
+
+    pub(crate) fn memory_bytes(&self) -> usize {
+        let texts = self.text.capacity() + self.normalized_text.capacity() + self.descriptor.capacity();
+        texts + self.unpruned.as_ref().map_or(0, Vec::capacity) + prune::memory_bytes(self.file.parent_pool())
     }
 
     pub(crate) fn text(&self) -> &str {
@@ -59,15 +86,20 @@ impl ProtobufSchema {
     }
 
     pub(crate) fn normalized_text(&self) -> String {
-        print::print(&self.linked, Style::Normalized)
+        self.normalized_text.clone()
     }
 
     pub(crate) fn serialized(&self) -> String {
-        base64::engine::general_purpose::STANDARD.encode(self.linked.descriptor().encode_to_vec())
+        base64::engine::general_purpose::STANDARD.encode(&self.descriptor)
     }
 
     pub(crate) fn incompatibilities(&self, writer: &Self) -> Vec<Incompatibility> {
-        compatibility::compare(&self.linked.file, &writer.linked.file)
+        let found = compatibility::compare(&self.file, &writer.file);
+        let unpruned =
+            self.unpruned.as_deref().filter(|_| found.iter().any(|it| it.kind == "MESSAGE_REMOVED"));
+        let file =
+            unpruned.and_then(|set| DescriptorPool::decode(set).ok()?.get_file_by_name(self.file.name()));
+        file.map_or(found, |file| compatibility::compare(&file, &writer.file))
     }
 
     pub(crate) fn record_name(&self, indexes: &[i32]) -> Option<String> {
@@ -101,7 +133,7 @@ impl ProtobufSchema {
     fn message_at(&self, indexes: &[i32]) -> Result<MessageDescriptor, RecordError> {
         let (first, nested) = indexes.split_first().unwrap_or((&0, &[]));
         let find = || {
-            let outer = self.linked.file.messages().nth(usize::try_from(*first).ok()?)?;
+            let outer = self.file.messages().nth(usize::try_from(*first).ok()?)?;
             nested
                 .iter()
                 .try_fold(outer, |outer, index| outer.child_messages().nth(usize::try_from(*index).ok()?))
@@ -112,7 +144,7 @@ impl ProtobufSchema {
 
     /// Finds a message of the file by its full name, or by its name within the package.
     fn message_named(&self, name: &str) -> Result<MessageDescriptor, RecordError> {
-        let file = &self.linked.file;
+        let file = &self.file;
         [name.to_owned(), names::join(file.package_name(), name)]
             .iter()
             .filter_map(|name| file.parent_pool().get_message_by_name(name))

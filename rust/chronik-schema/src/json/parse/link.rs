@@ -37,8 +37,7 @@ impl Builder<'_> {
                 Visit::Finished => {}
             }
         }
-        self.nodes.shrink_to_fit();
-        Ok(Graph { nodes: self.nodes, locations: self.locations, root })
+        Ok(Graph { nodes: self.nodes, locations: self.locations, root }.pruned())
     }
 
     /// Requires that the subschemas that apply to the same value have been simplified.

@@ -1,6 +1,5 @@
-use super::{parse, proto3};
+use super::{parse, proto3, try_parse};
 use crate::Dependency;
-use crate::protobuf::ProtobufSchema;
 
 /// The rules that are violated if the reader has the second file and the writer the first.
 fn violated(writer: &str, reader: &str) -> String {
@@ -122,7 +121,7 @@ fn oneofs() {
 fn the_messages_that_fields_use_are_compared_in_referenced_files() {
     let schema = |imported: &str| {
         let text = proto3("import 'a.proto'; message M { map<string, A> a = 1; }");
-        ProtobufSchema::parse(&text, &[Dependency { name: "a.proto", text: &proto3(imported) }]).unwrap()
+        try_parse(&text, &[Dependency { name: "a.proto", text: &proto3(imported) }]).unwrap()
     };
     let writer = schema("message A { int32 n = 1; } message Unused {}");
     assert_eq!(schema("message A { int64 n = 1; }").incompatibilities(&writer), []);

@@ -3,13 +3,12 @@ use prost::Message as _;
 use prost_reflect::prost_types::field_descriptor_proto::{Label, Type};
 use prost_reflect::prost_types::{DescriptorProto, FileDescriptorProto};
 
-use super::{from_base64, proto3, recorded};
+use super::{from_base64, proto3, recorded, try_parse};
 use crate::Dependency;
-use crate::protobuf::ProtobufSchema;
 
 #[track_caller]
 fn assert_rejected(text: &str, dependencies: &[Dependency<'_>], expected: &str) {
-    let error = ProtobufSchema::parse(text, dependencies).map(drop).expect_err(expected).to_string();
+    let error = try_parse(text, dependencies).map(drop).expect_err(expected).to_string();
     assert!(error.contains(expected), "expected {expected:?} in {error:?}");
 }
 

@@ -8,15 +8,19 @@ mod records;
 use base64::Engine as _;
 
 use super::ProtobufSchema;
-use crate::{Dependency, Value};
+use crate::{Dependency, ImportCache, SchemaError, Value};
 
 const COMMON: &str = include_str!("data/common.proto");
 const ORDER: &str = include_str!("data/order.proto");
 const LEGACY: &str = include_str!("data/legacy.proto");
 
+fn try_parse(text: &str, dependencies: &[Dependency<'_>]) -> Result<ProtobufSchema, SchemaError> {
+    ProtobufSchema::parse(text, dependencies, &ImportCache::default())
+}
+
 /// Parses a file that may import `common.proto`.
 fn parse(text: &str) -> ProtobufSchema {
-    ProtobufSchema::parse(text, &[Dependency { name: "common.proto", text: COMMON }])
+    try_parse(text, &[Dependency { name: "common.proto", text: COMMON }])
         .unwrap_or_else(|error| panic!("{error}\n{text}"))
 }
 

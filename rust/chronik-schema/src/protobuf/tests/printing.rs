@@ -2,7 +2,7 @@ use proptest::prelude::*;
 use prost::Message as _;
 use prost_reflect::prost_types::FileDescriptorProto;
 
-use super::{COMMON, LEGACY, ORDER, from_base64, parse, proto3, recorded};
+use super::{COMMON, LEGACY, ORDER, from_base64, parse, proto3, recorded, try_parse};
 use crate::Dependency;
 use crate::protobuf::{ProtobufSchema, built_in};
 
@@ -33,8 +33,7 @@ fn the_stored_and_normalized_texts_keep_their_layout() {
 fn the_text_and_the_descriptor_of_protoc_are_one_schema() {
     for (name, text) in [("common.proto", COMMON), ("order.proto", ORDER), ("legacy.proto", LEGACY)] {
         let common = recorded("common.proto");
-        let schema =
-            ProtobufSchema::parse(&recorded(name), &[Dependency { name: "common.proto", text: &common }]);
+        let schema = try_parse(&recorded(name), &[Dependency { name: "common.proto", text: &common }]);
         assert_eq!(schema.unwrap().text(), parse(text).text());
         assert_stable(text);
     }
@@ -82,8 +81,7 @@ fn public_imports_are_followed_through_chains_and_diamonds() {
         })
         .collect();
     let dependencies: Vec<_> = files.iter().map(|(name, text)| Dependency { name, text }).collect();
-    let schema =
-        ProtobufSchema::parse(&proto3("import \"29\"; message Top { M0 m = 1; }"), &dependencies).unwrap();
+    let schema = try_parse(&proto3("import \"29\"; message Top { M0 m = 1; }"), &dependencies).unwrap();
     assert_eq!(schema.text().matches("import").count(), 1);
     let descriptor = FileDescriptorProto::decode(from_base64(&schema.serialized()).as_slice()).unwrap();
     assert_eq!(descriptor.dependency, ["29"]);
@@ -123,7 +121,7 @@ proptest! {
     #[test]
     fn printing_and_parsing_again_changes_nothing(text in any_file()) {
         assert_stable(&text);
-        let original = crate::protobuf::link::LinkedFile::new(&text, &[]).unwrap();
+        let original = crate::protobuf::link::LinkedFile::new(&text, &[], &crate::ImportCache::default()).unwrap();
         prop_assert_eq!(original.descriptor().encode_to_vec(), from_base64(&parse(&text).serialized()));
     }
 }
