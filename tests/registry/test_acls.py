@@ -67,8 +67,9 @@ def test_each_route_needs_its_operation_on_the_topic_or_the_cluster(users):
     ]:
         assert [name for name, user in users.items() if user.call(method, path, **fields)[0] != 403] == allowed, path
     assert users["reader"].code("DELETE", "/associations/resources/r") == FORBIDDEN
-    message = users["reader"].error("POST", "/subjects/orders-value/versions", schema=ITEM)
-    assert "User:reader is denied operation Write on topic 'orders'" in message
+    _, error = users["reader"].call("POST", "/subjects/orders-value/versions", schema=ITEM)
+    assert error["message"] == "User is denied operation Write on Subject: orders-value"
+    assert "User:reader the operation Write on topic 'orders'" in error["advice"]
 
 
 def test_lists_leave_out_what_the_client_may_not_read(users):

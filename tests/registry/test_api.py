@@ -70,35 +70,93 @@ def test_lists_are_filtered_and_paged(registry):
     assert sorted(registry.get("/schemas/types")) == ["AVRO", "JSON", "PROTOBUF"]
 
 
-def test_errors_have_confluents_codes_and_wording(registry):
+def test_errors_have_confluents_exact_texts_and_codes(registry):
+    for subject in ("s", "gone", "frozen", "importing", ":.team:s"):
+        registry.register(subject, V1)
+    registry.register("item", ITEM)
+    registry.register("order", ORDER, references=ITEM_V1)
+    registry.ok("DELETE", "/subjects/gone")
+    registry.ok("PUT", "/mode/frozen", mode="READONLY")
+    registry.ok("PUT", "/mode/importing?force=true", mode="IMPORT")
+    v2 = {"schema": V2}
+    soft, not_soft = (
+        "was soft deleted.Set permanent=true to delete permanently",
+        "was not deleted first before being permanently deleted",
+    )
+    for request, fields, expected in [
+        ("GET /subjects/x/versions", {}, "40401 Subject 'x' not found."),
+        ("POST /subjects/x", v2, "40401 Subject 'x' not found."),
+        ("DELETE /subjects/x", {}, "40401 Subject 'x' not found."),
+        ("DELETE /config/s", {}, "40401 Subject 's' not found."),
+        ("GET /subjects/s/versions/2", {}, "40402 Version 2 not found."),
+        ("POST /compatibility/subjects/x/versions/1", v2, "40402 Version 1 not found."),
+        ("GET /schemas/ids/9", {}, "40403 Schema 9 not found"),
+        ("GET /schemas/guids/x", {}, "40403 Schema x not found"),
+        ("POST /subjects/s", v2, "40403 Schema not found"),
+        ("GET /subjects/s/metadata?key=a&value=b", {}, "40403 Schema not found"),
+        ("DELETE /subjects/gone", {}, f"40404 Subject 'gone' {soft}"),
+        ("DELETE /subjects/s?permanent=true", {}, f"40405 Subject 's' {not_soft}"),
+        ("DELETE /subjects/gone/versions/1", {}, f"40406 Subject 'gone' Version 1 {soft}"),
+        ("DELETE /subjects/s/versions/1?permanent=true", {}, f"40407 Subject 's' Version 1 {not_soft}"),
+        ("GET /config/s", {}, "40408 Subject 's' does not have subject-level compatibility configured"),
+        ("GET /mode/s", {}, "40409 Subject 's' does not have subject-level mode configured"),
+        ("POST /subjects/s/versions", {}, "42201 Empty schema"),
+        ("POST /subjects/s/versions", v2 | {"schemaType": "XML"}, "42201 Invalid schema type XML"),
+        ("POST /subjects/s/versions", v2 | {"version": 7}, "42201 Version is not one more than previous version"),
+        (
+            "GET /subjects/s/versions/0",
+            {},
+            "42202 The specified version '0' is not a valid version id. "
+            'Allowed values are between [1, 2^31-1] and the string "latest"',
+        ),
+        (
+            "PUT /config",
+            {"compatibility": "SOME"},
+            "42203 Invalid compatibility level. Valid values are none, backward, forward, full, "
+            "backward_transitive, forward_transitive, and full_transitive",
+        ),
+        ("PUT /mode", {"mode": "FORWARD"}, "42204 Invalid mode. Valid values are READWRITE, READONLY, and IMPORT."),
+        ("PUT /mode", {"mode": "IMPORT"}, "42205 Cannot import since found existing subjects"),
+        ("POST /subjects/frozen/versions", v2, "42205 Subject frozen is in read-only mode"),
+        ("POST /subjects/s/versions", v2 | {"id": 9}, "42205 Subject s is not in import mode"),
+        ("POST /subjects/importing/versions", v2, "42205 Subject importing is not in read-write mode"),
+        ("POST /subjects/importing/versions", v2 | {"id": 1}, "42205 Overwrite new schema with id 1 is not permitted."),
+        (
+            "DELETE /subjects/item",
+            {},
+            "42206 One or more references exist to the schema {magic=1,keytype=SCHEMA,subject=item,version=1}.",
+        ),
+        ("POST /subjects/__GLOBAL/versions", v2, "42208 The specified subject '__GLOBAL' is not valid."),
+        ("DELETE /contexts/.team", {}, "42211 The specified context '.team' is not empty."),
+        ("GET /exporters", {}, "404 HTTP 404 Not Found"),
+        ("GET /schemas/ids/x", {}, "404 HTTP 404 Not Found"),
+        ("PUT /subjects/s/versions", {}, "405 HTTP 405 Method Not Allowed"),
+    ]:
+        assert registry.error(*request.split(), **fields) == expected, request
+
+
+def test_advice_is_a_separate_field_that_java_clients_do_not_get(registry):
+    error = {"error_code": 40401, "message": "Subject 'x' not found."}
+    assert registry.call("GET", "/subjects/x/versions")[1] == error | {"advice": "GET /subjects lists the subjects."}
+    assert json.loads(registry.web.request("/subjects/x/versions", headers={"User-Agent": "Java/11.0.2"})[2]) == error
+    with chronik.Cluster(1, schema_registry=True) as cluster, pytest.raises(chronik.NotFoundError, match="lists the"):
+        cluster.produce("t", {"a": 1}, schema="x")
+
+
+def test_errors_without_a_fixed_text_begin_with_confluents_wording(registry):
     registry.register("s", V1)
     deep = '{"type":"array","items":' * 10_000 + '"int"' + "}" * 10_000
     for expected, method, path, fields in [
-        ("40401 Subject 'x' not found", "GET", "/subjects/x/versions", {}),
-        ("40401 Subject 'x' not found", "POST", "/subjects/x", {"schema": V1}),
-        ("40401 Subject 'x' not found", "DELETE", "/subjects/x", {}),
-        ("40402 Version 2 not found", "GET", "/subjects/s/versions/2", {}),
-        ("40403 Schema 9 not found", "GET", "/schemas/ids/9", {}),
-        ("40403 Schema x not found", "GET", "/schemas/guids/x", {}),
-        ("40403 Schema not found", "POST", "/subjects/s", {"schema": V2}),
         ("409 Schema being registered is incompatible", "POST", "/subjects/s/versions", {"schema": record("z")}),
         ("42201 Invalid schema", "POST", "/subjects/s/versions", {"schema": deep}),
-        ("42201 Invalid schema", "POST", "/subjects/s/versions", {}),
-        ("42201 Invalid schema", "POST", "/subjects/s/versions", {"schema": V1, "schemaType": "XML"}),
-        ("42201 Invalid schema", "POST", "/subjects/s/versions", {"schema": V2, "version": 7}),
         ("42201 Invalid schema", "POST", "/subjects/o/versions", {"schema": ORDER, "references": ITEM_V1}),
-        ("42202 The specified version '0' is not a valid version id", "GET", "/subjects/s/versions/0", {}),
-        ("42203 Invalid compatibility level", "PUT", "/config", {"compatibility": "SOME"}),
         ("42203 Invalid compatibility level", "PUT", "/config", {"compatability": "FULL"}),
-        ("42204 Invalid mode", "PUT", "/mode", {"mode": "FORWARD"}),
         ("42208 The specified subject 'a\\n'", "POST", "/subjects/a%0A/versions", {"schema": V1}),
         ("42208 ", "POST", "/subjects/__GLOBAL/versions", {"schema": V1}),
         ("42208 ", "POST", f"/subjects/{'s' * 1025}/versions", {"schema": V1}),
         ("400 Invalid request body", "POST", "/subjects/s/versions", {"schema": {"type": "int"}}),
         ("400 Invalid limit", "GET", "/subjects?limit=x", {}),
         ("400 Too many query parameters", "GET", "/subjects?" + "a=1&" * 200, {}),
-        ("404 ", "GET", "/exporters", {}),
-        ("405 ", "PUT", "/subjects/s/versions", {}),
     ]:
         assert registry.error(method, path, **fields).startswith(expected), path
     assert "line 2" in registry.error("POST", "/subjects/s/versions", schema='{"type":\n}')
@@ -221,7 +279,7 @@ def test_configuration_and_mode_are_inherited_from_the_context_and_the_global_sc
         assert registry.get(f"/{route}/:.team:s?defaultToGlobal=true") == {result: values[0]}
         for path, value in reversed(scopes):
             assert registry.ok("DELETE", path) == {result: value}
-        assert registry.code("DELETE", f"/{route}/s") == missing
+        assert registry.code("DELETE", f"/{route}/s") == 40401
 
 
 def test_normalization(registry):
@@ -338,7 +396,7 @@ def test_association_names_the_subject_of_a_topic_and_protects_it(registry):
     assert [subjects("-"), subjects("c1"), subjects("c2"), subjects("c1", "key")] == [["s"], ["s"], [], []]
     assert registry.code("DELETE", "/subjects/s") == registry.code("DELETE", "/subjects/s/versions/1") == 42206
     registry.register("t", V1)
-    assert registry.code("POST", "/associations", **body(subject="t")) == 40904
+    assert registry.code("POST", "/associations", **body(subject="t")) == 40903
     registry.ok("PUT", "/associations", **body(subject="t"))
     assert [found["subject"] for found in registry.get("/associations/resources/r")] == ["t"]
     registry.ok("DELETE", "/associations/resources/r")

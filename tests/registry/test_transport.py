@@ -80,7 +80,7 @@ def test_body_may_have_exactly_the_maximum_size(cluster, is_chunked):
             return exchange(connection, "POST", "/subjects/a/versions", iter([body]) if is_chunked else body)
 
     status, error = register(BODY_BYTES_MAX + 1)
-    assert (status, error["error_code"], str(BODY_BYTES_MAX) in error["message"]) == (422, 42209, True)
+    assert (status, error["error_code"], str(BODY_BYTES_MAX) in error["advice"]) == (422, 42209, True)
     assert register(BODY_BYTES_MAX)[0] == 200
 
 

@@ -46,7 +46,7 @@ class Registry:
         return response
 
     def error(self, method, path, /, **fields):
-        """Returns the error of a request as "code message"."""
+        """Returns the error of a request as "code message", without its advice."""
         status, response = self.call(method, path, **fields)
         assert status >= 400, response
         assert str(response["error_code"]).startswith(str(status))

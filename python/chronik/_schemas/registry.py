@@ -50,7 +50,9 @@ class Registry:
                 result = json.loads(response)
                 if status == HTTPStatus.OK:
                     return result
-                message = f"{result['message'].rstrip('.')} (Schema Registry error {result['error_code']})"
+                # chronik's registry has Confluent's message, and adds the remedy in a field of its own.
+                parts = (part.rstrip(".") for part in (result["message"], result.get("advice")) if part)
+                message = f"{'. '.join(parts)} (Schema Registry error {result['error_code']})"
             except (ValueError, LookupError, TypeError, AttributeError, RecursionError):
                 message = f"the HTTP {status} response to {method} {target} is not a Schema Registry's; check the URL"
             # Many of Confluent's messages, such as that for an incompatible schema, do not name the subject.

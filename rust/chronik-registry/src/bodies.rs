@@ -115,12 +115,12 @@ impl Request<'_> {
     pub(crate) fn config_body(&self) -> Result<Config, RegistryError> {
         let body: ConfigJson = self.json()?;
         let invalid = |level: &str| {
-            let message = format!(
-                "Invalid compatibility level '{}'. Set \"compatibility\" to NONE, BACKWARD, FORWARD, FULL, \
-                 BACKWARD_TRANSITIVE, FORWARD_TRANSITIVE or FULL_TRANSITIVE.",
+            let message = "Invalid compatibility level. Valid values are none, backward, forward, full, \
+                           backward_transitive, forward_transitive, and full_transitive";
+            RegistryError::new(code::INVALID_COMPATIBILITY, message).with_advice(format!(
+                "Set \"compatibility\" to one of them instead of '{}'.",
                 names::excerpt(level)
-            );
-            RegistryError::new(code::INVALID_COMPATIBILITY, message)
+            ))
         };
         let level = body.compatibility.or(body.compatibility_level);
         let level = level.map(|level| parse_name(level.to_ascii_uppercase()).ok_or_else(|| invalid(&level)));
@@ -140,18 +140,18 @@ impl Request<'_> {
     pub(crate) fn mode_body(&self) -> Result<Mode, RegistryError> {
         let mode = self.json::<ModeJson>()?.mode.unwrap_or_default();
         parse_name(mode.to_ascii_uppercase()).ok_or_else(|| {
-            let message = format!(
-                "Invalid mode '{}'. Set \"mode\" to READWRITE, READONLY, READONLY_OVERRIDE or IMPORT.",
+            let message = "Invalid mode. Valid values are READWRITE, READONLY, and IMPORT.";
+            RegistryError::new(code::INVALID_MODE, message).with_advice(format!(
+                "Set \"mode\" to one of them, or to READONLY_OVERRIDE, instead of '{}'.",
                 names::excerpt(&mode)
-            );
-            RegistryError::new(code::INVALID_MODE, message)
+            ))
         })
     }
 
     pub(crate) fn associations_body(&self) -> Result<AssociationsRequest, RegistryError> {
         let body: AssociationsJson = self.json()?;
         if body.resource_type.is_some_and(|given| !given.is_empty() && given != "topic") {
-            return Err(invalid_association("\"resourceType\" must be \"topic\""));
+            return Err(invalid_association("resourceType", "must be \"topic\""));
         }
         let mut request = AssociationsRequest {
             resource_name: resource_field("resourceName", body.resource_name)?,
@@ -162,12 +162,12 @@ impl Request<'_> {
         for association in body.associations.unwrap_or_default() {
             let association = association.validate(&request)?;
             if request.associations.iter().any(|other| other.key == association.key) {
-                return Err(invalid_association("each \"associationType\" may occur only once"));
+                return Err(invalid_association("associationType", "each type may occur only once"));
             }
             request.associations.push(association);
         }
         if request.associations.is_empty() {
-            return Err(invalid_association("\"associations\" must not be empty"));
+            return Err(invalid_association("associations", "must not be empty"));
         }
         Ok(request)
     }
@@ -178,10 +178,11 @@ impl SchemaJson {
         let schema_type = match self.schema_type.filter(|name| !name.is_empty()) {
             None => SchemaType::Avro,
             Some(name) => parse_name(name.to_ascii_uppercase()).ok_or_else(|| {
-                RegistryError::invalid_schema(format_args!(
-                    "unknown schema type '{}'. Set \"schemaType\" to AVRO, PROTOBUF or JSON.",
-                    names::excerpt(&name)
-                ))
+                RegistryError::new(
+                    code::INVALID_SCHEMA,
+                    format!("Invalid schema type {}", names::excerpt(&name)),
+                )
+                .with_advice("Set \"schemaType\" to AVRO, PROTOBUF or JSON.")
             })?,
         };
         let references = self.references.unwrap_or_default();
@@ -189,10 +190,11 @@ impl SchemaJson {
             references.iter().find(|reference| reference.name.len() > limits::REFERENCE_NAME_BYTES_MAX)
         {
             return Err(RegistryError::invalid_schema(format_args!(
-                "the reference name '{}' is longer than {} bytes. Use a shorter name.",
+                "the reference name '{}' is longer than {} bytes",
                 names::excerpt(&long.name),
                 limits::REFERENCE_NAME_BYTES_MAX
-            )));
+            ))
+            .with_advice("Use a shorter name."));
         }
         Ok(SchemaRequest {
             text: self.schema.filter(|text| !text.trim().is_empty()),
@@ -212,12 +214,12 @@ impl AssociationJson {
         if self.lifecycle.is_some_and(|given| !given.eq_ignore_ascii_case("WEAK"))
             || self.frozen == Some(true)
         {
-            return Err(invalid_association("only the lifecycle WEAK is supported, and it cannot be frozen"));
+            return Err(invalid_association("lifecycle", "only WEAK is supported, and it cannot be frozen"));
         }
         let association_type = match self.association_type.filter(|name| !name.is_empty()) {
             None => AssociationType::Value,
             Some(name) => parse_name(name)
-                .ok_or_else(|| invalid_association("\"associationType\" must be \"key\" or \"value\""))?,
+                .ok_or_else(|| invalid_association("associationType", "must be \"key\" or \"value\""))?,
         };
         let subject = self.subject.filter(|subject| !subject.is_empty());
         Ok(AssociationRequest {
@@ -226,7 +228,7 @@ impl AssociationJson {
                 resource_namespace: resource.resource_namespace.clone(),
                 association_type,
             },
-            subject: subject.ok_or_else(|| invalid_association("\"subject\" is required"))?,
+            subject: subject.ok_or_else(|| invalid_association("subject", "is required"))?,
             schema: self.schema.map(SchemaJson::validate).transpose()?,
             normalize: self.normalize.unwrap_or(false),
         })
@@ -250,10 +252,12 @@ pub(crate) fn parse_name<T: DeserializeOwned>(name: String) -> Option<T> {
 
 fn resource_field(field: &str, value: Option<String>) -> Result<String, RegistryError> {
     value.filter(|value| (1..=limits::RESOURCE_NAME_BYTES_MAX).contains(&value.len())).ok_or_else(|| {
-        invalid_association(&format!("\"{field}\" must have 1 to {} bytes", limits::RESOURCE_NAME_BYTES_MAX))
+        invalid_association(field, &format!("must have 1 to {} bytes", limits::RESOURCE_NAME_BYTES_MAX))
     })
 }
 
-fn invalid_association(rule: &str) -> RegistryError {
-    RegistryError::new(code::INVALID_ASSOCIATION, format!("The association is not valid: {rule}."))
+fn invalid_association(field: &str, rule: &str) -> RegistryError {
+    let message =
+        format!("The association specified an invalid value for property: '{field}', detail: {rule}");
+    RegistryError::new(code::INVALID_ASSOCIATION, message)
 }

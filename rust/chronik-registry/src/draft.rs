@@ -9,7 +9,8 @@ use std::sync::Arc;
 use chronik_broker::schemas::{SchemaSource, SubjectAccess};
 use chronik_broker::security::Operation;
 use chronik_coordinator::registry::{
-    Basis, Definition, Guid, Reference, Registration, RegistryError, RegistryState, Version, limits, names,
+    Basis, Definition, Guid, Reference, Registration, RegistryError, RegistryState, Version, code, limits,
+    names,
 };
 use chronik_schema::Schema;
 use md5::{Digest, Md5};
@@ -61,9 +62,8 @@ impl<'a> Draft<'a> {
                 previous.clone()
             }
             (None, _) => {
-                return Err(RegistryError::invalid_schema(
-                    "Empty schema. Put its text into the field \"schema\".",
-                ));
+                return Err(RegistryError::new(code::INVALID_SCHEMA, "Empty schema")
+                    .with_advice("Put its text into the field \"schema\"."));
             }
         };
         if normalize {
@@ -203,11 +203,8 @@ fn pin_references(
     references: &[Reference],
 ) -> Result<Vec<Reference>, RegistryError> {
     if references.len() > limits::DEPENDENCIES_MAX {
-        return Err(RegistryError::invalid_schema(format_args!(
-            "it has {} references. Use at most {}.",
-            references.len(),
-            limits::DEPENDENCIES_MAX
-        )));
+        return Err(RegistryError::invalid_schema(format_args!("it has {} references", references.len()))
+            .with_advice(format!("Use at most {}.", limits::DEPENDENCIES_MAX)));
     }
     let pin = |reference: &Reference| {
         let subject = names::qualify(context, &reference.subject);

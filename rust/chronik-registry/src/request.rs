@@ -39,8 +39,8 @@ impl Request<'_> {
 
     pub(crate) fn parameters(&self) -> Result<Parameters, RegistryError> {
         if self.query.split('&').nth(limits::PARAMETERS_MAX).is_some() {
-            let message = format!("Too many query parameters. Pass at most {}.", limits::PARAMETERS_MAX);
-            return Err(RegistryError::new(code::BAD_REQUEST, message));
+            return Err(RegistryError::new(code::BAD_REQUEST, "Too many query parameters.")
+                .with_advice(format!("Pass at most {}.", limits::PARAMETERS_MAX)));
         }
         let pairs = self.query.split('&').filter(|pair| !pair.is_empty()).map(|pair| {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
@@ -54,28 +54,22 @@ impl Request<'_> {
         let is_json =
             |given| find_media_type(given).is_some() || essence(given).eq_ignore_ascii_case(OCTET_STREAM);
         if let Some(given) = self.content_type.filter(|given| !is_json(given)) {
-            let message = format!(
-                "Unsupported Media Type '{}'. Send Content-Type: {}.",
-                names::excerpt(given),
-                MEDIA_TYPES[0]
-            );
-            return Err(RegistryError::new(code::UNSUPPORTED_MEDIA_TYPE, message));
+            let advice =
+                format!("Send Content-Type: {} instead of '{}'.", MEDIA_TYPES[0], names::excerpt(given));
+            return Err(RegistryError::new(code::UNSUPPORTED_MEDIA_TYPE, "HTTP 415 Unsupported Media Type")
+                .with_advice(advice));
         }
         if self.body.len() > limits::BODY_BYTES_MAX {
-            let message = format!(
-                "The request is too large: it has {} bytes, and the limit is {}. Split the schema into schemas that \
-                 refer to each other.",
+            return Err(RegistryError::schema_too_large(format!(
+                "The request has {} bytes, and the limit is {}. Split the schema into schemas that refer to each other.",
                 self.body.len(),
                 limits::BODY_BYTES_MAX
-            );
-            return Err(RegistryError::new(code::TOO_LARGE, message));
+            )));
         }
         parse_untrusted_json(self.body).map_err(|error| {
-            let message = format!(
-                "Invalid request body: {}. Send a JSON object; a schema goes into its field \"schema\" as a string.",
-                names::excerpt(&error.to_string())
-            );
+            let message = format!("Invalid request body: {}.", names::excerpt(&error.to_string()));
             RegistryError::new(code::BAD_REQUEST, message)
+                .with_advice("Send a JSON object; a schema goes into its field \"schema\" as a string.")
         })
     }
 }
@@ -107,8 +101,8 @@ impl Parameters {
     fn count(&self, name: &'static str) -> Result<Option<usize>, RegistryError> {
         let Some(value) = self.get(name).filter(|value| !value.is_empty()) else { return Ok(None) };
         let number = value.parse::<i64>().map_err(|_| {
-            let message = format!("Invalid {name} '{}'. Pass an integer.", names::excerpt(value));
-            RegistryError::new(code::BAD_REQUEST, message)
+            let message = format!("Invalid {name} '{}'.", names::excerpt(value));
+            RegistryError::new(code::BAD_REQUEST, message).with_advice("Pass an integer.")
         })?;
         Ok(usize::try_from(number).ok())
     }

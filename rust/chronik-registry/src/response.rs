@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use chronik_coordinator::registry::RegistryError;
 use serde::Serialize;
-use serde_json::json;
+use serde_json::{Map, Value, json};
 
 use crate::request::MEDIA_TYPES;
 
@@ -16,16 +16,13 @@ pub struct Response {
 }
 
 impl Response {
-    /// Builds an error response. Its status is the first three digits of `error_code`.
-    pub fn error(error_code: u32, message: &str) -> Response {
-        let mut status = error_code;
-        while status >= 1_000 {
-            status /= 10;
-        }
-        Response {
-            status: status as u16,
-            ..Response::json(&json!({"error_code": error_code, "message": message}))
-        }
+    /// Removes the field `advice` from an error, for a client that cannot parse unknown fields.
+    #[must_use]
+    pub fn without_advice(self) -> Response {
+        let error = (self.status >= 400).then(|| serde_json::from_slice::<Map<String, Value>>(&self.body));
+        let Some(Ok(mut error)) = error else { return self };
+        error.remove("advice");
+        Response { body: Response::json(&error).body, ..self }
     }
 
     pub(crate) fn json(value: &impl Serialize) -> Response {
@@ -42,7 +39,16 @@ impl Response {
 }
 
 impl From<RegistryError> for Response {
-    fn from(error: RegistryError) -> Response {
-        Response::error(error.code, &error.message)
+    /// The status is the first three digits of the error code.
+    fn from(RegistryError { code, message, advice }: RegistryError) -> Response {
+        let mut status = code;
+        while status >= 1_000 {
+            status /= 10;
+        }
+        let mut body = json!({"error_code": code, "message": message});
+        if let Some(advice) = advice {
+            body["advice"] = advice.into();
+        }
+        Response { status: status as u16, ..Response::json(&body) }
     }
 }

@@ -82,12 +82,10 @@ impl Call {
         let (allowed, path) =
             (METHODS.into_iter().filter(has_route).collect::<Vec<_>>(), names::excerpt(request.path));
         Err(if allowed.is_empty() {
-            let message =
-                format!("HTTP 404 Not Found: the Schema Registry has no route {path}. Check the URL.");
-            RegistryError::new(code::ROUTE_NOT_FOUND, message)
+            route_not_found(format!("The Schema Registry has no route {path}. Check the URL."))
         } else {
-            let message = format!("HTTP 405 Method Not Allowed: {path} accepts {}.", allowed.join(", "));
-            RegistryError::new(code::METHOD_NOT_ALLOWED, message)
+            RegistryError::new(code::METHOD_NOT_ALLOWED, "HTTP 405 Method Not Allowed")
+                .with_advice(format!("{path} accepts {}.", allowed.join(", ")))
         })
     }
 }
@@ -167,9 +165,8 @@ fn find_subject_route(
 fn parse_context(text: &str) -> Result<String, RegistryError> {
     let name = text.trim_matches(':');
     if name.contains(':') {
-        let message =
-            format!("The specified context '{}' is not valid. Remove the ':'.", names::excerpt(text));
-        return Err(RegistryError::new(code::INVALID_SUBJECT, message));
+        let message = format!("The specified context '{}' is not valid.", names::excerpt(text));
+        return Err(RegistryError::new(code::INVALID_SUBJECT, message).with_advice("Remove the ':'."));
     }
     Ok(format!(".{}", name.strip_prefix('.').unwrap_or(name)))
 }
@@ -183,7 +180,7 @@ fn parse_version(text: &str) -> Result<Option<i32>, RegistryError> {
             code::INVALID_VERSION,
             format!(
                 "The specified version '{}' is not a valid version id. Allowed values are between [1, 2^31-1] and the \
-                 string \"latest\".",
+                 string \"latest\"",
                 names::excerpt(text)
             ),
         )),
@@ -191,13 +188,18 @@ fn parse_version(text: &str) -> Result<Option<i32>, RegistryError> {
 }
 
 fn parse_id(text: &str) -> Result<i32, RegistryError> {
-    text.parse().map_err(|_| malformed_schema_id(text, "An id is a 32-bit integer."))
+    text.parse().map_err(|_| {
+        route_not_found(format!("A schema id is a 32-bit integer, not '{}'.", names::excerpt(text)))
+    })
 }
 
 fn parse_guid(text: &str) -> Result<Guid, RegistryError> {
-    Guid::parse(text).ok_or_else(|| malformed_schema_id(text, "A guid is a UUID with hyphens."))
+    Guid::parse(text).ok_or_else(|| {
+        RegistryError::new(code::SCHEMA_NOT_FOUND, format!("Schema {} not found", names::excerpt(text)))
+            .with_advice("A guid is a UUID with hyphens.")
+    })
 }
 
-fn malformed_schema_id(text: &str, rule: &str) -> RegistryError {
-    RegistryError::new(code::SCHEMA_NOT_FOUND, format!("Schema {} not found. {rule}", names::excerpt(text)))
+fn route_not_found(advice: String) -> RegistryError {
+    RegistryError::new(code::ROUTE_NOT_FOUND, "HTTP 404 Not Found").with_advice(advice)
 }

@@ -49,10 +49,8 @@ impl<'a> Session<'a> {
         };
         let access = access.ok_or_else(|| {
             let id = node.state().config.node;
-            RegistryError::new(
-                code::TIMED_OUT,
-                format!("Node {id} is starting and has not loaded the ACLs. Retry."),
-            )
+            RegistryError::new(code::TIMED_OUT, format!("Node {id} is starting and has not loaded the ACLs."))
+                .with_advice("Retry.")
         })?;
         Ok(Session { node, deadline_ms, view, access, context, parameters })
     }
@@ -84,8 +82,10 @@ impl<'a> Session<'a> {
         let Version { subject, number, guid, definition, .. } = version;
         let source = self.view.with(|state| {
             if state.version(subject, *number).is_none_or(|current| current.guid != *guid) {
-                let message = format!("Version {number} of subject '{subject}' was deleted during the compatibility check. Retry.");
-                return Err(RegistryError::new(code::STORE_FAILED, message));
+                let message = format!(
+                    "Version {number} of subject '{subject}' was deleted during the compatibility check."
+                );
+                return Err(RegistryError::new(code::STORE_FAILED, message).with_advice("Retry."));
             }
             SchemaSource::resolve(state, version.context(), definition)
         })?;
@@ -95,9 +95,10 @@ impl<'a> Session<'a> {
     fn parse_source(&self, version: &Version, source: &SchemaSource) -> Result<Arc<Schema>, RegistryError> {
         self.node.state().schemas.parse(source).map_err(|error| {
             RegistryError::invalid_schema(format_args!(
-                "the registered version {} of subject '{}' cannot be parsed: {error}. Delete that version.",
+                "the registered version {} of subject '{}' cannot be parsed: {error}",
                 version.number, version.subject
             ))
+            .with_advice("Delete that version.")
         })
     }
 }
@@ -121,7 +122,7 @@ async fn run_on_shard<T: Send + 'static>(
         })
     }));
     result.await.unwrap_or_else(|_| {
-        let message = format!("Node {} is not running. Use another node.", node.state().config.node);
-        Err(RegistryError::new(code::LEADER_UNREACHABLE, message))
+        let message = format!("Node {} is not running.", node.state().config.node);
+        Err(RegistryError::new(code::LEADER_UNREACHABLE, message).with_advice("Use another node."))
     })
 }

@@ -15,6 +15,10 @@ use super::state::{RegistryState, Subject};
 
 type Planned = Result<(Vec<Record>, Outcome), RegistryError>;
 
+/// Confluent's texts have no space before this sentence.
+const SOFT_DELETED_SUFFIX: &str = "Set permanent=true to delete permanently";
+const SOFT_DELETE_FIRST: &str = "Delete it without permanent=true first.";
+
 impl RegistryState {
     pub(super) fn plan_subject_deletion(&self, name: &str, permanent: bool) -> Planned {
         let subject = self.find_subject(name, true)?;
@@ -23,15 +27,13 @@ impl RegistryState {
             (true, false) => self.plan_deletion(name, subject, subject.versions().collect(), true),
             (false, false) => Err(RegistryError::new(
                 code::SUBJECT_SOFT_DELETED,
-                format!("Subject '{name}' was soft deleted. Set permanent=true to delete permanently."),
+                format!("Subject '{name}' was soft deleted.{SOFT_DELETED_SUFFIX}"),
             )),
             (true, true) => Err(RegistryError::new(
                 code::SUBJECT_NOT_SOFT_DELETED,
-                format!(
-                    "Subject '{name}' was not deleted first before being permanently deleted. Delete it without \
-                     permanent=true first."
-                ),
-            )),
+                format!("Subject '{name}' was not deleted first before being permanently deleted"),
+            )
+            .with_advice(SOFT_DELETE_FIRST)),
         }
     }
 
@@ -41,17 +43,15 @@ impl RegistryState {
         match (permanent, version.is_deleted) {
             (false, true) => Err(RegistryError::new(
                 code::VERSION_SOFT_DELETED,
-                format!(
-                    "Subject '{name}' Version {number} was soft deleted. Set permanent=true to delete permanently."
-                ),
+                format!("Subject '{name}' Version {number} was soft deleted.{SOFT_DELETED_SUFFIX}"),
             )),
             (true, false) => Err(RegistryError::new(
                 code::VERSION_NOT_SOFT_DELETED,
                 format!(
-                    "Subject '{name}' Version {number} was not deleted first before being permanently deleted. \
-                     Delete it without permanent=true first."
+                    "Subject '{name}' Version {number} was not deleted first before being permanently deleted"
                 ),
-            )),
+            )
+            .with_advice(SOFT_DELETE_FIRST)),
             _ => self.plan_deletion(name, self.find_subject(name, true)?, vec![version], permanent),
         }
     }
@@ -103,33 +103,30 @@ impl RegistryState {
             self.referrers(version).filter(|other| remains(other) && (permanent || !other.is_deleted));
         let Some(referrer) = blocking.next() else { return Ok(()) };
         let message = format!(
-            "One or more references exist to the schema: version {} of subject '{}' is used by the schema with \
-             id {}. Delete the referring versions{} first.",
-            version.number,
-            version.subject,
+            "One or more references exist to the schema {{magic=1,keytype=SCHEMA,subject={},version={}}}.",
+            version.subject, version.number
+        );
+        Err(RegistryError::new(code::STILL_REFERENCED, message).with_advice(format!(
+            "The schema with id {} refers to it. Delete the referring versions{} first.",
             referrer.id,
             if permanent { " permanently" } else { "" }
-        );
-        Err(RegistryError::new(code::STILL_REFERENCED, message))
+        )))
     }
 
     fn check_unassociated(&self, subject: &str) -> Result<(), RegistryError> {
         let Some((key, association)) = self.associations().find(|(_, found)| found.subject == subject) else {
             return Ok(());
         };
-        let message = format!(
-            "Subject '{subject}' is associated with topic '{}'. Delete the associations of resource '{}' first.",
-            key.resource_name, association.resource_id
-        );
-        Err(RegistryError::new(code::STILL_REFERENCED, message))
+        let message = format!("Subject '{subject}' is associated with topic '{}'.", key.resource_name);
+        Err(RegistryError::new(code::STILL_REFERENCED, message)
+            .with_advice(format!("Delete the associations of resource '{}' first.", association.resource_id)))
     }
 
     pub(super) fn plan_context_deletion(&self, context: &str) -> Planned {
         if self.subjects().any(|(subject, _)| names::context_of(subject) == context) {
-            let message = format!(
-                "The specified context '{context}' is not empty. Delete its subjects permanently first."
-            );
-            return Err(RegistryError::new(code::CONTEXT_NOT_EMPTY, message));
+            let message = format!("The specified context '{context}' is not empty.");
+            return Err(RegistryError::new(code::CONTEXT_NOT_EMPTY, message)
+                .with_advice("Delete its subjects permanently first."));
         }
         let max_id = self.max_id(context);
         let record =

@@ -1,5 +1,7 @@
 //! The errors of the Schema Registry, with the codes of Confluent's REST API.
 
+use std::fmt;
+
 use serde::{Deserialize, Serialize};
 
 /// The error codes. The first three digits of a code are its HTTP status.
@@ -19,7 +21,7 @@ pub mod code {
     pub const VERSION_NOT_SOFT_DELETED: u32 = 40407;
     pub const CONFIG_NOT_FOUND: u32 = 40408;
     pub const MODE_NOT_FOUND: u32 = 40409;
-    pub const ASSOCIATION_EXISTS: u32 = 40904;
+    pub const ASSOCIATION_EXISTS: u32 = 40903;
     pub const INVALID_SCHEMA: u32 = 42201;
     pub const INVALID_VERSION: u32 = 42202;
     pub const INVALID_COMPATIBILITY: u32 = 42203;
@@ -36,47 +38,68 @@ pub mod code {
     pub const NO_LEADER: u32 = 50004;
 }
 
-/// A rejected registry request. Clients match on messages too, so a message begins with Confluent's wording.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-#[error("{message}")]
+/// A rejected registry request. It is displayed as its message, followed by its advice.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RegistryError {
     /// One of the constants in [`code`].
     pub code: u32,
+    /// What failed. Where Confluent's registry has a fixed text for the error, this is exactly that text, including
+    /// its punctuation, because clients and their tests compare it.
     pub message: String,
+    /// The remedy, and any detail that Confluent's text lacks. Nodes of earlier releases neither send nor read it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub advice: Option<String>,
 }
 
 impl RegistryError {
     pub fn new(code: u32, message: impl Into<String>) -> RegistryError {
-        RegistryError { code, message: message.into() }
+        RegistryError { code, message: message.into(), advice: None }
+    }
+
+    #[must_use]
+    pub fn with_advice(self, advice: impl Into<String>) -> RegistryError {
+        RegistryError { advice: Some(advice.into()), ..self }
     }
 
     pub fn subject_not_found(subject: &str) -> RegistryError {
-        let message = format!("Subject '{subject}' not found. GET /subjects lists the subjects.");
-        RegistryError::new(code::SUBJECT_NOT_FOUND, message)
+        RegistryError::new(code::SUBJECT_NOT_FOUND, format!("Subject '{subject}' not found."))
+            .with_advice("GET /subjects lists the subjects.")
     }
 
     pub fn version_not_found(subject: &str, version: i32) -> RegistryError {
-        let message = format!("Version {version} not found. List the versions of subject '{subject}'.");
-        RegistryError::new(code::VERSION_NOT_FOUND, message)
+        RegistryError::new(code::VERSION_NOT_FOUND, format!("Version {version} not found."))
+            .with_advice(format!("List the versions of subject '{subject}'."))
     }
 
     pub fn config_not_found(subject: &str) -> RegistryError {
-        let message = format!(
-            "Subject '{subject}' does not have subject-level compatibility configured. Pass \
-             defaultToGlobal=true to read the level that applies to it."
-        );
+        let message = format!("Subject '{subject}' does not have subject-level compatibility configured");
         RegistryError::new(code::CONFIG_NOT_FOUND, message)
+            .with_advice("Pass defaultToGlobal=true to read the level that applies to it.")
     }
 
     pub fn mode_not_found(subject: &str) -> RegistryError {
-        let message = format!(
-            "Subject '{subject}' does not have subject-level mode configured. Pass defaultToGlobal=true to \
-             read the mode that applies to it."
-        );
+        let message = format!("Subject '{subject}' does not have subject-level mode configured");
         RegistryError::new(code::MODE_NOT_FOUND, message)
+            .with_advice("Pass defaultToGlobal=true to read the mode that applies to it.")
     }
 
-    pub fn invalid_schema(reason: impl std::fmt::Display) -> RegistryError {
+    pub fn invalid_schema(reason: impl fmt::Display) -> RegistryError {
         RegistryError::new(code::INVALID_SCHEMA, format!("Invalid schema: {reason}"))
     }
+
+    pub fn schema_too_large(advice: String) -> RegistryError {
+        RegistryError::new(code::TOO_LARGE, "Register schema operation failed because schema is too large")
+            .with_advice(advice)
+    }
 }
+
+impl fmt::Display for RegistryError {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.advice {
+            Some(advice) => write!(formatter, "{}. {advice}", self.message.trim_end_matches('.')),
+            None => formatter.write_str(&self.message),
+        }
+    }
+}
+
+impl std::error::Error for RegistryError {}

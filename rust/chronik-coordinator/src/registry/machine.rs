@@ -1,6 +1,6 @@
 //! The state machine on the leader of `__schemas`. It has no timers and parks no requests.
 
-use super::association::{Association, AssociationKey};
+use super::association::{Association, AssociationKey, AssociationType};
 use super::command::{Command, Outcome};
 use super::error::{RegistryError, code};
 use super::record::{Key, Record};
@@ -53,12 +53,10 @@ impl RegistryCoordinator {
         for record in records {
             let bytes = record.stored_bytes();
             if bytes > limits::RECORD_BYTES_MAX {
-                let message = format!(
-                    "Register schema operation failed because schema is too large: it takes {bytes} bytes, and the \
-                     limit is {}. Split it into schemas that refer to each other.",
+                return Err(RegistryError::schema_too_large(format!(
+                    "It takes {bytes} bytes, and the limit is {}. Split it into schemas that refer to each other.",
                     limits::RECORD_BYTES_MAX
-                );
-                return Err(RegistryError::new(code::TOO_LARGE, message));
+                )));
             }
             added += bytes.saturating_sub(self.state.record(&record.key()).stored_bytes());
         }
@@ -69,11 +67,10 @@ impl RegistryCoordinator {
         growth.check_fits(self.state.size_bytes(), added, self.config.state_bytes_max).map_err(|full| {
             self.state_full = Some(full);
             let message = format!(
-                "The registry is full: it holds {} bytes, the request adds {}, and the limit is {}. Delete unused \
-                 subjects permanently.",
+                "The registry is full: it holds {} bytes, the request adds {}, and the limit is {}.",
                 full.bytes, full.added, full.limit
             );
-            RegistryError::new(code::TOO_LARGE, message)
+            RegistryError::new(code::TOO_LARGE, message).with_advice("Delete unused subjects permanently.")
         })
     }
 }
@@ -165,7 +162,9 @@ impl RegistryState {
 
     fn plan_config_deletion(&self, scope: &str) -> Planned {
         if self.own_config(scope).is_none() && !names::is_context(scope) {
-            return Err(RegistryError::config_not_found(scope));
+            return Err(
+                RegistryError::subject_not_found(scope).with_advice("It has no configuration of its own.")
+            );
         }
         let previous = Box::new(self.effective_config(scope));
         Ok((vec![Record::Tombstone(Key::Config(scope.to_owned()))], Outcome::ConfigDeleted(previous)))
@@ -183,8 +182,11 @@ impl RegistryState {
             && !force
             && self.subjects().any(|(name, found)| found.is_live() && is_in_scope(name))
         {
-            let message = "Cannot import since found existing subjects. Delete them, or pass force=true.";
-            return Err(RegistryError::new(code::NOT_PERMITTED, message));
+            return Err(RegistryError::new(
+                code::NOT_PERMITTED,
+                "Cannot import since found existing subjects",
+            )
+            .with_advice("Delete them, or pass force=true."));
         }
         Ok((vec![Record::Mode(scope.to_owned(), mode)], Outcome::Done))
     }
@@ -193,7 +195,9 @@ impl RegistryState {
         let previous = match self.own_mode(scope) {
             Some(mode) => mode,
             None if names::is_context(scope) => self.effective_mode(scope),
-            None => return Err(RegistryError::mode_not_found(scope)),
+            None => {
+                return Err(RegistryError::subject_not_found(scope).with_advice("It has no mode of its own."));
+            }
         };
         Ok((vec![Record::Tombstone(Key::Mode(scope.to_owned()))], Outcome::ModeDeleted(previous)))
     }
@@ -209,11 +213,16 @@ impl RegistryState {
                 && !replace
             {
                 let message = format!(
-                    "An association of this type already exists for resource '{}', with subject '{}'. Replace it \
-                     with PUT, or delete it first.",
-                    key.resource_name, old.subject
+                    "An association of type '{}' already exists for resource '{}'",
+                    match key.association_type {
+                        AssociationType::Key => "key",
+                        AssociationType::Value => "value",
+                    },
+                    key.resource_name
                 );
-                return Err(RegistryError::new(code::ASSOCIATION_EXISTS, message));
+                let advice =
+                    format!("Its subject is '{}'. Replace it with PUT, or delete it first.", old.subject);
+                return Err(RegistryError::new(code::ASSOCIATION_EXISTS, message).with_advice(advice));
             }
             records.push(Record::Association(key.clone(), association.clone()));
         }

@@ -89,6 +89,6 @@ pub fn excerpt(text: &str) -> String {
 }
 
 fn invalid_subject(subject: &str, remedy: &str) -> RegistryError {
-    let message = format!("The specified subject '{}' is not valid. {remedy}", excerpt(subject));
-    RegistryError::new(code::INVALID_SUBJECT, message)
+    let message = format!("The specified subject '{}' is not valid.", excerpt(subject));
+    RegistryError::new(code::INVALID_SUBJECT, message).with_advice(remedy)
 }

@@ -81,10 +81,11 @@ impl<'a> Resolver<'a> {
             self.bytes += version.definition.text.len();
             if self.names.len() > limits::DEPENDENCIES_MAX || self.bytes > limits::DEPENDENCY_BYTES_MAX {
                 return Err(RegistryError::invalid_schema(format_args!(
-                    "it refers to more than {} schemas or {} bytes, directly or indirectly. Use fewer references.",
+                    "it refers to more than {} schemas or {} bytes, directly or indirectly",
                     limits::DEPENDENCIES_MAX,
                     limits::DEPENDENCY_BYTES_MAX
-                )));
+                ))
+                .with_advice("Use fewer references."));
             }
             self.visit(version.context(), &version.definition.references)?;
             self.resolved.push(Dependency { name: reference.name.clone(), version: Arc::clone(version) });
@@ -95,8 +96,9 @@ impl<'a> Resolver<'a> {
 
 fn missing_reference(reference: &Reference) -> RegistryError {
     RegistryError::invalid_schema(format_args!(
-        "No schema reference found for subject \"{}\" and version {}. Register the referenced schema first.",
+        "No schema reference found for subject \"{}\" and version {}",
         names::excerpt(&reference.subject),
         reference.version
     ))
+    .with_advice("Register the referenced schema first.")
 }

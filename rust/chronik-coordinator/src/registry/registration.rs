@@ -34,22 +34,22 @@ impl RegistryState {
     pub fn check_mode_accepts(&self, subject: &str, id: Option<i32>) -> Result<(), RegistryError> {
         self.check_writable(subject)?;
         match (self.effective_mode(subject) == Mode::Import, id) {
-            (true, None) => Err(not_permitted(format!(
-                "Subject {subject} is not in read-write mode. Mode IMPORT requires an id; pass one, or set the \
-                 mode READWRITE."
-            ))),
-            (false, Some(id)) => Err(not_permitted(format!(
-                "Subject {subject} is not in import mode. Omit the id {id}, or set the mode IMPORT."
-            ))),
+            (true, None) => Err(not_permitted(
+                format!("Subject {subject} is not in read-write mode"),
+                "Mode IMPORT requires an id; pass one, or set the mode READWRITE.",
+            )),
+            (false, Some(id)) => Err(not_permitted(
+                format!("Subject {subject} is not in import mode"),
+                format!("Omit the id {id}, or set the mode IMPORT."),
+            )),
             _ => Ok(()),
         }
     }
 
     pub(super) fn check_writable(&self, subject: &str) -> Result<(), RegistryError> {
         if matches!(self.effective_mode(subject), Mode::ReadOnly | Mode::ReadOnlyOverride) {
-            let message =
-                format!("Subject {subject} is in read-only mode. Set the mode READWRITE to change it.");
-            return Err(not_permitted(message));
+            let message = format!("Subject {subject} is in read-only mode");
+            return Err(not_permitted(message, "Set the mode READWRITE to change it."));
         }
         Ok(())
     }
@@ -107,10 +107,10 @@ impl RegistryState {
         let context = names::context_of(&registration.subject);
         if let Some(id) = registration.id {
             return match self.versions_with_id(context, id).next() {
-                Some(other) if other.definition != *definition => Err(not_permitted(format!(
-                    "Overwrite new schema with id {id} is not permitted. Another schema has that id; import into \
-                     another context."
-                ))),
+                Some(other) if other.definition != *definition => Err(not_permitted(
+                    format!("Overwrite new schema with id {id} is not permitted."),
+                    "Another schema has that id; import into another context.",
+                )),
                 _ => Ok(id),
             };
         }
@@ -118,7 +118,7 @@ impl RegistryState {
         match own.or_else(|| self.find_definition(context, definition)) {
             Some(equal) if equal.context() == context => Ok(equal.id),
             _ => self.max_id(context).max(last_skipped_id).checked_add(1).ok_or_else(|| {
-                not_permitted(format!("Context '{context}' has used its highest id. Use another context."))
+                not_permitted(format!("Context '{context}' has used its highest id."), "Use another context.")
             }),
         }
     }
@@ -127,23 +127,26 @@ impl RegistryState {
         let subject = &registration.subject;
         if let (Some(_), Some(number)) = (registration.id, registration.version) {
             return match self.version(subject, number) {
-                Some(other) if other.id != id => Err(not_permitted(format!(
-                    "Version {number} of subject '{subject}' already has id {}. Delete that version permanently \
-                     first.",
-                    other.id
-                ))),
+                Some(other) if other.id != id => Err(not_permitted(
+                    format!("Version {number} of subject '{subject}' already has id {}.", other.id),
+                    "Delete that version permanently first.",
+                )),
                 _ => Ok(number),
             };
         }
         let highest =
             self.subject(subject).and_then(|found| found.latest(true)).map_or(0, |last| last.number);
         let next = highest.checked_add(1).ok_or_else(|| {
-            not_permitted(format!("Subject '{subject}' has used its highest version. Use another subject."))
+            not_permitted(
+                format!("Subject '{subject}' has used its highest version."),
+                "Use another subject.",
+            )
         })?;
         match registration.version {
-            Some(number) if number != next => Err(RegistryError::invalid_schema(format_args!(
-                "Version is not one more than previous version. Pass {next} instead of {number}, or omit it."
-            ))),
+            Some(number) if number != next => {
+                Err(RegistryError::new(code::INVALID_SCHEMA, "Version is not one more than previous version")
+                    .with_advice(format!("Pass {next} instead of {number}, or omit it.")))
+            }
             _ => Ok(next),
         }
     }
@@ -175,6 +178,6 @@ fn registered(version: &Version) -> Outcome {
     Outcome::Registered { id: version.id, version: version.number, guid: version.guid }
 }
 
-fn not_permitted(message: String) -> RegistryError {
-    RegistryError::new(code::NOT_PERMITTED, message)
+fn not_permitted(message: String, advice: impl Into<String>) -> RegistryError {
+    RegistryError::new(code::NOT_PERMITTED, message).with_advice(advice)
 }

@@ -28,7 +28,8 @@ impl Registry {
             broker.schemas().read(deadline_ms).await
         });
         let view = view.await.ok_or_else(unavailable)?.map_err(|error| {
-            let cause = error.message.trim_end_matches('.');
+            let cause = error.to_string();
+            let cause = cause.trim_end_matches('.');
             Status::UNAVAILABLE.with_message(format!("the Schema Registry is unavailable: {cause}"))
         })?;
         Ok(Registry { view, access })

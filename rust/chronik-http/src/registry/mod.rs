@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use chronik_broker::{ForwardedClient, NodeState, RegistryFaults};
+use chronik_coordinator::registry::RegistryError;
 use chronik_registry::Response as RegistryResponse;
 use chronik_registry::limits::REQUEST_TIMEOUT_MS;
 use hyper::body::Incoming;
@@ -26,7 +27,6 @@ use crate::{limits, origin};
 
 const UNAUTHENTICATED: u32 = 40101;
 const FORBIDDEN: u32 = 40301;
-const TOO_LARGE: u32 = 42209;
 const TIMED_OUT: u32 = 50002;
 
 /// Gives `chronik-registry` access to a node.
@@ -70,12 +70,12 @@ impl<'a> Exchange<'a> {
             Ok((client, body)) => {
                 let response = self.serve_with_faults(&client, &body.bytes).await;
                 self.observer.end(response.as_ref());
-                response.map(Response::from)
+                response.map(|response| adapt_to_client(self.request, response))
             }
             Err(rejection) => {
                 self.observer.end(Some(&rejection));
                 // The rest of the body may be unread, so no further request can follow.
-                Some(Response::from(rejection).closing())
+                Some(adapt_to_client(self.request, rejection).closing())
             }
         }
     }
@@ -107,7 +107,8 @@ impl<'a> Exchange<'a> {
         if served.is_some() && error_code.is_some() {
             self.observer.add_step("gets an error from the test after it was served");
         }
-        let injected = error_code.map(|code| RegistryResponse::error(code, "error injected by intercept()"));
+        let injected =
+            error_code.map(|code| RegistryError::new(code, "error injected by intercept()").into());
         injected.or(served).filter(|_| !closes_connection)
     }
 
@@ -126,9 +127,18 @@ impl<'a> Exchange<'a> {
         let served = timeout(limit, chronik_registry::handle(&node, client, &request, REQUEST_TIMEOUT_MS));
         served.await.unwrap_or_else(|_| {
             let id = self.node.state().config.node;
-            RegistryResponse::error(TIMED_OUT, &format!("node {id} did not respond in time; retry later"))
+            RegistryError::new(TIMED_OUT, "Operation timed out")
+                .with_advice(format!("Node {id} did not respond in time. Retry later."))
+                .into()
         })
     }
+}
+
+/// Older releases of Confluent's Java client replace an error that has an unknown field with a parse error, and so lose
+/// its code. They identify themselves only as the JDK's HTTP client.
+fn adapt_to_client(request: &Request, response: RegistryResponse) -> Response {
+    let is_java = request.header("user-agent").is_some_and(|agent| agent.contains("Java/"));
+    Response::from(if is_java { response.without_advice() } else { response })
 }
 
 /// Returns the response to a request that no node has seen, in the registry's format for errors.
@@ -137,18 +147,15 @@ pub(crate) fn reject(error: HttpError) -> Response {
 }
 
 fn to_registry_error(HttpError { status, message }: HttpError) -> RegistryResponse {
-    let code = match status {
-        Status::UNAUTHORIZED => UNAUTHENTICATED,
-        Status::FORBIDDEN => FORBIDDEN,
+    let error = match status {
+        Status::UNAUTHORIZED => RegistryError::new(UNAUTHENTICATED, "Unauthorized").with_advice(message),
+        Status::FORBIDDEN => RegistryError::new(FORBIDDEN, message),
         Status::CONTENT_TOO_LARGE => {
-            return RegistryResponse::error(
-                TOO_LARGE,
-                &format!("{message}; split the schema with references"),
-            );
+            RegistryError::schema_too_large(format!("{message}; split the schema with references"))
         }
-        _ => status.code().into(),
+        _ => RegistryError::new(status.code().into(), message),
     };
-    RegistryResponse::error(code, &message)
+    error.into()
 }
 
 /// Returns the topic of the subject that a request names: `T` for `T-key` and `T-value`, in any context, and

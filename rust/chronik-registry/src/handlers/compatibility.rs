@@ -98,8 +98,10 @@ impl Session<'_> {
             let (draft, earlier) = self.view.with(|state| {
                 let earlier = match state.find_version(subject, number, false) {
                     Ok(version) => Some(Arc::clone(version)),
-                    Err(_) if number.is_none() => None,
-                    Err(error) => return Err(error),
+                    Err(_) => match number {
+                        Some(number) => return Err(RegistryError::version_not_found(subject, number)),
+                        None => None,
+                    },
                 };
                 Ok((self.draft_to_check(state, subject, request)?, earlier))
             })?;
@@ -123,7 +125,7 @@ impl Session<'_> {
     fn render_check(&self, result: Result<Vec<String>, RegistryError>) -> Result<Response, RegistryError> {
         let is_verbose = self.parameters.flag("verbose");
         let messages = match result {
-            Err(error) if is_verbose && error.code == code::INVALID_SCHEMA => vec![error.message],
+            Err(error) if is_verbose && error.code == code::INVALID_SCHEMA => vec![error.to_string()],
             result => result?,
         };
         let mut response = json!({"is_compatible": messages.is_empty()});

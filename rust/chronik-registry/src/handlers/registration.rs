@@ -49,11 +49,11 @@ impl Session<'_> {
         let reasons = self.incompatibilities(&candidate, &earlier).await?;
         if !reasons.is_empty() {
             let message = format!(
-                "Schema being registered is incompatible with an earlier schema for subject \"{subject}\", details: \
-                 [{}]. Change the schema, or the compatibility level of the subject.",
-                reasons.join("; ")
+                "Schema being registered is incompatible with an earlier schema for subject \"{subject}\", details: [{}]",
+                reasons.join(", ")
             );
-            return Err(RegistryError::new(code::INCOMPATIBLE_SCHEMA, message));
+            return Err(RegistryError::new(code::INCOMPATIBLE_SCHEMA, message)
+                .with_advice("Change the schema, or the compatibility level of the subject."));
         }
         let registration = candidate.to_registration();
         let fingerprint = registration.fingerprint;
@@ -81,8 +81,8 @@ impl Session<'_> {
             Draft::new(state, &self.access, (subject, request), normalize)
         })?;
         let version = draft.parse()?.look_up(self, include_deleted).ok_or_else(|| {
-            let message = format!("Schema not found. Register it under subject '{subject}' first.");
-            RegistryError::new(code::SCHEMA_NOT_FOUND, message)
+            RegistryError::new(code::SCHEMA_NOT_FOUND, "Schema not found")
+                .with_advice(format!("Register it under subject '{subject}' first."))
         })?;
         self.render_version(&version)
     }

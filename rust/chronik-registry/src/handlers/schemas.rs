@@ -64,10 +64,8 @@ impl Session<'_> {
         let mut uses = uses.peekable();
         uses.peek().ok_or_else(|| not_found(&id))?;
         uses.find(|used| self.access.may_read_version(state, used)).cloned().ok_or_else(|| {
-            let message = format!(
-                "Access to schema {id} is denied. Add an ACL that allows Describe on a topic that uses it."
-            );
-            RegistryError::new(code::FORBIDDEN, message)
+            RegistryError::new(code::FORBIDDEN, format!("User is denied operation Read on Schema: {id}"))
+                .with_advice("Add an ACL that allows Describe on a topic that uses it.")
         })
     }
 
@@ -83,8 +81,6 @@ impl Session<'_> {
 }
 
 fn not_found(id: impl Display) -> RegistryError {
-    let message = format!(
-        "Schema {id} not found. It was deleted permanently, or belongs to another context or registry."
-    );
-    RegistryError::new(code::SCHEMA_NOT_FOUND, message)
+    RegistryError::new(code::SCHEMA_NOT_FOUND, format!("Schema {id} not found"))
+        .with_advice("It was deleted permanently, or belongs to another context or registry.")
 }

@@ -92,9 +92,8 @@ impl Session<'_> {
                 .map(|found| found.versions().rfind(matches).cloned())
         })?;
         let version = found.ok_or_else(|| {
-            let message =
-                format!("Schema not found. No version of subject '{subject}' has these metadata properties.");
-            RegistryError::new(code::SCHEMA_NOT_FOUND, message)
+            RegistryError::new(code::SCHEMA_NOT_FOUND, "Schema not found")
+                .with_advice(format!("No version of subject '{subject}' has these metadata properties."))
         })?;
         self.render_version(&version)
     }

@@ -63,7 +63,7 @@ impl SubjectAccess {
     /// 40301.
     pub fn authorize(&self, operation: Operation, scope: &str) -> Result<(), RegistryError> {
         let (kind, name) = resource_of(scope);
-        self.authorize_resource(operation, kind, name)
+        self.authorize_resource(operation, (kind, name), scope)
     }
 
     /// Authorizes an operation on a topic, and logs a denial.
@@ -71,7 +71,7 @@ impl SubjectAccess {
     /// # Errors
     /// 40301.
     pub fn authorize_topic(&self, operation: Operation, topic: &str) -> Result<(), RegistryError> {
-        self.authorize_resource(operation, ResourceType::Topic, topic)
+        self.authorize_resource(operation, (ResourceType::Topic, topic), topic)
     }
 
     /// Whether the client may describe a topic. A denial is not logged.
@@ -82,19 +82,30 @@ impl SubjectAccess {
     fn authorize_resource(
         &self,
         operation: Operation,
-        kind: ResourceType,
-        name: &str,
+        (kind, name): (ResourceType, &str),
+        subject: &str,
     ) -> Result<(), RegistryError> {
         self.permissions.authorize(operation, kind, name).map_err(|_| {
-            let resource = match kind {
-                ResourceType::Topic => format!("topic '{}'", names::excerpt(name)),
-                _ => "the cluster".to_owned(),
+            let confluent_name = match operation {
+                Operation::Write => "Write",
+                Operation::Delete => "Delete",
+                Operation::AlterConfigs => "WriteCompatibility",
+                _ => "Read",
             };
-            let message = format!(
-                "{} is denied operation {operation:?} on {resource}. Add an ACL that allows it.",
+            let (message, resource) = match kind {
+                ResourceType::Topic => (
+                    format!(
+                        "User is denied operation {confluent_name} on Subject: {}",
+                        names::excerpt(subject)
+                    ),
+                    format!("topic '{}'", names::excerpt(name)),
+                ),
+                _ => ("User is denied operation on this server.".to_owned(), "the cluster".to_owned()),
+            };
+            RegistryError::new(code::FORBIDDEN, message).with_advice(format!(
+                "Add an ACL that allows {} the operation {operation:?} on {resource}.",
                 self.principal
-            );
-            RegistryError::new(code::FORBIDDEN, message)
+            ))
         })
     }
 }

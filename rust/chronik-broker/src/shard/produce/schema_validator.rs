@@ -139,6 +139,6 @@ impl RequestValidation<'_> {
 /// Every client retries NOT_ENOUGH_REPLICAS, and knows that the batch was not appended. Kafka uses it in the same way
 /// when it cannot verify a transaction.
 fn registry_unavailable(error: &RegistryError) -> BatchRejection {
-    let message = format!("Unable to read the Schema Registry to validate the records. {}", error.message);
+    let message = format!("Unable to read the Schema Registry to validate the records. {error}");
     BatchRejection { message: Some(message), ..ErrorCode::NOT_ENOUGH_REPLICAS.into() }
 }

@@ -285,11 +285,9 @@ impl RegistryClient {
         Err(match self.coordinators.leader_of(KEY) {
             Some(leader) => RegistryError::new(
                 code::LEADER_UNREACHABLE,
-                format!(
-                    "Error while forwarding the request to the leader: node {leader} did not serve it in time. Retry, \
-                     or use another node."
-                ),
-            ),
+                "Error while forwarding the request to the leader",
+            )
+            .with_advice(format!("Node {leader} did not serve it in time. Retry, or use another node.")),
             None => self.no_leader_error(),
         })
     }
@@ -306,29 +304,26 @@ impl RegistryClient {
         if error.kind == GateErrorKind::NoLeader {
             return self.no_leader_error();
         }
-        let message = format!(
-            "Operation timed out: node {} cannot confirm that its schemas are up to date. Retry, or use another node.",
+        RegistryError::new(code::TIMED_OUT, "Operation timed out").with_advice(format!(
+            "Node {} cannot confirm that its schemas are up to date. Retry, or use another node.",
             self.config.node
-        );
-        RegistryError::new(code::TIMED_OUT, message)
+        ))
     }
 
     fn no_leader_error(&self) -> RegistryError {
-        let message = format!(
-            "Leader not known: node {} cannot reach a majority of the nodes. Retry, or use another node.",
+        RegistryError::new(code::NO_LEADER, "Leader not known.").with_advice(format!(
+            "Node {} cannot reach a majority of the nodes. Retry, or use another node.",
             self.config.node
-        );
-        RegistryError::new(code::NO_LEADER, message)
+        ))
     }
 
     fn stopping_error(&self) -> RegistryError {
-        let message = format!("Node {} is stopping. Use another node.", self.config.node);
-        RegistryError::new(code::LEADER_UNREACHABLE, message)
+        let message = format!("Node {} is stopping.", self.config.node);
+        RegistryError::new(code::LEADER_UNREACHABLE, message).with_advice("Use another node.")
     }
 }
 
 fn write_timeout_error() -> RegistryError {
-    let message =
-        "Operation timed out: the change was not confirmed, but may still take effect. Check it, then retry.";
-    RegistryError::new(code::TIMED_OUT, message)
+    RegistryError::new(code::TIMED_OUT, "Operation timed out")
+        .with_advice("The change was not confirmed, but may still take effect. Check it, then retry.")
 }
