@@ -326,6 +326,7 @@ def test_alias_stands_for_another_subject(registry):
     registry.register("old", V1)
     assert (registry.get("/subjects"), registry.get("/subjects/old/versions/1")["subject"]) == (["new"], "new")
     assert registry.get("/config/old") == {"alias": "new", "compatibilityLevel": "BACKWARD"}
+    assert [registry.get(f"/schemas{query}")[0].get("aliases") for query in ("", "?aliases=true")] == [None, ["old"]]
     registry.ok("PUT", "/config/old", alias="")
     assert registry.code("GET", "/subjects/old/versions") == 40401
 

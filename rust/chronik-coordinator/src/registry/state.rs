@@ -259,6 +259,11 @@ impl RegistryState {
         }
     }
 
+    /// Returns the subjects that are aliases, ordered by name.
+    pub fn aliases(&self) -> impl Iterator<Item = &str> {
+        self.configs.iter().filter(|(_, config)| config.alias.is_some()).map(|(scope, _)| scope.as_str())
+    }
+
     /// Returns the mode that is set on the scope itself.
     pub fn own_mode(&self, scope: &str) -> Option<Mode> {
         self.modes.get(scope).copied()

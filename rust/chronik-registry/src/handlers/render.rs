@@ -26,6 +26,8 @@ pub(super) struct SchemaJson<'a> {
     schema: Cow<'a, str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     max_id: Option<i32>,
+    #[serde(skip_serializing_if = "<[String]>::is_empty")]
+    pub(super) aliases: &'a [String],
 }
 
 #[derive(Serialize)]
@@ -66,6 +68,7 @@ impl Session<'_> {
             rule_set: definition.rule_set.as_ref(),
             schema: self.formatted_text(version)?,
             max_id: None,
+            aliases: &[],
         })
     }
 

@@ -1,6 +1,6 @@
 //! Lists, reads and deletes subjects and their versions.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use chronik_broker::security::Operation;
@@ -36,8 +36,26 @@ impl Session<'_> {
             });
             self.parameters.page(versions.cloned())
         })?;
-        let rendered = versions.iter().map(|version| self.version_json(version));
-        Ok(Response::json(&rendered.collect::<Result<Vec<_>, _>>()?))
+        let aliases = self.requested_aliases();
+        let rendered = versions.iter().map(|version| {
+            let mut json = self.version_json(version)?;
+            json.aliases = aliases.get(&*version.subject).map_or(&[], Vec::as_slice);
+            Ok(json)
+        });
+        Ok(Response::json(&rendered.collect::<Result<Vec<_>, RegistryError>>()?))
+    }
+
+    /// With `aliases=true`, returns the aliases that the client may read, by their target. No other route lists them.
+    fn requested_aliases(&self) -> BTreeMap<String, Vec<String>> {
+        let mut by_target: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        if self.parameters.flag("aliases") {
+            self.view.with(|state| {
+                for alias in state.aliases().filter(|alias| self.access.may_read(alias)) {
+                    by_target.entry(state.resolve_alias(alias)).or_default().push(alias.to_owned());
+                }
+            });
+        }
+        by_target
     }
 
     pub(super) fn list_versions(&self, subject: &str) -> Result<Response, RegistryError> {
