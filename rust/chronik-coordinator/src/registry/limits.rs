@@ -20,3 +20,11 @@ pub const QUOTED_CHARS_MAX: usize = 256;
 /// Number of schema ids that a recovered or restored cluster skips in each context, because the lost cluster may have
 /// assigned them.
 pub const LOST_IDS_MAX: i32 = 1_000_000;
+/// The highest id that a client may import without AlterConfigs on the cluster. A billion ids remain above it.
+pub const UNRESERVED_ID_MAX: i32 = 1 << 30;
+/// Size of the registry from which only small topics may grow without AlterConfigs on the cluster.
+pub const UNRESERVED_BYTES_MAX: usize = 48 << 20;
+/// Size of the versions, settings and associations of a topic below which it counts as small.
+pub const SMALL_TOPIC_BYTES_MAX: usize = 4 << 20;
+/// Number of contexts, including deleted ones, from which a new one needs AlterConfigs on the cluster.
+pub const UNRESERVED_CONTEXTS_MAX: usize = 1_000;

@@ -3,12 +3,14 @@
 use super::association::{Association, AssociationKey, AssociationType};
 use super::command::{Command, Outcome};
 use super::error::{RegistryError, code};
-use super::record::{Key, Record};
+use super::record::{Key, Record, stored_bytes};
 use super::settings::{Config, Mode};
 use super::state::RegistryState;
 use super::{limits, names};
 use crate::capacity::{Growth, StateFull};
-use crate::coordinator::{Coordinator, CoordinatorBatch, Inputs, OpenTransaction, Output, RequestId};
+use crate::coordinator::{
+    Coordinator, CoordinatorBatch, CoordinatorRecord, Inputs, OpenTransaction, Output, RequestId,
+};
 
 type Planned = Result<(Vec<Record>, Outcome), RegistryError>;
 
@@ -48,17 +50,26 @@ impl RegistryCoordinator {
         }
     }
 
-    fn check_size(&mut self, command: &Command, records: &[Record]) -> Result<(), RegistryError> {
+    /// Applies a command to the coordinator's state, and returns the records to append.
+    fn execute(&mut self, command: &Command) -> Result<(Vec<CoordinatorRecord>, Outcome), RegistryError> {
+        let (records, outcome) = self.state.plan(command, self.config.last_skipped_id)?;
+        let encoded: Vec<CoordinatorRecord> = records.iter().map(Record::encode).collect();
+        let sized: Vec<_> = records.into_iter().zip(encoded.iter().map(stored_bytes)).collect();
+        self.check_size(command, &sized)?;
+        sized.into_iter().for_each(|(record, bytes)| self.state.put(record, bytes));
+        Ok((encoded, outcome))
+    }
+
+    fn check_size(&mut self, command: &Command, records: &[(Record, usize)]) -> Result<(), RegistryError> {
         let mut added = 0;
-        for record in records {
-            let bytes = record.stored_bytes();
+        for &(ref record, bytes) in records {
             if bytes > limits::RECORD_BYTES_MAX {
                 return Err(RegistryError::schema_too_large(format!(
                     "It takes {bytes} bytes, and the limit is {}. Split it into schemas that refer to each other.",
                     limits::RECORD_BYTES_MAX
                 )));
             }
-            added += bytes.saturating_sub(self.state.record(&record.key()).stored_bytes());
+            added += bytes.saturating_sub(self.state.usage.of_record(&record.key()));
         }
         // A full registry must still be able to leave a read-only mode, so that schemas can be deleted.
         let is_replacement =
@@ -86,15 +97,12 @@ impl Coordinator for RegistryCoordinator {
     }
 
     fn handle(&mut self, request_id: RequestId, command: Command, _: Inputs) -> Output<Self::Reply> {
-        let planned = self.state.plan(&command, self.config.last_skipped_id);
-        match planned.and_then(|planned| self.check_size(&command, &planned.0).map(|()| planned)) {
+        match self.execute(&command) {
             Ok((records, outcome)) => {
                 let mut output = Output::from_reply(request_id, Ok(outcome));
                 if !records.is_empty() {
-                    let encoded = records.iter().map(Record::encode).collect();
-                    output.batches.push(CoordinatorBatch { records: encoded, transaction: None });
+                    output.batches.push(CoordinatorBatch { records, transaction: None });
                 }
-                records.into_iter().for_each(|record| self.state.put(record));
                 output
             }
             Err(error) => Output::from_reply(request_id, Err(error)),

@@ -6,7 +6,7 @@
 //!
 //! Parsing and comparing schemas can take long, so a registration is optimistic:
 //!
-//! 1. The node that serves the request reads the subject through the read gate, and checks compatibility on its own
+//! 1. The node that serves the request reads the subject through the read gate, and checks compatibility on a worker
 //!    thread.
 //! 2. It sends the coordinator a [`Registration`] with the [`Basis`] on which that check rested.
 //! 3. If the basis is unchanged, the coordinator assigns the id and version and appends one batch. Otherwise it replies
@@ -26,12 +26,14 @@ pub mod names;
 mod record;
 mod references;
 mod registration;
+mod reserves;
 mod schema;
 mod settings;
 mod snapshot;
 mod state;
 #[cfg(test)]
 mod tests;
+mod usage;
 
 pub use association::{Association, AssociationKey, AssociationType};
 pub use command::{Basis, Command, Outcome, Registration};

@@ -37,6 +37,13 @@ pub fn qualify(context: &str, subject: &str) -> String {
     }
 }
 
+/// Returns the topic that a subject belongs to: `T` for `T-key` and `T-value` in any context, and otherwise the subject's
+/// own name. A whole context has none.
+pub fn topic_of(scope: &str) -> Option<&str> {
+    let name = Some(split(scope).1).filter(|name| !name.is_empty())?;
+    name.strip_suffix("-value").or_else(|| name.strip_suffix("-key")).or(Some(name))
+}
+
 /// Whether a scope is a whole context, or all contexts, instead of one subject.
 pub fn is_context(scope: &str) -> bool {
     split(scope).1.is_empty()

@@ -121,11 +121,6 @@ impl Record {
         }
     }
 
-    /// Returns the bytes that the record contributes to the size of the state.
-    pub(crate) fn stored_bytes(&self) -> usize {
-        if matches!(self, Record::Tombstone(_)) { 0 } else { self.encode().size_bytes() }
-    }
-
     pub(crate) fn encode(&self) -> CoordinatorRecord {
         let value = match self {
             Record::Version(version) => Some(to_json(&VersionJson::from_version(version))),
@@ -184,6 +179,11 @@ impl VersionJson<'_> {
         let (id, guid, fingerprint) = (self.id, self.guid, self.fingerprint);
         Version { subject, number, id, guid, fingerprint, definition, is_deleted: self.deleted }
     }
+}
+
+/// Returns the bytes that a record contributes to the size of the state.
+pub(super) fn stored_bytes(record: &CoordinatorRecord) -> usize {
+    if record.value.is_some() { record.size_bytes() } else { 0 }
 }
 
 fn to_json(value: &impl Serialize) -> Bytes {

@@ -11,7 +11,7 @@ use chronik_wire::codec::{DecodeError, Reader};
 use chronik_wire::types::Offset;
 
 use super::limits;
-use super::record::{Key, Record};
+use super::record::{Key, Record, stored_bytes};
 use super::state::{History, RegistryState};
 use crate::coordinator::{CoordinatorRecord, CoordinatorState, OpenTransaction};
 
@@ -26,7 +26,7 @@ impl CoordinatorState for RegistryState {
         _timestamp_ms: i64,
         _transaction: Option<OpenTransaction>,
     ) -> Result<(), DecodeError> {
-        let record = Record::decode(record)?;
+        let (record, bytes) = (Record::decode(record)?, stored_bytes(record));
         let history = &mut self.history;
         history.end = offset.0.saturating_add(1);
         history.recent.push_back((offset.0, record.key()));
@@ -35,7 +35,7 @@ impl CoordinatorState for RegistryState {
         {
             history.start = forgotten.saturating_add(1);
         }
-        self.put(record);
+        self.put(record, bytes);
         Ok(())
     }
 
@@ -81,12 +81,13 @@ impl RegistryState {
         let mut records = Vec::new();
         while reader.remaining() > 0 {
             let key = read_bytes(&mut reader)?.unwrap_or_default();
-            records.push(Record::decode(&CoordinatorRecord { key, value: read_bytes(&mut reader)? })?);
+            let encoded = CoordinatorRecord { key, value: read_bytes(&mut reader)? };
+            records.push((Record::decode(&encoded)?, stored_bytes(&encoded)));
         }
         if kind == KIND_COMPLETE {
             *self = RegistryState::default();
         }
-        records.into_iter().for_each(|record| self.put(record));
+        records.into_iter().for_each(|(record, bytes)| self.put(record, bytes));
         self.history = History { start: end, end, ..History::default() };
         Ok(())
     }

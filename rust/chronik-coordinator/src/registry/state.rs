@@ -13,6 +13,7 @@ use super::names::{self, DEFAULT_CONTEXT, GLOBAL_SCOPE};
 use super::record::{Context, Key, Record};
 use super::schema::{Definition, Guid, Version};
 use super::settings::{Config, Mode};
+use super::usage::Usage;
 use crate::coordinator::CoordinatorRecord;
 
 /// The versions of one subject. There is at least one, which may be soft-deleted.
@@ -83,7 +84,7 @@ pub struct RegistryState {
     by_definition: Index<Arc<Definition>>,
     /// The referring versions, by the subject and version that they refer to.
     by_reference: Index<(Arc<str>, i32)>,
-    bytes: usize,
+    pub(super) usage: Usage,
     pub(super) history: History,
 }
 
@@ -105,7 +106,7 @@ impl RegistryState {
 
     /// Returns the size of the current records, in bytes.
     pub fn size_bytes(&self) -> usize {
-        self.bytes
+        self.usage.total()
     }
 
     /// Returns the subjects of all contexts, ordered by name, including soft-deleted ones.
@@ -181,6 +182,20 @@ impl RegistryState {
         self.by_guid.all(guid)
     }
 
+    /// Returns the versions of one subject that use a schema, including soft-deleted ones.
+    pub fn subject_versions_with_guid<'a>(
+        &'a self,
+        subject: &str,
+        guid: Guid,
+    ) -> impl Iterator<Item = &'a Arc<Version>> + use<'a> {
+        self.by_guid.in_subject(guid, subject)
+    }
+
+    /// Returns a version that uses a schema, in `context` or else in any context.
+    pub fn find_by_guid(&self, guid: Guid, context: &str) -> Option<&Arc<Version>> {
+        self.by_guid.in_context(guid, context).next().or_else(|| self.versions_with_guid(guid).next())
+    }
+
     /// Returns the versions of a subject whose normalized text has this digest, in ascending order.
     pub fn versions_with_fingerprint<'a>(
         &'a self,
@@ -219,6 +234,11 @@ impl RegistryState {
         let others =
             self.contexts.iter().filter(|(name, context)| !context.deleted && *name != DEFAULT_CONTEXT);
         std::iter::once(DEFAULT_CONTEXT).chain(others.map(|(name, _)| name.as_str()))
+    }
+
+    /// Returns the number of contexts that have ever had a schema.
+    pub(super) fn contexts_ever_used(&self) -> usize {
+        self.contexts.len()
     }
 
     /// Returns the highest id that a context has ever had, or 0.
@@ -323,10 +343,10 @@ impl RegistryState {
     }
 
     /// Replaces the value of the record's key. It validates nothing, so that the result does not depend on the order in
-    /// which different keys are applied.
-    pub(super) fn put(&mut self, record: Record) {
+    /// which different keys are applied. `bytes` is the stored size of the record.
+    pub(super) fn put(&mut self, record: Record, bytes: usize) {
         let replaced = self.record(&record.key());
-        self.bytes = self.bytes + record.stored_bytes() - replaced.stored_bytes();
+        self.usage.set(record.key(), bytes);
         match replaced {
             Record::Version(version) => self.set_version(&version, false),
             Record::Config(scope, _) => drop(self.configs.remove(&scope)),

@@ -222,6 +222,40 @@ fn full_registry_rejects_growth_but_can_be_emptied() {
 }
 
 #[test]
+fn last_part_of_the_space_is_reserved_for_small_topics() {
+    let mut registry = Registry::new();
+    for subject in ["large-key", ":.team:large-value", "small-value"] {
+        registry.register(subject, "x").unwrap();
+    }
+    let mut state = registry.replica.clone();
+    let rejects = |state: &RegistryState, subject| {
+        let registration = Command::Register(registry.prepare(subject, "y", &[]).unwrap());
+        [registration, set_level(subject, Compatibility::Full), set_mode(subject, Mode::Import)]
+            .map(|command| state.check_reserves(&command).is_err())
+    };
+    state.usage.set(Key::Version(":.team:large-value".into(), 1), limits::SMALL_TOPIC_BYTES_MAX);
+    assert_eq!(rejects(&state, "large-key"), [false; 3]);
+    state.usage.set(Key::Config(String::new()), limits::UNRESERVED_BYTES_MAX);
+    assert_eq!(rejects(&state, "large-key"), [true; 3]);
+    assert_eq!(rejects(&state, "small-value"), [false; 3]);
+    state.put(Record::Tombstone(Key::Version(":.team:large-value".into(), 1)), 0);
+    assert_eq!(rejects(&state, "large-key"), [false; 3]);
+}
+
+#[test]
+fn further_contexts_are_reserved() {
+    let (registry, mut state) = (Registry::new(), RegistryState::default());
+    let accepts = |state: &RegistryState, subject| {
+        state.check_reserves(&Command::Register(registry.prepare(subject, "x", &[]).unwrap())).is_ok()
+    };
+    for number in 0..limits::UNRESERVED_CONTEXTS_MAX {
+        assert!(accepts(&state, ":.new:a"));
+        state.put(Record::Context(format!(".c{number}"), record::Context { max_id: 1, deleted: true }), 1);
+    }
+    assert_eq!([":.new:a", ":.c0:a", "a"].map(|subject| accepts(&state, subject)), [false, true, true]);
+}
+
+#[test]
 fn chain_of_references_is_bounded() {
     let mut registry = Registry::new();
     registry.register("a", "x").unwrap();

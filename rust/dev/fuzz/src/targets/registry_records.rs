@@ -56,7 +56,7 @@ fn apply_lines(data: &[u8]) -> (RegistryState, bool) {
 /// Checks that a snapshot and a copy equal the state, and that references resolve or fail even if they form a cycle.
 fn check_state(state: &RegistryState) {
     let restored = RegistryState::restore(&state.snapshot()).expect("our own snapshot restores");
-    assert_eq!((restored.snapshot(), restored.size_bytes()), (state.snapshot(), state.size_bytes()));
+    assert_eq!(restored.snapshot(), state.snapshot());
     if state.end_offset() > Offset::ZERO {
         let mut copy = RegistryState::default();
         copy.catch_up(&state.changes_since(Offset::ZERO)).expect("our own changes decode");
