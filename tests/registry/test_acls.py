@@ -91,3 +91,13 @@ def test_references_of_a_readable_schema_are_readable_but_grant_nothing_else(use
     writer.ok("POST", path, schema=ORDER, references=reference("item"))
     users["owner"].ok("PUT", "/config/orders", alias=":.hr:salaries-value")
     assert reader.code("GET", "/subjects/orders/versions/1") == FORBIDDEN
+
+
+def test_highest_ids_need_a_permission_on_the_cluster(users):
+    writer, admin = users["writer"], users["admin"]
+    users["owner"].ok("PUT", "/mode/orders-key", mode="IMPORT")
+    for schema_id in (2**30 + 1, 2**31 - 1):
+        assert writer.code("POST", "/subjects/orders-key/versions", schema='"int"', id=schema_id) == FORBIDDEN
+    assert writer.register("orders-key", '"int"', id=2**30) == (2**30, 1)
+    assert admin.register("other", '"long"') == (2**30 + 1, 1)
+    assert admin.register("orders-key", '"float"', id=2**30 + 5) == (2**30 + 5, 2)

@@ -46,6 +46,7 @@ pub use state::cluster::view::{ClusterView, HeartbeatOutcome, Leadership};
 pub use state::config::BrokerConfig;
 pub use state::connection::{CloseReason, Connection, RequestClass};
 pub use state::counters::BrokerCounters;
+pub use state::fair_budget::{FairBudget, Reservation};
 pub use state::hosts::{HostReply, HostTask, Hosts, ShardGone, ShardSender};
 pub use state::interception::delay::Delays;
 /// Requests that wait for a decision of the test process.
@@ -78,5 +79,5 @@ pub mod schemas {
     pub use crate::shard::schemas::client::RegistryClient;
     pub use crate::shard::schemas::view::{FoundSchema, RegistryView};
     pub use crate::state::schemas::node::NodeSchemas;
-    pub use crate::state::schemas::parsed::SchemaSource;
+    pub use crate::state::schemas::source::SchemaSource;
 }

@@ -131,16 +131,21 @@ pub const COORDINATOR_RETRY_MS: u64 = 50;
 /// Time after which a read or a registration that another node has not responded to is sent again. It allows for the
 /// transfer of the whole Schema Registry to a node without a replica.
 pub const REGISTRY_RESEND_MS: u64 = 2_000;
-/// Maximum bytes of schema text whose parsed form one node caches; the oldest schemas are evicted.
-pub const PARSED_SCHEMA_BYTES_MAX: usize = 2 << 20;
-/// Bytes that each schema counts in addition to its text toward [`PARSED_SCHEMA_BYTES_MAX`].
-pub const PARSED_SCHEMA_OVERHEAD_BYTES: usize = 2 << 10;
+/// Maximum memory of the parsed schemas that one node caches; the least recently used are evicted.
+pub const PARSED_SCHEMA_BYTES_MAX: usize = 128 << 20;
+/// Bytes that a cache entry counts toward [`PARSED_SCHEMA_BYTES_MAX`] for the schema and for each dependency, in addition
+/// to the parsed form.
+pub const PARSED_SCHEMA_OVERHEAD_BYTES: usize = 512;
 /// Time for which a read of the Schema Registry lets produced records pass. A permanently deleted schema can be
 /// accepted for this long.
 pub const SCHEMA_VIEW_AGE_MS_MAX: u64 = 1_000;
 /// Maximum schemas that the validation of one batch holds for its keys, and for its values. Beyond that, it looks them
 /// up again.
 pub const SCHEMAS_CACHED_PER_BATCH_MAX: usize = 32;
+/// Maximum batches that a shard validates concurrently with parsed schemas, and separately by ids alone.
+pub const VALIDATIONS_MAX: usize = 6;
+/// The share of one topic in [`VALIDATIONS_MAX`].
+pub const VALIDATIONS_PER_TOPIC_MAX: usize = 2;
 /// Timeout for all share coordinator calls that one share group request needs.
 pub const SHARE_STATE_MS: u64 = 5_000;
 /// Maximum concurrent calls to share coordinators or partition leaders for one share group request.

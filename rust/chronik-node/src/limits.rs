@@ -212,8 +212,9 @@ pub const NODES_MAX: usize = 64;
 pub const SHARD_EVENTS_MAX: usize = 100_000;
 /// The interval at which a server checks that its shards run. It is a quarter of the shortest disk stall timeout.
 pub const WATCHDOG_INTERVAL: Duration = Duration::from_millis(250);
-/// The maximum number of threads that run blocking work, such as disk reads, for one shard.
-pub const DISK_READERS_MAX: usize = 8;
+/// The maximum number of threads that run blocking work for one shard. Eight remain for disk reads while both queues
+/// of schema validation are full.
+pub const BLOCKING_THREADS_MAX: usize = 8 + 2 * chronik_broker::limits::VALIDATIONS_MAX;
 /// The size that a shard's log caches must have reached for their memory to be returned to the operating system
 /// after they shrink.
 pub const RETURNED_CACHE_BYTES_MIN: usize = 4 << 20;
@@ -313,7 +314,7 @@ pub const HTTP_CONNECTIONS_MAX: usize = 64;
 pub const REGISTRY_CONNECTIONS_MAX: usize = 1_024;
 /// A port of the Schema Registry may use at most the process's file descriptor limit divided by this number.
 pub const REGISTRY_DESCRIPTORS_DIVISOR: usize = 8;
-/// The stack size of an HTTP thread, on which nested schemas are parsed and compared recursively.
+/// The stack size of an HTTP thread and its workers, on which nested schemas are parsed and compared recursively.
 pub const HTTP_STACK_BYTES: usize = 8 << 20;
 /// The minimum time for which an HTTP connection is served before it can be evicted.
 pub const HTTP_CONNECTION_TIME_MIN: Duration = Duration::from_millis(500);

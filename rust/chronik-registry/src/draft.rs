@@ -92,8 +92,8 @@ impl<'a> Draft<'a> {
         Ok(Draft { subject, request, basis, source, normalize })
     }
 
-    pub(crate) fn parse(self) -> Result<Candidate<'a>, RegistryError> {
-        let schema = self.source.parse().map_err(RegistryError::invalid_schema)?;
+    pub(crate) fn parse(self, session: &Session<'_>) -> Result<Candidate<'a>, RegistryError> {
+        let schema = self.source.parse(session.imports()).map_err(RegistryError::invalid_schema)?;
         let normalized = schema.normalized_text();
         let fingerprint = finish(Md5::new_with_prefix(&normalized));
         let mut definition = Definition::clone(self.source.definition());

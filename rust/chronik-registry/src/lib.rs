@@ -29,7 +29,7 @@ pub use response::Response;
 pub use session::Node;
 
 /// Serves one request, authorized with the ACLs of `client`. Responds with a 5xx error if the node cannot confirm its
-/// state, or a change, within `timeout_ms`. The future can be dropped at any time.
+/// state, or a change, within `timeout_ms` of waiting. The future can be dropped at any time.
 ///
 /// The timeout runs on the node's shard. If that shard may be paused, the caller needs a timeout of its own.
 pub async fn handle(
@@ -57,6 +57,12 @@ async fn respond(
         Err(error) => Err(error),
     };
     Response { content_type: request.response_media_type(), ..result.unwrap_or_else(Response::from) }
+}
+
+/// Whether a request reads one stored schema or setting. Any other request may parse schemas or scan the registry, and so
+/// should not share a thread with these.
+pub fn is_lookup(request: &Request<'_>) -> bool {
+    request.body.is_empty() && route::Call::parse(request).is_ok_and(|call| call.is_lookup())
 }
 
 /// Returns the error response for a request that [`handle`] rejects without reading the registry.

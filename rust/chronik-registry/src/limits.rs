@@ -2,7 +2,8 @@
 
 /// Maximum size of a request body, in bytes.
 pub const BODY_BYTES_MAX: usize = 1 << 20;
-/// Time after which a request fails with a 5xx error if the node cannot confirm its state or the change.
+/// Time that a request may wait, in total, for the node to confirm its state and the change. It then fails with a 5xx
+/// error.
 pub const REQUEST_TIMEOUT_MS: u64 = 5_000;
 /// Maximum number of query parameters of a request.
 pub const PARAMETERS_MAX: usize = 128;

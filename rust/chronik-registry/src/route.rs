@@ -67,6 +67,21 @@ pub(crate) enum SchemaPart {
 }
 
 impl Call {
+    pub(crate) fn is_lookup(&self) -> bool {
+        let reads_one_item = matches!(
+            self.route,
+            Route::Root
+                | Route::SchemaTypes
+                | Route::SchemaById(_, SchemaPart::Definition | SchemaPart::Text)
+                | Route::SchemaByGuid(_)
+                | Route::Subject(_, SubjectRoute::Version(_) | SubjectRoute::VersionText(_))
+                | Route::GetConfig(_)
+                | Route::GetMode(_)
+        );
+        // Another format needs the parsed schema.
+        reads_one_item && self.parameters.get("format").is_none_or(str::is_empty)
+    }
+
     pub(crate) fn parse(request: &Request<'_>) -> Result<Call, RegistryError> {
         let segments = request.segments()?;
         let segments: Vec<&str> = segments.iter().map(String::as_str).collect();

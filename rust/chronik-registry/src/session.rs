@@ -1,12 +1,13 @@
 //! The state of one request, and its calls to the node's broker.
 
+use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use chronik_broker::schemas::{RegistryView, SchemaSource, SubjectAccess};
+use chronik_broker::schemas::{RegistryClient, RegistryView, SchemaSource, SubjectAccess};
 use chronik_broker::{Broker, ForwardedClient, LocalFuture, NodeState};
 use chronik_coordinator::registry::{Command, Outcome, RegistryError, Version, code};
-use chronik_schema::Schema;
+use chronik_schema::{ImportCache, Schema};
 use tokio::sync::oneshot;
 
 use crate::request::Parameters;
@@ -22,8 +23,8 @@ pub trait Node {
 /// A request that has passed the read gate.
 pub(crate) struct Session<'a> {
     node: &'a dyn Node,
-    /// The deadline on the shard's clock.
-    deadline_ms: u64,
+    /// How much longer the request may wait for a majority. Parsing and comparing schemas does not count.
+    remaining_ms: Cell<u64>,
     pub(crate) view: RegistryView,
     pub(crate) access: SubjectAccess,
     /// The context that the path names.
@@ -38,11 +39,8 @@ impl<'a> Session<'a> {
         (context, parameters): (String, Parameters),
         timeout_ms: u64,
     ) -> Result<Session<'a>, RegistryError> {
-        let (view, deadline_ms) = run_on_shard(node, async move |broker| {
-            let deadline_ms = broker.schemas().deadline_in(timeout_ms);
-            Ok((broker.schemas().read(deadline_ms).await?, deadline_ms))
-        })
-        .await?;
+        let remaining_ms = Cell::new(timeout_ms);
+        let view = call_client(node, &remaining_ms, RegistryClient::read).await?;
         let access = match client {
             Some(client) => SubjectAccess::for_client(node.state(), client),
             None => Some(SubjectAccess::in_process(node.state())),
@@ -52,21 +50,28 @@ impl<'a> Session<'a> {
             RegistryError::new(code::TIMED_OUT, format!("Node {id} is starting and has not loaded the ACLs."))
                 .with_advice("Retry.")
         })?;
-        Ok(Session { node, deadline_ms, view, access, context, parameters })
+        Ok(Session { node, remaining_ms, view, access, context, parameters })
     }
 
     /// Passes the read gate again, after the coordinator has reported that the view was stale.
     pub(crate) async fn read_again(&mut self) -> Result<(), RegistryError> {
-        let deadline_ms = self.deadline_ms;
-        self.view =
-            run_on_shard(self.node, async move |broker| broker.schemas().read(deadline_ms).await).await?;
+        self.view = call_client(self.node, &self.remaining_ms, RegistryClient::read).await?;
         Ok(())
     }
 
     /// Executes a command, and returns once it is committed.
     pub(crate) async fn write(&self, command: Command) -> Result<Outcome, RegistryError> {
-        let deadline_ms = self.deadline_ms;
-        run_on_shard(self.node, async move |broker| broker.schemas().write(command, deadline_ms).await).await
+        if !self.access.may_alter_cluster_configs() {
+            self.view.with(|state| state.check_reserves(&command))?;
+        }
+        call_client(self.node, &self.remaining_ms, async |client, deadline_ms| {
+            client.write(command, deadline_ms).await
+        })
+        .await
+    }
+
+    pub(crate) fn imports(&self) -> &ImportCache {
+        self.node.state().schemas.imports()
     }
 
     /// Parses a registered version, or returns it from the node's cache.
@@ -106,6 +111,25 @@ impl<'a> Session<'a> {
 /// Returns the error for an outcome that the command cannot have.
 pub(crate) fn unexpected_outcome(outcome: &Outcome) -> RegistryError {
     RegistryError::new(code::STORE_FAILED, format!("Unexpected reply from the coordinator: {outcome:?}."))
+}
+
+/// Calls the broker's client with a deadline that is `remaining_ms` away, and subtracts the time that the call takes.
+async fn call_client<T: Send + 'static>(
+    node: &dyn Node,
+    remaining_ms: &Cell<u64>,
+    call: impl AsyncFnOnce(&RegistryClient, u64) -> Result<T, RegistryError> + Send + 'static,
+) -> Result<T, RegistryError> {
+    let timeout_ms = remaining_ms.get();
+    let (result, left_ms) = run_on_shard(node, async move |broker| {
+        let client = broker.schemas();
+        let deadline_ms = client.deadline_in(timeout_ms);
+        let result = call(client, deadline_ms).await?;
+        // Each call counts as at least 1 ms, so that a loop of retries ends.
+        Ok((result, deadline_ms.saturating_sub(client.deadline_in(1))))
+    })
+    .await?;
+    remaining_ms.set(left_ms);
+    Ok(result)
 }
 
 async fn run_on_shard<T: Send + 'static>(

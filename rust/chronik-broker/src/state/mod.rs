@@ -11,6 +11,7 @@ pub(crate) mod config;
 pub(crate) mod connection;
 pub(crate) mod coordinators;
 pub(crate) mod counters;
+pub(crate) mod fair_budget;
 pub(crate) mod hosts;
 pub(crate) mod interception;
 pub(crate) mod internal_rpc;

@@ -75,16 +75,18 @@ impl Wake for Unpark {
     }
 }
 
-/// Runs a future on the calling thread, so that parsing a schema does not delay a shard. Returns `None` after
-/// `limit`.
+/// Runs a future on the calling thread, so that parsing a schema does not delay a shard. Returns `None` once it has
+/// waited for `limit` in total.
 fn block_on<T>(future: impl Future<Output = T>, limit: Duration) -> Option<T> {
-    let deadline = Instant::now() + limit;
+    let mut remaining = limit;
     let waker = Waker::from(Arc::new(Unpark(thread::current())));
     let mut future = pin!(future);
     loop {
         if let Poll::Ready(output) = future.as_mut().poll(&mut Context::from_waker(&waker)) {
             return Some(output);
         }
-        thread::park_timeout(deadline.checked_duration_since(Instant::now())?);
+        let parked_at = Instant::now();
+        thread::park_timeout(remaining);
+        remaining = remaining.checked_sub(parked_at.elapsed())?;
     }
 }

@@ -69,7 +69,7 @@ fn run(
     let port = Arc::clone(&config.ports[index]);
     let runtime = Builder::new_current_thread()
         .enable_all()
-        .max_blocking_threads(limits::DISK_READERS_MAX)
+        .max_blocking_threads(limits::BLOCKING_THREADS_MAX)
         .build_local(LocalOptions::default());
     match runtime {
         Err(error) => {

@@ -41,7 +41,7 @@ impl Session<'_> {
         let level = candidate.draft.basis.config.compatibility_level.unwrap_or_default();
         for (position, version) in earlier.iter().enumerate() {
             if position > 0 {
-                yield_to_other_requests().await;
+                yield_to_caller().await;
             }
             let (old, number) = (self.parse_earlier_version(version)?, version.number);
             let mut reasons = Vec::new();
@@ -78,7 +78,7 @@ impl Session<'_> {
                 let draft = self.draft_to_check(state, subject, request)?;
                 Ok::<_, RegistryError>((versions_to_compare(state, &draft), draft))
             })?;
-            let candidate = draft.parse()?;
+            let candidate = draft.parse(self)?;
             if candidate.find_registered(self).is_some() {
                 return Ok(Vec::new());
             }
@@ -105,7 +105,7 @@ impl Session<'_> {
                 };
                 Ok((self.draft_to_check(state, subject, request)?, earlier))
             })?;
-            self.incompatibilities(&draft.parse()?, earlier.as_slice()).await
+            self.incompatibilities(&draft.parse(self)?, earlier.as_slice()).await
         };
         self.render_check(check.await)
     }
@@ -136,8 +136,8 @@ impl Session<'_> {
     }
 }
 
-/// Lets the thread's other tasks run, because a transitive check may compare thousands of versions.
-async fn yield_to_other_requests() {
+/// Lets the caller cancel the request, because a transitive check may compare thousands of versions.
+async fn yield_to_caller() {
     let mut has_yielded = false;
     std::future::poll_fn(|context| {
         if std::mem::replace(&mut has_yielded, true) {

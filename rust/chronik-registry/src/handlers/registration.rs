@@ -41,7 +41,7 @@ impl Session<'_> {
             let draft = Draft::new(state, &self.access, (subject, request), normalize)?;
             Ok::<_, RegistryError>((versions_to_compare(state, &draft), draft))
         })?;
-        let candidate = draft.parse()?;
+        let candidate = draft.parse(self)?;
         if let Some(existing) = candidate.find_registered(self) {
             return Ok(Some(existing));
         }
@@ -80,7 +80,7 @@ impl Session<'_> {
             state.find_subject(subject, include_deleted)?;
             Draft::new(state, &self.access, (subject, request), normalize)
         })?;
-        let version = draft.parse()?.look_up(self, include_deleted).ok_or_else(|| {
+        let version = draft.parse(self)?.look_up(self, include_deleted).ok_or_else(|| {
             RegistryError::new(code::SCHEMA_NOT_FOUND, "Schema not found")
                 .with_advice(format!("Register it under subject '{subject}' first."))
         })?;

@@ -57,13 +57,13 @@ impl Session<'_> {
     /// Returns one of the versions that use a schema. The error names no subject, because the client may not know them.
     fn first_readable<'s>(
         &self,
-        state: &RegistryState,
+        state: &'s RegistryState,
         uses: impl Iterator<Item = &'s Arc<Version>>,
         id: impl Display,
     ) -> Result<Arc<Version>, RegistryError> {
         let mut uses = uses.peekable();
         uses.peek().ok_or_else(|| not_found(&id))?;
-        uses.find(|used| self.access.may_read_version(state, used)).cloned().ok_or_else(|| {
+        self.access.first_readable(state, uses).cloned().ok_or_else(|| {
             RegistryError::new(code::FORBIDDEN, format!("User is denied operation Read on Schema: {id}"))
                 .with_advice("Add an ACL that allows Describe on a topic that uses it.")
         })

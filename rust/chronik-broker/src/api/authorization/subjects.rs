@@ -3,6 +3,7 @@
 //! context is authorized as the cluster.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use chronik_coordinator::registry::{RegistryError, RegistryState, Version, code, names};
 use chronik_security::{CLUSTER_NAME, Operation, ResourceType};
@@ -45,7 +46,26 @@ impl SubjectAccess {
     /// Whether the client may read a version: it may read its subject, or a version that refers to it, because a
     /// deserializer needs the references of the schemas that it reads.
     pub fn may_read_version(&self, state: &RegistryState, version: &Version) -> bool {
-        let (mut pending, mut seen) = (vec![version], BTreeSet::new());
+        self.reaches_readable(state, version, &mut BTreeSet::new())
+    }
+
+    /// Returns the first version that the client may read. It visits each referring version only once.
+    pub fn first_readable<'s>(
+        &self,
+        state: &'s RegistryState,
+        versions: impl IntoIterator<Item = &'s Arc<Version>>,
+    ) -> Option<&'s Arc<Version>> {
+        let mut seen = BTreeSet::new();
+        versions.into_iter().find(|version| self.reaches_readable(state, version, &mut seen))
+    }
+
+    fn reaches_readable<'s>(
+        &self,
+        state: &'s RegistryState,
+        version: &'s Version,
+        seen: &mut BTreeSet<(&'s str, i32)>,
+    ) -> bool {
+        let mut pending = vec![version];
         while let Some(version) = pending.pop() {
             if self.may_read(&version.subject) {
                 return true;
@@ -55,6 +75,11 @@ impl SubjectAccess {
             pending.extend(unseen.map(|other| &**other));
         }
         false
+    }
+
+    /// Whether the client may change the configuration of the whole registry. A denial is not logged.
+    pub fn may_alter_cluster_configs(&self) -> bool {
+        self.permissions.allows_on_cluster(Operation::AlterConfigs)
     }
 
     /// Authorizes an operation on a subject or context, and logs a denial.
@@ -111,11 +136,5 @@ impl SubjectAccess {
 }
 
 fn resource_of(scope: &str) -> (ResourceType, &str) {
-    match names::split(scope).1 {
-        "" => (ResourceType::Cluster, CLUSTER_NAME),
-        name => {
-            let topic = name.strip_suffix("-value").or_else(|| name.strip_suffix("-key"));
-            (ResourceType::Topic, topic.unwrap_or(name))
-        }
-    }
+    names::topic_of(scope).map_or((ResourceType::Cluster, CLUSTER_NAME), |topic| (ResourceType::Topic, topic))
 }

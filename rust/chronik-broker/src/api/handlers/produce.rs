@@ -315,11 +315,14 @@ async fn validate_schemas_and_submit(
 ) {
     context.add_trace_step("is validated against the Schema Registry");
     let validator = &context.broker.schema_validator;
-    let _order_guard =
-        if context.connection.is_forwarded { Some(validator.lock_forwarded_order().await) } else { None };
     let mut validation = validator.begin_request(options.deadline_ms);
     for DeferredBatch { index, prepared, settings } in deferred {
         let PreparedBatch { target, batch, header, position, append_time_ms } = prepared;
+        let _order_guard = if context.connection.is_forwarded {
+            Some(validator.lock_forwarded_order(&target.topic.name).await)
+        } else {
+            None
+        };
         let batch = batch.freeze();
         let outcome = match BatchView::parse(batch.clone()) {
             Ok(view) => validation.validate(&target.topic.name, settings, &view).await,

@@ -3,12 +3,12 @@
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use chronik_coordinator::registry::names;
 use chronik_metadata::{SchemaValidation, SubjectNameStrategy};
-use chronik_schema::Schema;
 use chronik_schema::framing::{Frame, KEY_HEADER, SchemaId, VALUE_HEADER};
+use chronik_schema::{Schema, SchemaError};
 use chronik_wire::batch::{BatchView, Headers};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::produce::BatchIndexAndErrorMessage;
@@ -27,6 +27,13 @@ pub(super) struct SchemaRules {
 }
 
 impl SchemaRules {
+    /// Whether the check needs more of a schema than its id and its subjects.
+    pub(super) fn parses_schemas(&self) -> bool {
+        let SchemaValidation { key, value, checks_content } = self.settings;
+        checks_content
+            || [key, value].into_iter().flatten().any(|strategy| strategy != SubjectNameStrategy::Topic)
+    }
+
     /// Checks each record, until [`RECORD_ERROR_MESSAGES_MAX`] have failed or `is_cancelled` returns true.
     pub(super) fn check(
         &self,
@@ -72,6 +79,17 @@ impl SchemaRules {
         })
     }
 
+    fn require_subject(&self, found: &FoundSchema, id: SchemaId, subject: &str) -> Result<(), String> {
+        if self.registry.with(|state| found.is_registered_under(state, subject)) {
+            return Ok(());
+        }
+        Err(format!(
+            "schema {id} is not registered under subject '{}'; register it there, or use the same subject name strategy \
+             for the producer and the topic",
+            names::excerpt(subject)
+        ))
+    }
+
     /// Returns the subject that `name` is an alias of, or else `name`.
     fn resolve_alias(&self, name: &str) -> String {
         self.registry.with(|state| state.resolve_alias(name))
@@ -91,10 +109,19 @@ struct PartChecker<'a> {
 
 struct KnownSchema {
     found: FoundSchema,
-    /// `None` if neither the record name nor the content is needed.
-    parsed: Option<Arc<Schema>>,
+    /// Only the node's cache keeps a parsed schema alive between records, so that its limit bounds their memory.
+    parsed: Weak<Schema>,
     /// The message indexes whose subject was last found to have this schema.
     accepted_message: Option<Vec<i32>>,
+}
+
+impl KnownSchema {
+    fn parse(&mut self, schemas: &NodeSchemas) -> Result<Arc<Schema>, SchemaError> {
+        if let Some(schema) = self.parsed.upgrade() {
+            return Ok(schema);
+        }
+        schemas.parse(&self.found.source).inspect(|schema| self.parsed = Arc::downgrade(schema))
+    }
 }
 
 impl PartChecker<'_> {
@@ -104,7 +131,11 @@ impl PartChecker<'_> {
         let frame = Frame::read(header.as_deref(), data).map_err(|error| error.to_string())?;
         let (rules, strategy, id) = (self.rules, self.strategy, frame.id);
         let known = self.look_up(id)?;
-        let Some(schema) = &known.parsed else { return Ok(()) };
+        if strategy == SubjectNameStrategy::Topic && !rules.settings.checks_content {
+            return Ok(());
+        }
+        let schema =
+            known.parse(&rules.schemas).map_err(|error| format!("schema {id} cannot be parsed: {error}"))?;
         let (message, payload) = frame.body(schema.format()).map_err(|error| error.to_string())?;
         if strategy != SubjectNameStrategy::Topic && known.accepted_message.as_ref() != Some(&message) {
             let name = schema.record_name(&message).ok_or_else(|| {
@@ -118,7 +149,7 @@ impl PartChecker<'_> {
             } else {
                 format!("{}-{name}", rules.topic)
             };
-            require_subject(&known.found, id, &rules.resolve_alias(&subject))?;
+            rules.require_subject(&known.found, id, &rules.resolve_alias(&subject))?;
             known.accepted_message = Some(message.clone());
         }
         if rules.settings.checks_content {
@@ -146,23 +177,8 @@ impl PartChecker<'_> {
                 format!("schema {id} is not registered; register it in the Schema Registry of this cluster")
             })?;
         if let Some(subject) = &subject {
-            require_subject(&found, id, subject)?;
+            rules.require_subject(&found, id, subject)?;
         }
-        let parsed = (subject.is_none() || rules.settings.checks_content)
-            .then(|| rules.schemas.parse(&found.source))
-            .transpose()
-            .map_err(|error| format!("schema {id} cannot be parsed: {error}"))?;
-        Ok(entry.insert(KnownSchema { found, parsed, accepted_message: None }))
+        Ok(entry.insert(KnownSchema { found, parsed: Weak::new(), accepted_message: None }))
     }
-}
-
-fn require_subject(found: &FoundSchema, id: SchemaId, subject: &str) -> Result<(), String> {
-    if found.subjects.iter().any(|(name, _)| **name == *subject) {
-        return Ok(());
-    }
-    Err(format!(
-        "schema {id} is not registered under subject '{}'; register it there, or use the same subject name strategy \
-         for the producer and the topic",
-        names::excerpt(subject)
-    ))
 }

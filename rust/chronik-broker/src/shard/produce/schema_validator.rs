@@ -4,6 +4,9 @@
 //! only on a view that passed the gate after the request arrived, so a schema that was registered at any node before
 //! the request is never reported as unknown.
 //!
+//! Validation runs on other threads. Topics that check only ids have their own queue, and each topic gets only a share
+//! of its queue's threads, so slow records delay only their own topic.
+//!
 //! The cached view belongs to one run of the node. Restoring a snapshot restarts the nodes, and so discards it.
 
 use std::cell::RefCell;
@@ -14,13 +17,14 @@ use chronik_coordinator::registry::RegistryError;
 use chronik_metadata::SchemaValidation;
 use chronik_wire::batch::BatchView;
 use chronik_wire::error_code::ErrorCode;
-use tokio::sync::{Mutex, MutexGuard, oneshot};
+use tokio::sync::oneshot;
 
-use crate::limits::SCHEMA_VIEW_AGE_MS_MAX;
+use crate::limits::{SCHEMA_VIEW_AGE_MS_MAX, VALIDATIONS_MAX, VALIDATIONS_PER_TOPIC_MAX};
 use crate::shard::produce::record_rules::BatchRejection;
 use crate::shard::produce::schema_rules::SchemaRules;
 use crate::shard::schemas::client::RegistryClient;
 use crate::shard::schemas::view::RegistryView;
+use crate::state::fair_budget::{FairBudget, Reservation};
 use crate::state::runtime::{Runtime, timeout_at};
 use crate::state::schemas::node::NodeSchemas;
 
@@ -31,7 +35,10 @@ pub(crate) struct SchemaValidator {
     runtime: Rc<dyn Runtime>,
     /// The last view that was read, and the time at which it expires.
     cached: RefCell<Option<(RegistryView, u64)>>,
-    forwarded_order: Mutex<()>,
+    /// A lock per topic.
+    forwarded_order: FairBudget,
+    id_checks: FairBudget,
+    parsed_checks: FairBudget,
 }
 
 /// The validation of one request. Its batches share at most one read of the registry.
@@ -52,7 +59,9 @@ impl SchemaValidator {
             schemas,
             runtime,
             cached: RefCell::new(None),
-            forwarded_order: Mutex::default(),
+            forwarded_order: FairBudget::per_key(1),
+            id_checks: FairBudget::new(VALIDATIONS_MAX, VALIDATIONS_PER_TOPIC_MAX),
+            parsed_checks: FairBudget::new(VALIDATIONS_MAX, VALIDATIONS_PER_TOPIC_MAX),
         }
     }
 
@@ -60,10 +69,10 @@ impl SchemaValidator {
         RequestValidation { validator: self, deadline_ms, read: None }
     }
 
-    /// Waits until the earlier forwarded requests have submitted their batches. Each forwarded request has a connection
-    /// of its own, whose produce lock does not order it after the client's earlier requests.
-    pub(crate) async fn lock_forwarded_order(&self) -> MutexGuard<'_, ()> {
-        self.forwarded_order.lock().await
+    /// Waits until the earlier forwarded batches of a topic are submitted. Each forwarded request has one batch and a
+    /// connection of its own, whose produce lock does not order it after the client's earlier requests.
+    pub(crate) async fn lock_forwarded_order(&self, topic: &str) -> Reservation {
+        self.forwarded_order.reserve(topic, 1).await
     }
 
     fn cached_view(&self) -> Option<RegistryView> {
@@ -119,11 +128,18 @@ impl RequestValidation<'_> {
     async fn check_off_shard(&self, rules: SchemaRules, batch: &BatchView) -> Result<(), BatchRejection> {
         let (runtime, batch) = (&*self.validator.runtime, batch.clone());
         let (sender, mut receiver) = oneshot::channel();
-        let work = runtime.run_blocking(Box::new(move || {
-            let outcome = rules.check(&batch, || sender.is_closed());
-            // The receiver is gone if the request has stopped waiting.
-            let _ = sender.send(outcome);
-        }));
+        let queue =
+            if rules.parses_schemas() { &self.validator.parsed_checks } else { &self.validator.id_checks };
+        let work = async {
+            let thread = queue.reserve(&rules.topic, 1).await;
+            let check = move || {
+                // The thread stays reserved until the work ends, even if the request has stopped waiting.
+                let _thread = thread;
+                let outcome = rules.check(&batch, || sender.is_closed());
+                let _ = sender.send(outcome);
+            };
+            runtime.run_blocking(Box::new(check)).await;
+        };
         if timeout_at(runtime, self.deadline_ms, work).await.is_none() {
             let message =
                 "Schema validation did not finish within the request's timeout. Send smaller batches.";

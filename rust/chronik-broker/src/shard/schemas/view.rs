@@ -6,7 +6,7 @@ use chronik_coordinator::registry::{Guid, RegistryState, Version, names};
 use chronik_schema::framing::SchemaId;
 
 use crate::state::schemas::node::SharedState;
-use crate::state::schemas::parsed::SchemaSource;
+use crate::state::schemas::source::SchemaSource;
 
 /// The registry's state, at least as new as the read that returned it. Later writes may become visible between two
 /// calls. It can be used on any thread.
@@ -16,10 +16,10 @@ pub struct RegistryView(pub(super) SharedState);
 /// A registered schema.
 #[derive(Debug, Clone)]
 pub struct FoundSchema {
-    pub id: i32,
-    pub guid: [u8; 16],
-    /// The qualified subjects and versions that use the schema, including soft-deleted ones.
-    pub subjects: Vec<(Arc<str>, i32)>,
+    /// One of the versions that use the schema.
+    version: Arc<Version>,
+    /// A guid names the schema in all contexts, and an id in only one.
+    is_named_by_guid: bool,
     pub source: SchemaSource,
 }
 
@@ -33,39 +33,33 @@ impl RegistryView {
     /// Looks up the schema that a record names. `subject`, which may be empty, selects the context of an id.
     pub fn find_schema(&self, id: SchemaId, subject: &str) -> Option<FoundSchema> {
         self.with(|state| match id {
-            SchemaId::Id(id) => FoundSchema::of_version(state, state.find_by_id(id, subject)?),
+            SchemaId::Id(id) => FoundSchema::new(state, state.find_by_id(id, subject)?, false),
             SchemaId::Guid(bytes) => {
-                let uses = || state.versions_with_guid(Guid(u128::from_be_bytes(bytes)));
-                let in_context = uses().find(|version| version.context() == names::context_of(subject));
-                FoundSchema::new(state, in_context.or_else(|| uses().next())?, uses())
+                let guid = Guid(u128::from_be_bytes(bytes));
+                FoundSchema::new(state, state.find_by_guid(guid, names::context_of(subject))?, true)
             }
-        })
-    }
-
-    /// Looks up a live version of a subject or alias, or the newest one if `version` is `None`.
-    pub fn find_version(&self, subject: &str, version: Option<i32>) -> Option<FoundSchema> {
-        self.with(|state| {
-            let subject = state.resolve_alias(&names::qualify(names::DEFAULT_CONTEXT, subject));
-            FoundSchema::of_version(state, state.find_version(&subject, version, false).ok()?)
         })
     }
 }
 
 impl FoundSchema {
-    fn of_version(state: &RegistryState, version: &Version) -> Option<FoundSchema> {
-        FoundSchema::new(state, version, state.versions_with_id(version.context(), version.id))
+    fn new(state: &RegistryState, version: &Arc<Version>, is_named_by_guid: bool) -> Option<FoundSchema> {
+        let source = SchemaSource::resolve(state, version.context(), &version.definition).ok()?;
+        Some(FoundSchema { version: Arc::clone(version), is_named_by_guid, source })
     }
 
-    fn new<'a>(
-        state: &RegistryState,
-        version: &Version,
-        uses: impl Iterator<Item = &'a Arc<Version>>,
-    ) -> Option<FoundSchema> {
-        Some(FoundSchema {
-            id: version.id,
-            guid: version.guid.0.to_be_bytes(),
-            subjects: uses.map(|used| (Arc::clone(&used.subject), used.number)).collect(),
-            source: SchemaSource::resolve(state, version.context(), &version.definition).ok()?,
-        })
+    /// Returns the versions that use the schema, including soft-deleted ones.
+    pub fn uses<'s>(&self, state: &'s RegistryState) -> Vec<&'s Arc<Version>> {
+        state.versions_with_guid(self.version.guid).filter(|used| self.is_named_in(used)).collect()
+    }
+
+    /// Whether a version of `subject` uses the schema. The time does not depend on how many other subjects do.
+    pub(crate) fn is_registered_under(&self, state: &RegistryState, subject: &str) -> bool {
+        state.subject_versions_with_guid(subject, self.version.guid).any(|used| self.is_named_in(used))
+    }
+
+    /// Whether the record's id or guid names `used`, which has the same guid.
+    fn is_named_in(&self, used: &Version) -> bool {
+        self.is_named_by_guid || (used.context(), used.id) == (self.version.context(), self.version.id)
     }
 }

@@ -1,4 +1,5 @@
 //! This node's copy of the Schema Registry's state, and its cache of parsed schemas.
 
+mod cache;
 pub(crate) mod node;
-pub(crate) mod parsed;
+pub(crate) mod source;

@@ -5,11 +5,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use chronik_coordinator::registry::RegistryState;
-use chronik_schema::{Schema, SchemaError};
+use chronik_schema::{ImportCache, Schema, SchemaError};
 use chronik_wire::types::Offset;
 use parking_lot::{Mutex, RwLock};
 
-use super::parsed::{ParsedSchemas, SchemaSource};
+use super::cache::{CacheEntry, CacheKey, ParsedSchemas};
+use super::source::SchemaSource;
 
 /// A state that one shard updates and any thread reads.
 pub(crate) type SharedState = Arc<RwLock<RegistryState>>;
@@ -22,6 +23,7 @@ pub struct NodeSchemas {
     copy: tokio::sync::Mutex<StateCopy>,
     refreshes_started: AtomicU64,
     parsed: Mutex<ParsedSchemas>,
+    imports: ImportCache,
 }
 
 /// The state as a node without a replica last received it.
@@ -35,18 +37,24 @@ struct StateCopy {
 }
 
 impl NodeSchemas {
-    /// Parses a schema, or returns it from the cache. The cache is keyed by content, because a restored snapshot assigns
-    /// ids again.
+    /// Parses a registered schema, or returns it from the cache.
     ///
     /// # Errors
     /// The text or one of its dependencies is invalid.
     pub fn parse(&self, source: &SchemaSource) -> Result<Arc<Schema>, SchemaError> {
-        if let Some(cached) = self.parsed.lock().get(source) {
+        let key = CacheKey::of(source);
+        if let Some(cached) = self.parsed.lock().get(&key) {
             return Ok(cached);
         }
-        let schema = Arc::new(source.parse()?);
-        self.parsed.lock().insert(source, &schema);
+        let schema = Arc::new(source.parse(&self.imports)?);
+        let entry = CacheEntry::new(source, Arc::clone(&schema));
+        let _displaced = self.parsed.lock().insert(key, entry);
         Ok(schema)
+    }
+
+    /// Returns the parsed dependencies that the node's schemas share.
+    pub fn imports(&self) -> &ImportCache {
+        &self.imports
     }
 
     /// Publishes the state of the node's replica when it is opened, and withdraws it when the replica is removed.

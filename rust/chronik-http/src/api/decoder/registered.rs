@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use chronik_schema::Schema;
+use chronik_broker::schemas::SchemaSource;
 use chronik_schema::framing::{Frame, SchemaId};
 use serde_json::{Value, json};
 
@@ -18,7 +18,8 @@ use crate::response::HttpError;
 struct ResolvedSchema {
     subject: Arc<str>,
     version: i32,
-    schema: Arc<Schema>,
+    /// Only the node's cache keeps the parsed schema, so that its limit bounds the memory.
+    source: SchemaSource,
 }
 
 pub(super) struct RegistryDecoder<'a> {
@@ -37,9 +38,13 @@ impl<'a> RegistryDecoder<'a> {
 
     /// Returns the subject, version and format of the frame's schema, and the JSON text or the reason why there is none.
     pub(super) async fn decode(&mut self, frame: &Frame<'_>, part: &'static str) -> Value {
-        let ResolvedSchema { subject, version, schema } = match self.resolve(frame.id, part).await {
+        let ResolvedSchema { subject, version, source } = match self.resolve(frame.id, part).await {
             Ok(resolved) => resolved,
             Err(problem) => return json!({ "problem": problem }),
+        };
+        let schema = match self.context.state().schemas.parse(&source) {
+            Ok(schema) => schema,
+            Err(error) => return json!({ "problem": format!("schema {} is invalid: {error}", frame.id) }),
         };
         let body = frame.body(schema.format()).map_err(|error| error.to_string());
         let result = body.and_then(|(message, payload)| decode_payload(&schema, &message, payload));
@@ -73,16 +78,17 @@ fn find_schema(
     let found = (registry.view.find_schema(id, topic_subject))
         .ok_or_else(|| format!("schema {id} is not in this cluster's Schema Registry"))?;
     let readable = registry.view.with(|state| {
-        let mut versions: Vec<_> =
-            found.subjects.iter().filter_map(|(subject, number)| state.version(subject, *number)).collect();
+        let mut versions = found.uses(state);
         versions.sort_by_key(|version| (&*version.subject != topic_subject, version.is_deleted));
-        versions.into_iter().find(|version| registry.access.may_read_version(state, version)).cloned()
+        registry.access.first_readable(state, versions).cloned()
     });
     let version = readable.ok_or_else(|| {
         let principal = &context.client.principal;
         format!("{principal} is not authorized to read schema {id}; add an ACL that allows DESCRIBE on its subject")
     })?;
-    let schema = (context.state().schemas.parse(&found.source))
-        .map_err(|error| format!("schema {id} is invalid: {error}"))?;
-    Ok(ResolvedSchema { subject: Arc::clone(&version.subject), version: version.number, schema })
+    Ok(ResolvedSchema {
+        subject: Arc::clone(&version.subject),
+        version: version.number,
+        source: found.source,
+    })
 }
