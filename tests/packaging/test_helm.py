@@ -116,6 +116,11 @@ def test_the_documented_commands_render_this_release():
         assert container["image"].endswith(f":{chronik.__version__}")
 
 
+def test_the_registry_accepts_the_names_of_its_service():
+    names = '["chronik.shop","chronik.shop.svc","chronik.shop.svc.cluster.local"]'
+    assert f"http_hosts = {names}" in str(render("--set=schemaRegistry.enabled=true"))
+
+
 def test_a_setting_restarts_the_pods_but_scaling_does_not():
     def template(*arguments):
         return render(*arguments)["StatefulSet", "chronik"]["spec"]["template"]

@@ -142,6 +142,8 @@ def test_web_pages_are_rejected_but_applications_may_use_any_host_name(cluster):
         {"Sec-Fetch-Site": "cross-site"},
         rebound | {"Origin": "http://rebound.test:8081"},
         rebound | {"Accept-Language": "en"},
+        rebound | {"Accept-Language": "*", "User-Agent": "node"},
+        rebound | {"Accept-Language": "*", "Sec-Fetch-Mode": "cors", "Sec-Fetch-Site": "same-origin"},
         rebound | {"User-Agent": "Mozilla/5.0"},
     ):
         for method, body in (("POST", BODY), ("GET", None)):
@@ -150,6 +152,7 @@ def test_web_pages_are_rejected_but_applications_may_use_any_host_name(cluster):
     assert json.loads(registry.request("/subjects")[2]) == []
     for host in ("registry:8081", "registry.kafka.svc.cluster.local", "host.docker.internal:8081"):
         assert registry.status("/subjects", Host=host) == 200
+        assert registry.status("/subjects", Host=host, Accept_Language="*", Sec_Fetch_Mode="cors") == 200, "Node"
     assert registry.status("/subjects", Sec_Fetch_Site="none", User_Agent="Mozilla/5.0") == 200, "the address bar"
 
 

@@ -40,8 +40,14 @@ pub(crate) fn check_api_request(request: &Request, hosts: &[String]) -> Result<(
 
 /// A web page cannot hide its browser: the Fetch standard adds `Origin` to every request that is not GET or
 /// HEAD, and `Accept-Language` to every request that lacks it.
+///
+/// Node's `fetch()` adds `Accept-Language` too, and `Sec-Fetch-Mode` without `Sec-Fetch-Site`. A browser sends both of
+/// those headers or neither, and a page cannot set them.
 fn may_be_from_browser(request: &Request) -> bool {
-    ["origin", "sec-fetch-site", "accept-language"].iter().any(|name| request.header(name).is_some())
+    let has = |name| request.header(name).is_some();
+    has("origin")
+        || has("sec-fetch-site")
+        || (has("accept-language") && !has("sec-fetch-mode"))
         || request.header("user-agent").is_some_and(|agent| agent.starts_with("Mozilla/"))
 }
 

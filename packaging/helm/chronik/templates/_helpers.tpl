@@ -26,6 +26,9 @@ auto_readmit = {{ .Values.autoReadmit | quote }}
 metrics_port = {{ .Values.ports.metrics }}
 {{- if .Values.schemaRegistry.enabled }}
 schema_registry = "{{ $bind }}:{{ .Values.schemaRegistry.port }}"
+{{- /* The registry checks the host name of clients that it cannot tell from a browser. */}}
+{{- $service := printf "%s.%s" (include "chronik.name" .) .Release.Namespace }}
+http_hosts = {{ toJson (list $service (print $service ".svc") (print $service ".svc." .Values.clusterDomain)) }}
 {{- end }}
 {{- if .Values.webUi.enabled }}
 http = {{ .Values.webUi.port }}
