@@ -2,7 +2,7 @@
 //! `Expect: 100-continue`. This module adds the timeouts and closes the connection without losing a response.
 
 use std::cell::Cell;
-use std::io;
+use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
@@ -32,7 +32,7 @@ enum Phase {
     Opened(Instant),
     /// A request is being handled.
     Busy,
-    /// The last response is ready, and the next request has not arrived yet.
+    /// The last response is ready, and the next request has not arrived yet. The time is that of the last write.
     Responded(Instant),
 }
 
@@ -55,7 +55,13 @@ impl Activity {
         !matches!(self.0.get(), Phase::Opened(_))
     }
 
-    /// Completes when the client has taken too long to send a request or to read a response.
+    fn record_write(&self) {
+        if matches!(self.0.get(), Phase::Responded(_)) {
+            self.0.set(Phase::Responded(Instant::now()));
+        }
+    }
+
+    /// Completes when the client has taken too long to send a request or to read more of a response.
     async fn timed_out(&self) {
         loop {
             let now = Instant::now();
@@ -97,10 +103,12 @@ pub(crate) async fn serve(
         // A client such as `nc` shuts its side down after the request, and still expects the response.
         .half_close(true)
         .title_case_headers(true)
+        // Otherwise hyper copies a response into its own buffer, where the budget of responses does not count it.
+        .writev(true)
         .max_header_size(limits::HEAD_BYTES_MAX)
         .max_buf_size(limits::HEAD_BYTES_MAX)
         .header_read_timeout(None)
-        .serve_connection(TokioIo::new(MutedUntilRequest { stream: &mut *stream, activity }), service);
+        .serve_connection(TokioIo::new(ObservedStream { stream: &mut *stream, activity }), service);
     let error = tokio::select! {
         biased;
         ended = connection.without_shutdown() => ended.err(),
@@ -132,14 +140,15 @@ fn describe_parse_error(error: &hyper::Error) -> HttpError {
     ))
 }
 
-/// Discards what hyper writes before the first valid request. That can only be its automatic response to a
-/// parse error, which has no body and cannot be customized. [`serve`] sends one that explains the error.
-struct MutedUntilRequest<'a> {
+/// Records the progress of writes, and discards what hyper writes before the first valid request. That can only be its
+/// automatic response to a parse error, which has no body and cannot be customized. [`serve`] sends one that explains
+/// the error.
+struct ObservedStream<'a> {
     stream: &'a mut dyn Stream,
     activity: &'a Activity,
 }
 
-impl AsyncRead for MutedUntilRequest<'_> {
+impl AsyncRead for ObservedStream<'_> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -149,16 +158,24 @@ impl AsyncRead for MutedUntilRequest<'_> {
     }
 }
 
-impl AsyncWrite for MutedUntilRequest<'_> {
-    fn poll_write(
+impl AsyncWrite for ObservedStream<'_> {
+    fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        self.poll_write_vectored(context, &[IoSlice::new(bytes)])
+    }
+
+    fn poll_write_vectored(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
-        bytes: &[u8],
+        slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         if !self.activity.has_received_request() {
-            return Poll::Ready(Ok(bytes.len()));
+            return Poll::Ready(Ok(slices.iter().map(|slice| slice.len()).sum()));
         }
-        Pin::new(&mut *self.stream).poll_write(context, bytes)
+        let written = Pin::new(&mut *self.stream).poll_write_vectored(context, slices);
+        if matches!(written, Poll::Ready(Ok(1..))) {
+            self.activity.record_write();
+        }
+        written
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {

@@ -14,6 +14,7 @@ mod api;
 mod assets;
 mod authentication;
 mod body;
+mod budget;
 mod connection;
 mod context;
 mod groups;
@@ -30,5 +31,5 @@ mod response;
 mod site;
 
 pub use connection::{Activity, Stream};
-pub use node::{BrokerTask, LocalNode, LocalNodes};
+pub use node::{BrokerTask, LocalNode, LocalNodes, WorkerTask};
 pub use site::{Endpoints, Site};

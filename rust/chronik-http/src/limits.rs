@@ -7,9 +7,25 @@ use std::time::Duration;
 pub(crate) const HEAD_BYTES_MAX: usize = 64 << 10;
 /// The maximum size of all request bodies that a listener holds. Further requests wait.
 pub(crate) const BODIES_BYTES_MAX: usize = 64 << 20;
+/// The share of one client in [`BODIES_BYTES_MAX`].
+pub(crate) const BODIES_BYTES_PER_CLIENT_MAX: usize = 16 << 20;
+/// The maximum size of all responses that a listener has not sent yet.
+pub(crate) const RESPONSES_BYTES_MAX: usize = 256 << 20;
+/// The share of one client in [`RESPONSES_BYTES_MAX`].
+pub(crate) const RESPONSES_BYTES_PER_CLIENT_MAX: usize = 64 << 20;
+/// A request body or response up to this size needs no budget, because the number of connections bounds their sum.
+pub(crate) const UNCOUNTED_BYTES_MAX: usize = 32 << 10;
+/// The maximum number of Schema Registry requests that a listener runs on worker threads. Further requests wait.
+pub(crate) const WORKERS_MAX: usize = 32;
+/// The share of one client in [`WORKERS_MAX`].
+pub(crate) const WORKERS_PER_CLIENT_MAX: usize = 8;
+/// The share of one client's requests for the subjects of one topic in [`WORKERS_MAX`].
+pub(crate) const WORKERS_PER_TOPIC_MAX: usize = 2;
+/// The timeout of a Schema Registry request, including its waits for a worker and for the budget of responses.
+pub(crate) const REGISTRY_TIMEOUT_MS: u64 = 60_000;
 /// How long a client may take to send the headers of its first request, or a request body.
 pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a client may take to read a response and to send the headers of its next request.
+/// How long a client may take to accept more of a response, or to send the headers of its next request.
 pub(crate) const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The timeout for producing a response.
 pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);

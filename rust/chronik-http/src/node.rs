@@ -12,6 +12,9 @@ use crate::limits;
 /// A task that runs on a node's first shard, with access to its broker.
 pub type BrokerTask = Box<dyn FnOnce(Rc<Broker>) -> LocalFuture<()> + Send>;
 
+/// A task that runs on a worker thread of a listener.
+pub type WorkerTask = Box<dyn FnOnce() -> LocalFuture<()> + Send>;
+
 /// Returns the nodes that are currently running: one in a server process, any number in an embedded cluster.
 pub type LocalNodes = Arc<dyn Fn() -> Vec<Box<dyn LocalNode>> + Send + Sync>;
 
@@ -34,6 +37,8 @@ pub trait LocalNode {
     fn now_us(&self) -> u64;
     /// Submits a task to the node's first shard. The shard drops the task if the node is not running on it.
     fn submit_task(&self, task: BrokerTask);
+    /// Runs a task that may use much CPU time on a thread of its own. The task must not use timers or sockets.
+    fn spawn_worker(&self, task: WorkerTask);
 }
 
 /// Runs `task` on the node's first shard and returns its result. Returns `None` if the node has stopped or

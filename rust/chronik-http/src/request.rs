@@ -6,6 +6,7 @@ use percent_encoding::percent_decode_str;
 use crate::limits;
 use crate::response::{HttpError, Status};
 
+#[derive(Clone)]
 pub(crate) struct Request(Parts);
 
 impl From<Parts> for Request {

@@ -2,10 +2,13 @@
 //! cross-origin use.
 
 use bytes::Bytes;
+use chronik_broker::ForwardedClient;
 use http_body_util::Full;
 use hyper::StatusCode;
 use hyper::header::{self, HeaderName, HeaderValue};
 use serde_json::{Value, json};
+
+use crate::budget::MemoryBudget;
 
 /// The status of a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -86,6 +89,12 @@ impl Response {
     fn with_header(mut self, name: HeaderName, value: &'static str) -> Response {
         self.0.headers_mut().insert(name, HeaderValue::from_static(value));
         self
+    }
+
+    /// Counts the body toward a budget until it is sent. Returns `None` if it does not fit.
+    pub(crate) fn counted_in(self, budget: &MemoryBudget, client: &ForwardedClient) -> Option<Response> {
+        let allowance = budget.try_reserve(client, self.0.body().len())?;
+        Some(Response(self.0.map(|body| allowance.attach_to(body))))
     }
 
     /// Makes this the last response on its connection.

@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use chronik_broker::inspection::Visibility;
 use chronik_broker::security::SaslSettings;
 use hyper::body::Incoming;
@@ -12,10 +13,11 @@ use tokio::time::timeout;
 
 use crate::access::{Access, Peer};
 use crate::body::BodyReader;
+use crate::budget::MemoryBudget;
 use crate::connection::{self, Activity, Stream};
 use crate::context::RequestContext;
 use crate::node::{LocalNode, LocalNodes};
-use crate::registry::{self, Exchange};
+use crate::registry::{self, Exchange, Resources, Workers};
 use crate::request::Request;
 use crate::response::{HttpError, Response, Status};
 use crate::{api, assets, health, limits, metrics, origin};
@@ -37,6 +39,8 @@ pub struct Site {
     access: Access,
     nodes: LocalNodes,
     bodies: BodyReader,
+    responses: MemoryBudget,
+    workers: Workers,
     /// Held while a request reads records. A batch can be many megabytes large, so only one request reads at
     /// a time.
     record_read_lock: Mutex<()>,
@@ -51,8 +55,15 @@ impl Site {
         sasl: Option<Arc<SaslSettings>>,
         nodes: LocalNodes,
     ) -> Site {
-        let access = Access { hosts, sasl };
-        Site { endpoints, access, nodes, bodies: BodyReader::new(), record_read_lock: Mutex::new(()) }
+        Site {
+            endpoints,
+            access: Access { hosts, sasl },
+            nodes,
+            bodies: BodyReader::new(),
+            responses: MemoryBudget::new(limits::RESPONSES_BYTES_MAX, limits::RESPONSES_BYTES_PER_CLIENT_MAX),
+            workers: Workers::new(),
+            record_read_lock: Mutex::new(()),
+        }
     }
 
     /// Serves a connection until it ends. `certificate_name` is the name from the client's TLS certificate, if
@@ -81,8 +92,10 @@ impl Site {
 
     async fn serve_registry(&self, request: &Request, body: Incoming, peer: Peer<'_>) -> Option<Response> {
         let nodes = (self.nodes)();
+        let resources =
+            Resources { bodies: &self.bodies, responses: &self.responses, workers: &self.workers };
         match choose_node(&nodes) {
-            Ok(node) => Exchange::begin(node, request).respond(&self.access, peer, &self.bodies, body).await,
+            Ok(node) => Exchange::begin(node, request, resources).respond(&self.access, peer, body).await,
             Err(error) => Some(registry::reject(error)),
         }
     }
@@ -117,15 +130,21 @@ impl Site {
         if let Some(file) = assets::response_for_path(request.path()) {
             return Ok(file);
         }
-        let body = if has_schemas { Some(self.bodies.read(body).await?) } else { None };
-        let body = body.as_ref().map_or(&[][..], |body| &body.bytes);
+        let body = if has_schemas { self.bodies.read(&client, body).await? } else { Bytes::new() };
         let context = RequestContext::new(node, client)?;
-        match request.path() {
-            "/metrics" => metrics::scrape(&context, &nodes).await,
-            _ => api::handle_request(&context, request, body, &self.record_read_lock)
-                .await
-                .map(|value| Response::json(&value)),
-        }
+        let response = match request.path() {
+            "/metrics" => metrics::scrape(&context, &nodes).await?,
+            _ => {
+                Response::json(&api::handle_request(&context, request, &body, &self.record_read_lock).await?)
+            }
+        };
+        response.counted_in(&self.responses, &context.client).ok_or_else(|| {
+            Status::UNAVAILABLE.with_message(format!(
+                "unread responses exceed {} bytes for this client or {} for this port; read them, then retry",
+                limits::RESPONSES_BYTES_PER_CLIENT_MAX,
+                limits::RESPONSES_BYTES_MAX
+            ))
+        })
     }
 }
 

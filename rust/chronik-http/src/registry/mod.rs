@@ -1,74 +1,71 @@
 //! Connects the Schema Registry's REST API, which `chronik-registry` implements, to HTTP.
 //!
 //! A request is checked against web pages and authenticated before its body is read. Then a test's
-//! interceptions apply, and `chronik_registry::handle` serves it. `observer` records it in the metrics and on
-//! the timeline.
+//! interceptions apply, and `workers` passes it to `chronik_registry::handle`. `observer` records it in the
+//! metrics and on the timeline.
 
 mod observer;
+mod workers;
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use chronik_broker::{ForwardedClient, NodeState, RegistryFaults};
+use bytes::Bytes;
+use chronik_broker::{ForwardedClient, RegistryFaults};
 use chronik_coordinator::registry::RegistryError;
 use chronik_registry::Response as RegistryResponse;
-use chronik_registry::limits::REQUEST_TIMEOUT_MS;
 use hyper::body::Incoming;
 use percent_encoding::percent_decode_str;
 use tokio::time::{sleep, timeout};
 
 use self::observer::Observer;
+pub(crate) use self::workers::Workers;
 use crate::access::{Access, Peer};
 use crate::body::BodyReader;
-use crate::node::{BrokerTask, LocalNode};
+use crate::budget::{Allowance, MemoryBudget};
+use crate::node::LocalNode;
 use crate::request::Request;
 use crate::response::{HttpError, Response, Status};
 use crate::{limits, origin};
 
 const UNAUTHENTICATED: u32 = 40101;
 const FORBIDDEN: u32 = 40301;
+const INTERNAL_ERROR: u32 = 500;
 const TIMED_OUT: u32 = 50002;
 
-/// Gives `chronik-registry` access to a node.
-pub(crate) struct RegistryNode<'a>(pub(crate) &'a dyn LocalNode);
-
-impl chronik_registry::Node for RegistryNode<'_> {
-    fn state(&self) -> &Arc<NodeState> {
-        self.0.state()
-    }
-
-    fn submit_task(&self, task: BrokerTask) {
-        self.0.submit_task(task);
-    }
+/// What the requests of one listener share.
+pub(crate) struct Resources<'a> {
+    pub(crate) bodies: &'a BodyReader,
+    pub(crate) responses: &'a MemoryBudget,
+    pub(crate) workers: &'a Workers,
 }
 
 /// One request to the Schema Registry, and the node that serves it.
 pub(crate) struct Exchange<'a> {
     node: &'a dyn LocalNode,
     request: &'a Request,
+    resources: Resources<'a>,
     observer: Observer<'a>,
 }
 
 impl<'a> Exchange<'a> {
-    pub(crate) fn begin(node: &'a dyn LocalNode, request: &'a Request) -> Exchange<'a> {
-        Exchange { node, request, observer: Observer::begin(node, request) }
+    pub(crate) fn begin(
+        node: &'a dyn LocalNode,
+        request: &'a Request,
+        resources: Resources<'a>,
+    ) -> Exchange<'a> {
+        Exchange { node, request, resources, observer: Observer::begin(node, request) }
     }
 
     /// Returns the response, or `None` if a test wants the connection closed without one.
-    pub(crate) async fn respond(
-        self,
-        access: &Access,
-        peer: Peer<'_>,
-        bodies: &BodyReader,
-        body: Incoming,
-    ) -> Option<Response> {
+    pub(crate) async fn respond(self, access: &Access, peer: Peer<'_>, body: Incoming) -> Option<Response> {
         let admitted = async {
             let client = self.identify(access, peer).await?;
-            Ok((client, bodies.read(body).await?))
+            let body = self.resources.bodies.read(&client, body).await?;
+            Ok((client, body))
         };
         match admitted.await.map_err(to_registry_error) {
             Ok((client, body)) => {
-                let response = self.serve_with_faults(&client, &body.bytes).await;
+                let response = self.serve_with_faults(&client, &body).await;
                 self.observer.end(response.as_ref());
                 response.map(|response| adapt_to_client(self.request, response))
             }
@@ -87,7 +84,7 @@ impl<'a> Exchange<'a> {
         Ok(client)
     }
 
-    async fn serve_with_faults(&self, client: &ForwardedClient, body: &[u8]) -> Option<RegistryResponse> {
+    async fn serve_with_faults(&self, client: &ForwardedClient, body: &Bytes) -> Option<RegistryResponse> {
         let config = &self.node.state().config;
         let RegistryFaults { delays, is_rejected, error_code, closes_connection } = config
             .interceptions
@@ -112,25 +109,40 @@ impl<'a> Exchange<'a> {
         injected.or(served).filter(|_| !closes_connection)
     }
 
-    async fn serve(&self, client: &ForwardedClient, body: &[u8]) -> RegistryResponse {
-        let request = chronik_registry::Request {
-            method: self.request.method(),
-            path: self.request.path(),
-            query: self.request.query(),
-            content_type: self.request.header("content-type"),
-            accept: self.request.header("accept"),
-            body,
-        };
-        let node = RegistryNode(self.node);
-        // The registry's own timeout runs on a shard, so it does not expire while that shard is stuck.
-        let limit = Duration::from_millis(REQUEST_TIMEOUT_MS) + limits::SHARD_TIMEOUT;
-        let served = timeout(limit, chronik_registry::handle(&node, client, &request, REQUEST_TIMEOUT_MS));
-        served.await.unwrap_or_else(|_| {
-            let id = self.node.state().config.node;
-            RegistryError::new(TIMED_OUT, "Operation timed out")
-                .with_advice(format!("Node {id} did not respond in time. Retry later."))
-                .into()
+    async fn serve(&self, client: &ForwardedClient, body: &Bytes) -> RegistryResponse {
+        let limit = Duration::from_millis(limits::REGISTRY_TIMEOUT_MS);
+        timeout(limit, self.serve_within_budget(client, body)).await.unwrap_or_else(|_| {
+            timeout_response(format!(
+                "The request was not served within {} s. Send fewer requests at a time, read the pending responses, or \
+                 compare with fewer versions.",
+                limit.as_secs()
+            ))
         })
+    }
+
+    /// Returns a response that counts toward the budget until it is sent.
+    async fn serve_within_budget(&self, client: &ForwardedClient, body: &Bytes) -> RegistryResponse {
+        let Resources { responses, workers, .. } = self.resources;
+        let mut allowance = Allowance::default();
+        loop {
+            let (response, turn) = workers.serve(self.node, client, self.request, body).await;
+            let bytes = response.body.len();
+            if !allowance.covers(bytes) {
+                drop(allowance);
+                allowance = match responses.try_reserve(client, bytes) {
+                    Some(allowance) => allowance,
+                    // A read waits without its response, and is then served again.
+                    None if matches!(self.request.method(), "GET" | "HEAD") => {
+                        drop((response, turn));
+                        allowance = responses.reserve(client, bytes).await;
+                        continue;
+                    }
+                    // A change must not be repeated. It keeps its turn, which bounds the responses that wait here.
+                    None => responses.reserve(client, bytes).await,
+                };
+            }
+            return RegistryResponse { body: allowance.attach_to(response.body), ..response };
+        }
     }
 }
 
@@ -139,6 +151,10 @@ impl<'a> Exchange<'a> {
 fn adapt_to_client(request: &Request, response: RegistryResponse) -> Response {
     let is_java = request.header("user-agent").is_some_and(|agent| agent.contains("Java/"));
     Response::from(if is_java { response.without_advice() } else { response })
+}
+
+fn timeout_response(advice: String) -> RegistryResponse {
+    RegistryError::new(TIMED_OUT, "Operation timed out").with_advice(advice).into()
 }
 
 /// Returns the response to a request that no node has seen, in the registry's format for errors.

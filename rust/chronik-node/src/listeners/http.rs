@@ -2,7 +2,7 @@
 //!
 //! Each listener runs on its own thread, so that requests do not block a shard's event loop, and so that the
 //! listener responds while the shards are still opening their logs. The Schema Registry parses and compares
-//! schemas on the thread of its listener, so a large schema delays neither Kafka clients nor health checks.
+//! schemas on worker threads, so a large schema delays neither Kafka clients nor other requests.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -10,12 +10,14 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use chronik_broker::{Histogram, NodeState};
-use chronik_http::{BrokerTask, Endpoints, LocalNode};
+use chronik_http::{BrokerTask, Endpoints, LocalNode, WorkerTask};
+use tokio::runtime::Handle;
 
 use super::http_thread::{HttpThread, ServedPort, SiteConfig};
 use crate::network::ports::BoundPort;
 use crate::shard::port::{ShardEvent, ShardPort};
 use crate::system::clock::Clock;
+use crate::telemetry::logs::LogScope;
 use crate::telemetry::stats::NodeCounters;
 use crate::tls::TlsContext;
 
@@ -62,6 +64,14 @@ impl LocalNode for RunningNode {
                 hosted.scope.spawn(work(Rc::clone(&hosted.broker)));
             }
         })));
+    }
+
+    fn spawn_worker(&self, task: WorkerTask) {
+        let log = LogScope::current();
+        tokio::task::spawn_blocking(move || {
+            let _scope = log.as_ref().map(LogScope::enter);
+            Handle::current().block_on(task());
+        });
     }
 }
 

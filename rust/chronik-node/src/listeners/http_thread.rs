@@ -42,7 +42,7 @@ impl SiteConfig {
     }
 }
 
-/// A thread that serves any number of HTTP ports. Dropping it closes them and joins the thread.
+/// A thread that serves any number of HTTP ports. Dropping it closes them, and joins the thread and its workers.
 pub(crate) struct HttpThread {
     runtime: Handle,
     /// Holds at most one message per port.
@@ -57,7 +57,11 @@ impl HttpThread {
             Endpoints::SchemaRegistry => ("chronik-schemas", registry_connections_max()),
             Endpoints::All | Endpoints::MetricsAndHealth => ("chronik-http", limits::HTTP_CONNECTIONS_MAX),
         };
-        let runtime = Builder::new_current_thread().enable_all().build()?;
+        let runtime = Builder::new_current_thread()
+            .enable_all()
+            .thread_name("chronik-worker")
+            .thread_stack_size(limits::HTTP_STACK_BYTES)
+            .build()?;
         let handle = runtime.handle().clone();
         let (new_ports, mut ports) = unbounded_channel::<PortTask>();
         let work = move || {

@@ -81,6 +81,11 @@ pub(crate) struct LogScope {
 }
 
 impl LogScope {
+    /// Returns the log to which this thread's lines are attributed.
+    pub(crate) fn current() -> Option<Arc<NodeLog>> {
+        CURRENT_LOG.with(|current| current.borrow().clone())
+    }
+
     /// Attributes this thread's log lines to `log` until the guard is dropped.
     pub(crate) fn enter(log: &Arc<NodeLog>) -> LogScope {
         let previous = CURRENT_LOG.with(|current| current.borrow_mut().replace(Arc::clone(log)));

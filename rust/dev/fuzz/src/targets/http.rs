@@ -104,4 +104,6 @@ impl LocalNode for NodeWithoutShard {
     }
 
     fn submit_task(&self, _work: BrokerTask) {}
+
+    fn spawn_worker(&self, _task: chronik_http::WorkerTask) {}
 }
