@@ -105,7 +105,9 @@ def test_explored_applications_count_misses_false_findings_and_different_replays
 
 
 @pytest.mark.extended(reason="runs benchmarks on server processes, and needs openssl and prlimit")
-@pytest.mark.parametrize("name", ["python", "producers", "tls", "failover", "catch-up", "restart", "partitions"])
+@pytest.mark.parametrize(
+    "name", ["python", "producers", "tls", "failover", "catch-up", "restart", "partitions", "schema-load"]
+)
 def test_a_measurement_runs_at_a_small_size(name, tmp_path):
     cells = measure_at_a_small_size(name, tmp_path)
     assert cells

@@ -19,6 +19,7 @@ from . import (
     producers,
     python_api,
     replicas,
+    schemas,
     slow_disks,
     slow_links,
     startup,
@@ -60,5 +61,6 @@ TABLES = {
     "read-latency": Measurement(fetches.latency),
     "distance": Measurement(distance.measure, rounds=1),
     "backlog": Measurement(distance.backlog, rounds=3),
+    "schema-load": Measurement(schemas.measure, rounds=3),
     **{name: Measurement(partial(load_generator.measure, figures)) for name, figures in load_generator.TABLES.items()},
 }
