@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Literal
 
 from . import _chronik
 from ._chronik import Snapshot
-from ._cluster import group_waits, initial_topics, options
+from ._cluster import group_waits, initial_schemas, initial_topics, options
 from ._cluster.applications import Applications
 from ._cluster.base import runtime_of
 from ._cluster.client_faults import ClientFaults
@@ -87,6 +87,8 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
         timeline: Whether to record events for :meth:`timeline`.
         http: ``True`` or a port number to serve the web UI, metrics and health checks at :attr:`http_url`.
         schema_registry: ``True`` or a port number to serve the Schema Registry at :attr:`schema_registry_url`.
+        schemas: A file of ``chronik schemas export``, which is imported with its ids at the start and after every
+            :meth:`reset`. It turns the Schema Registry on.
 
     Raises:
         InvalidValueError: An option has an invalid value.
@@ -127,6 +129,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
         timeline: bool = True,
         http: bool | int = False,
         schema_registry: bool | int = False,
+        schemas: str | os.PathLike[str] | None = None,
     ) -> None:
         """Validates the options without starting the cluster."""
         __tracebackhide__ = True  # pytest would show the passwords
@@ -154,10 +157,11 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
             acls=None if acls is None else validate_acls("acls", acls),
             timeline=timeline,
             http=http,
-            schema_registry=schema_registry,
+            schema_registry=True if schemas is not None and schema_registry is False else schema_registry,
         )
         self._runtime = Runtime(checked)
         self._initial_topics = initial_topics.validate(topics)
+        self._initial_schemas = initial_schemas.read(schemas)
 
     @classmethod
     def open(cls, path: str | os.PathLike[str], **options: Unpack[OpenOptions]) -> Cluster:
@@ -225,6 +229,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
         self._writers = {}
         engine, ignored = self._runtime.start(self._initial_snapshot, owner=self)
         initial_topics.create(self._initial_topics, self.create_topic)
+        ignored += initial_schemas.seed(self._initial_schemas, self._registry())
         self._runtime.begin_timeline()
         hooks.started.add(self)
         for callback in hooks.on_start:
@@ -479,6 +484,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
         self._writers = {}
         self._users = dict(self._runtime.options.users)
         initial_topics.create(self._initial_topics, self.create_topic)
+        initial_schemas.seed(self._initial_schemas, self._registry())
 
     def heal(self) -> None:
         """Ends all faults of nodes, disks and links. Frozen nodes are thawed, and stopped nodes are restarted.

@@ -31,6 +31,7 @@ class OpenOptions(TypedDict, total=False):
     timeline: bool
     http: bool | int
     schema_registry: bool | int
+    schemas: str | os.PathLike[str] | None
 
 
 class ClusterOptions(OpenOptions, total=False):

@@ -97,6 +97,9 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     text = "serve the Schema Registry in all clusters: auto for free ports, the session cluster's port, or off"
     group.addoption("--chronik-schema-registry", metavar="PORT", help=text)
     parser.addini("chronik_schema_registry", help=text)
+    text = "a file of `chronik schemas export` with which the Schema Registry of all clusters starts"
+    group.addoption("--chronik-schemas", metavar="FILE", help=text)
+    parser.addini("chronik_schemas", help=text)
     for name, flag, metavar, text in _LIST_OPTIONS:
         group.addoption(flag, dest=name, action="append", metavar=metavar, help=f"{text}; repeatable")
         parser.addini(name, type="linelist", help=f"{text}; one {metavar} per entry")
@@ -593,15 +596,17 @@ def _track_timeline(config: pytest.Config, cluster: Cluster) -> None:
 def _with_default_options(
     options: dict[str, Any], node: pytest.Item | pytest.Session, *, is_session: bool = False
 ) -> dict[str, Any]:
-    """Adds the configured defaults, and either the default node count or the full path of the snapshot."""
+    """Adds the configured defaults, and the default node count unless there is a snapshot. Resolves paths."""
     from ._plugin.defaults import with_defaults
 
     options = with_defaults(node.config, node.config.option, options, is_session=is_session)
-    if options.get("snapshot") is None:
-        return {"nodes": 3, **options}
     # pytest 6 has no `path`.
     node_path = getattr(node, "path", None) or node.fspath
     folder = node_path if node is node.session else os.path.dirname(node_path)
+    if isinstance(options.get("schemas"), (str, os.PathLike)):
+        options["schemas"] = os.path.join(folder, options["schemas"])
+    if options.get("snapshot") is None:
+        return {"nodes": 3, **options}
     return {**options, "snapshot": os.path.join(folder, options["snapshot"])}
 
 

@@ -14,6 +14,7 @@ import chronik
 from chronik.testcontainers import RedpandaContainer
 from chronik.testing import Connection, wait_for
 from tests.support.cli import CHRONIK, ENVIRONMENT
+from tests.support.paths import ROOT
 from tests.support.ports import free_ports
 from tests.support.servers import SERVER
 from tests.support.tiers import slow
@@ -30,6 +31,7 @@ def subjects(url, data=None):
     with opener.open(f"{url}/subjects") as response:
         return json.load(response)
 """
+EXPORT = ROOT / "tests/data/schema-exports/format-1.json"
 BODY = json.dumps({"schema": '"string"'}).encode()
 
 
@@ -106,6 +108,28 @@ def test_chronik_run_passes_the_url(options, variable):
     command = [*CHRONIK, "run", *options, "--", sys.executable, "-c", script]
     done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False, env=ENVIRONMENT)
     assert (done.stdout, "Schema Registry at http://" in done.stderr) == ("['a']\n", True), done.stderr
+
+
+def test_chronik_run_imports_schemas():
+    script = f"{SUBJECTS}\nprint('orders-value' in subjects(os.environ['SCHEMA_REGISTRY_URL']))"
+    command = [*CHRONIK, "run", "--port", "auto", "--schemas", EXPORT, "--", sys.executable, "-c", script]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False, env=ENVIRONMENT)
+    assert done.stdout == "True\n", done.stderr
+
+
+@slow("starts pytest")
+def test_chronik_schemas_applies_to_all_clusters(pytester):
+    (pytester.path / "schemas.json").write_bytes(EXPORT.read_bytes())
+    pytester.makeini("[pytest]\nchronik_listen = auto\nchronik_schemas = schemas.json")
+    test = """
+def test_both(chronik_cluster, chronik_session_cluster):
+    for cluster in (chronik_cluster, chronik_session_cluster):
+        assert "orders-value" in subjects(cluster.schema_registry_url)
+"""
+    pytester.makepyfile(**{"folder/test_both": SUBJECTS + test})
+    pytester.runpytest_subprocess().assert_outcomes(passed=1)
+    result = pytester.runpytest_subprocess("--chronik-schemas=missing.json")
+    result.stderr.fnmatch_lines(["*cannot read the schemas*missing.json*"])
 
 
 @contextmanager

@@ -14,9 +14,9 @@ from .._explore.limits import RUNS_DEFAULT, RUNS_MAX
 from .._formats import times
 from .._formats.records import FORMATS
 from .._kafka.client.brokers import Brokers
-from .._schemas.registry import Registry
+from .._schemas.registry import LEVELS, Registry
 from ..schema import FORMATS as SCHEMA_FORMATS
-from . import cluster, configs, elections, groups, limits, parsing, schemas, topics
+from . import cluster, configs, elections, groups, limits, parsing, schema_transfer, schemas, topics
 from .completion import SCRIPTS
 from .consume import ISOLATION_LEVELS, consume
 from .control import CONTROL_VARIABLE
@@ -45,7 +45,7 @@ def build_parser() -> Parser:
     )
     _add_groups_actions(top.add_child("groups", "show the members and lag of consumer groups, or reset their offsets"))
     _add_configs_actions(top.add_child("configs", "show and change the settings of topics, groups and brokers"))
-    _add_schemas_actions(top.add_child("schemas", "list, show, register, check and delete schemas"))
+    _add_schemas_actions(top.add_child("schemas", "list, register, check, delete, export and import schemas"))
     _add_cluster_options(top.add_child("cluster", "run a cluster until Ctrl-C; with -b, describe a running one"))
     _add_run_options(top.add_child("run", "run a command, such as a test suite, against a temporary cluster"))
     top.add_child("server", "run chronik-server, a standalone broker process")
@@ -377,7 +377,44 @@ def _add_schemas_actions(command: Parser) -> None:
 
     add = _add_registry_action(command, "level", schemas.level, "show or set the compatibility level").add_argument
     add("subject", nargs="?", metavar="SUBJECT", help="default: the level of subjects that have none of their own")
-    add("--set", dest="level", type=str.upper, choices=schemas.LEVELS, metavar="LEVEL", help=", ".join(schemas.LEVELS))
+    add("--set", dest="level", type=str.upper, choices=LEVELS, metavar="LEVEL", help=", ".join(LEVELS))
+
+    export = _add_registry_action(
+        command, "export", schema_transfer.export, "save subjects, ids and settings to a file"
+    )
+    add = export.add_argument
+    add("file", metavar="FILE", help="the file to write; - means standard output")
+    add(
+        "--subject",
+        dest="subjects",
+        action="append",
+        default=[],
+        metavar="SUBJECT",
+        help="only this subject or pattern, such as 'orders-*', with its references; repeatable",
+    )
+    add("--no-settings", action="store_true", help="leave out compatibility levels, aliases, modes and other settings")
+
+    import_ = _add_registry_action(command, "import", schema_transfer.import_, "add an export, keeping its ids")
+    add = import_.add_argument
+    add("file", metavar="FILE", help="a file of `chronik schemas export`; - means standard input")
+    add("--dry-run", action="store_true", help="report conflicts and change nothing")
+    add("--context", metavar="NAME", help="import into this context, which has ids of its own")
+    add(
+        "--settings",
+        choices=("check", "replace", "keep"),
+        default="check",
+        help="check reports settings that differ as conflicts (default), replace overwrites them, keep copies none",
+    )
+    add("--skip-conflicts", action="store_true", help="import everything that has no conflict")
+    add("--no-validate", action="store_true", help="also send schemas that chronik would reject, for other registries")
+    for add in (export.add_argument, import_.add_argument):
+        add(
+            "--concurrency",
+            type=int_in_range(1, limits.TRANSFER_REQUESTS_MAX),
+            default=limits.TRANSFER_REQUESTS,
+            metavar="N",
+            help=f"number of requests in flight (default: {limits.TRANSFER_REQUESTS})",
+        )
 
 
 def _add_start_options(command: Parser) -> None:
@@ -405,6 +442,7 @@ def _add_start_options(command: Parser) -> None:
         metavar="PORT",
         help="serve the Schema Registry (default port: a free one)",
     )
+    add("--schemas", metavar="FILE", help="start the Schema Registry with this file of `chronik schemas export`")
     add("--control", action="store_true", help="serve the control API on loopback, and print its URL")
 
 
@@ -496,6 +534,7 @@ examples:
         help=f"serve the Schema Registry and set {REGISTRY_VARIABLE} "
         f"(default port: {DEFAULT_REGISTRY_PORT}, or a free one if the Kafka port is auto)",
     )
+    add("--schemas", metavar="FILE", help="start the Schema Registry with this file of `chronik schemas export`")
     add("--control", action="store_true", help=f"serve the control API on loopback, and set {CONTROL_VARIABLE}")
     add(
         "--application",

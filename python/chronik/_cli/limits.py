@@ -20,6 +20,12 @@ REBALANCE_POLL_SECONDS = 0.5
 # The interval between progress messages if standard error is not a terminal.
 REBALANCE_NOTICE_SECONDS = 5.0
 
+# The default and the maximum of --concurrency in `chronik schemas export` and `import`.
+TRANSFER_REQUESTS = 8
+TRANSFER_REQUESTS_MAX = 64
+# The interval between their progress messages if standard error is not a terminal.
+TRANSFER_NOTICE_SECONDS = 5.0
+
 HTTP_BODY_BYTES_MAX = 1 << 20
 REGISTRY_BODY_BYTES_MAX = 64 << 20
 # How long `consume` reports the same error for a schema that it could not fetch, before it requests the schema again.

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import contextlib
+import itertools
 import os
 from collections.abc import Iterator
 from urllib.parse import unquote, urlsplit
@@ -28,20 +29,34 @@ def configured_url(option: str | None) -> str | None:
 
 @contextlib.contextmanager
 def open_registry(urls: str, settings: Settings) -> Iterator[Registry]:
-    """Yields a client for comma-separated URLs, which are tried in order. It connects at its first request."""
-    servers = [_Server(url.strip(), settings) for url in urls.split(",")]
+    """Yields a client for comma-separated URLs, which are tried in order. It connects at its first request.
+
+    Threads may share the client. Each concurrent request has its own connections.
+    """
+
+    def create_servers() -> list[_Server]:
+        return [_Server(url.strip(), settings) for url in urls.split(",")]
+
+    idle = [create_servers()]
 
     def send(method: str, target: str, body: bytes) -> tuple[int, bytes]:
-        for _ in servers[1:]:
-            with contextlib.suppress(AddressError):
-                return servers[0].send(method, target, body)
-            servers.append(servers.pop(0))
-        return servers[0].send(method, target, body)
+        try:
+            servers = idle.pop()
+        except IndexError:
+            servers = create_servers()
+        try:
+            for _ in servers[1:]:
+                with contextlib.suppress(AddressError):
+                    return servers[0].send(method, target, body)
+                servers.append(servers.pop(0))
+            return servers[0].send(method, target, body)
+        finally:
+            idle.append(servers)
 
     try:
         yield Registry(send, settings.timeout)
     finally:
-        for server in servers:
+        for server in itertools.chain.from_iterable(idle):
             server.close()
 
 
@@ -93,6 +108,10 @@ class _Server:
                 f"cannot reach the Schema Registry at {self._shown}: {error}; "
                 f"check --schema-registry or {REGISTRY_VARIABLE}, and the TLS properties"
             ) from None
+        except BaseException:
+            # After Ctrl-C, the connection is in the middle of an exchange.
+            self.close()
+            raise
 
     def close(self) -> None:
         self._connection.close()
@@ -104,4 +123,6 @@ class _Server:
         if len(content) > limits.REGISTRY_BODY_BYTES_MAX:
             self.close()
             raise ChronikError(f"{self._shown} sent more than {limits.REGISTRY_BODY_BYTES_MAX:,} bytes; check the URL")
+        if response.length:
+            raise ConnectionError("the connection was closed in the middle of a response")
         return response.status, content

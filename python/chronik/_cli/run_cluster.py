@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from ..cluster import Cluster
 
 # The options that are passed to Cluster. Each is None unless it is given.
-_CLUSTER_OPTIONS = ("nodes", "host", "ports", "data_dir", "durability", "config", "http", "schema_registry")
+_CLUSTER_OPTIONS = ("nodes", "host", "ports", "data_dir", "durability", "config", "http", "schema_registry", "schemas")
 
 
 def run_cluster(options: Namespace) -> None:
@@ -48,7 +48,7 @@ def run_cluster(options: Namespace) -> None:
             )
         if options.http:
             print_lines(f"web UI: {cluster.http_url}")
-        if options.schema_registry:
+        if options.schema_registry or options.schemas:
             print_lines(f"Schema Registry: {cluster.schema_registry_url}")
         if options.control:
             print_lines(f"control API: {CONTROL_VARIABLE}={stack.enter_context(serving_control(cluster))}")

@@ -159,6 +159,7 @@ def _wording(options: Namespace) -> report.Wording:
     kept = [
         *(("--port", options.port),) * (options.port is not None),
         *(("--nodes", str(options.nodes)),) * (options.nodes is not None),
+        *(("--schemas", str(options.schemas)),) * (options.schemas is not None),
         *(("--env", entry) for entry in options.env),
         *(("--set", entry) for entry in options.settings),
         *(("--topic", entry) for entry in options.topics),

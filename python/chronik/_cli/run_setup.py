@@ -41,7 +41,7 @@ class Setup:
             self._templates = launch.parse_variables("--env", options.env or [launch.ADDRESS_VARIABLE])
         except InvalidValueError as error:
             raise UsageError(str(error)) from None
-        if options.schema_registry or launch.needs_schema_registry(self._templates):
+        if options.schema_registry or options.schemas or launch.needs_schema_registry(self._templates):
             options.schema_registry = options.schema_registry or True
             self._templates.setdefault(launch.REGISTRY_VARIABLE, "{schema_registry_url}")
 
@@ -78,6 +78,7 @@ def cluster_options(options: Namespace) -> dict[str, Any]:
     return {
         **listen,
         "schema_registry": DEFAULT_REGISTRY_PORT if uses_default_registry_port else options.schema_registry or False,
+        "schemas": options.schemas,
         "config": launch.parse_settings("--set", options.settings),
         "topics": launch.parse_topics("--topic", options.topics),
         "http": options.http or False,

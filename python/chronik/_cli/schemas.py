@@ -15,8 +15,6 @@ from ..errors import ChronikError, NotFoundError
 from .failures import UsageError
 from .terminal import confirm, format_table, print_result
 
-LEVELS = ("BACKWARD", "BACKWARD_TRANSITIVE", "FORWARD", "FORWARD_TRANSITIVE", "FULL", "FULL_TRANSITIVE", "NONE")
-
 
 def parse_reference(text: str) -> tuple[str, str, int | None]:
     """Parses ``NAME=SUBJECT`` or ``NAME=SUBJECT:VERSION``."""

@@ -6,7 +6,7 @@
 - ``mixin``: what the base classes of ``Cluster`` may use;
 - ``links`` and ``security``: the base classes for network faults between nodes, and for authentication and ACLs;
 - ``control``: the base class for rebalances, evictions, compaction, quotas and time;
-- ``initial_topics``: the ``topics=`` option;
+- ``initial_topics`` and ``initial_schemas``: the options ``topics=`` and ``schemas=``;
 - ``settings``: ``KAFKA_*`` variables, and settings such as ``node.id`` that correspond to an option;
 - ``variables`` and ``listeners``: the names of those variables, and the listeners of a container;
 - ``container_files``: the files that the settings of a ``KafkaContainer`` name;

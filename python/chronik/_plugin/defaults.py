@@ -1,7 +1,8 @@
-"""``chronik_config``, ``chronik_topics`` and ``chronik_schema_registry``: the defaults of the plugin's clusters."""
+"""``chronik_config``, ``chronik_topics`` and the options for schemas: the defaults of the plugin's clusters."""
 
 from __future__ import annotations
 
+import os
 from argparse import Namespace
 from collections.abc import Mapping
 from typing import Any, Final
@@ -38,6 +39,17 @@ def _read_schema_registry(config: pytest.Config, arguments: Namespace) -> bool |
     return launch.parse_schema_registry("chronik_schema_registry", str(text))
 
 
+def _read_schemas(config: pytest.Config, arguments: Namespace) -> str | None:
+    """The flag is relative to the directory in which pytest was started, and the key to its root directory."""
+    if arguments.chronik_schemas:
+        return os.path.join(config.invocation_params.dir, arguments.chronik_schemas)
+    try:
+        path = config.getini("chronik_schemas")
+    except TypeError as error:
+        raise pytest.UsageError(str(error)) from None
+    return os.path.join(config.rootpath, str(path)) if path else None
+
+
 def _read_session_port(config: pytest.Config, arguments: Namespace) -> int | None:
     listen = arguments.chronik_listen or config.getini("chronik_listen") or "off"
     return None if listen == "off" else int(launch.parse_listen("chronik_listen", listen)["ports"][0])
@@ -58,6 +70,8 @@ def with_defaults(
     if registry := _read_schema_registry(config, arguments):
         # Only one cluster can use a fixed port.
         merged.setdefault("schema_registry", registry if is_session else True)
+    if schemas := _read_schemas(config, arguments):
+        merged.setdefault("schemas", schemas)
     given = options.get("config") or {}
     # A value of another type is left for Cluster to reject.
     if settings and isinstance(given, Mapping):
