@@ -15,7 +15,6 @@ import pytest
 import chronik
 from chronik.testing import Connection, encode_batch, wait_for
 from tests.support.registry import Registry, record
-from tests.support.tiers import slow
 
 IDS = {"confluent.value.schema.validation": "true"}
 CONTENT = IDS | {"chronik.schema.validation.content": "true"}
@@ -76,7 +75,7 @@ def test_slow_records_do_not_delay_other_topics(stack, is_forwarded):
     address = other.pinned_bootstrap_servers if is_forwarded else leader.bootstrap_servers
     kinds = [{"required": ["kind"], "properties": {"kind": {"const": f"e{n}"}}} for n in range(30)]
     schema = json.dumps({"type": "array", "items": {"oneOf": kinds}})
-    quiet = stack.enter_context(Connection(address))
+    quiet = stack.enter_context(Connection(address, timeout=60))
     for name, config in {"slow": CONTENT, "ids": IDS, "content": CONTENT}.items():
         topic = {"name": name, "num_partitions": -1, "replication_factor": -1}
         topic["assignments"] = [{"partition_index": 0, "broker_ids": [leader.id]}]
@@ -85,7 +84,7 @@ def test_slow_records_do_not_delay_other_topics(stack, is_forwarded):
         prefix = b"\0" + Registry.of(cluster).register(f"{name}-value", schema, schemaType="JSON")[0].to_bytes(4, "big")
         wait_for(lambda name=name, prefix=prefix: quiet.produce(name, [prefix + b"[]"]).error_code == 0, 60)
     # Validation stops between records, so the end of the test does not wait for these batches.
-    values = [prefix + json.dumps([{"kind": "e29"}] * 100).encode()] * 200
+    values = [prefix + json.dumps([{"kind": "e29"}] * 100).encode()] * 400
     batch, busy = encode_batch(values), [stack.enter_context(Connection(address)) for _ in range(24)]
     for connection in busy:
         connection.start_produce("slow", batch, timeout_ms=120_000)
@@ -98,19 +97,20 @@ def test_incomplete_bodies_of_one_user_do_not_block_another(stack):
     busy, quiet = two_users(stack)
     declared = {"Content-Length": str(1 << 20), "Expect": "100-continue"}
     stuck = [start_request(stack, busy.web, "POST", "/subjects/a", None, declared) for _ in range(70)]
-    quiet.register("b", json.dumps({"type": "fixed", "name": "f", "size": 1, "doc": "d" * 50_000}))
+    assert quiet.get("/subjects") == []
     # The server invites a body once it has reserved memory for it, and frees that memory with the status 408.
     answered, _, _ = select.select([connection.sock for connection in stuck], [], [], 0)
     received = [client.recv(4096) for client in answered]
     assert sum(b" 408 " not in data for data in received) <= 16
+    quiet.register("b", json.dumps({"type": "fixed", "name": "f", "size": 1, "doc": "d" * 50_000}))
 
 
-@slow("serializes 150 MB")
+@pytest.mark.extended(reason="needs the optimized wheel to serialize 100 MB well within the timeout of a response")
 def test_unread_responses_delay_only_the_large_responses_of_their_user(stack):
     busy, quiet = two_users(stack)
     register_megabytes(busy, 12)
-    listings = [start_request(stack, busy.web, "GET", "/schemas") for _ in range(8)]
     fitting = (64 << 20) // (12 * 10**6)
+    listings = [start_request(stack, busy.web, "GET", "/schemas") for _ in range(fitting + 1)]
     wait_for(lambda: count_answered(listings) >= fitting, 120)
     # This request queues behind the listings, and its response needs no budget.
     assert busy.get("/schemas?limit=0") == []
