@@ -12,7 +12,7 @@ use crate::limits;
 /// The addresses of the definitions of a schema and its dependencies, with the names of the dependencies.
 ///
 /// The registry stores equal definitions only once, so a lookup need not compare texts. An id would not do, because a
-/// restored snapshot assigns ids again.
+/// restored snapshot assigns ids again. A key is valid only while its source or its entry exists.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct CacheKey(Vec<(usize, String)>);
 
@@ -94,24 +94,27 @@ mod tests {
 
     use super::*;
 
-    fn parse(text: &str) -> (CacheKey, CacheEntry) {
+    fn parse(text: &str) -> (SchemaSource, CacheEntry) {
         let definition =
             Definition { text: text.to_owned(), schema_type: SchemaType::Json, ..Definition::default() };
         let source = SchemaSource::resolve(&RegistryState::default(), ".", &Arc::new(definition)).unwrap();
         let schema = Arc::new(source.parse(&ImportCache::default()).unwrap());
-        (CacheKey::of(&source), CacheEntry::new(&source, schema))
+        let entry = CacheEntry::new(&source, schema);
+        (source, entry)
     }
 
     #[test]
     fn schema_in_use_outlasts_newer_ones() {
-        let (mut cache, mut keys) = (ParsedSchemas::default(), Vec::new());
+        let (mut cache, mut sources) = (ParsedSchemas::default(), Vec::new());
         for _ in 0..12 {
-            let (key, entry) = parse("{}");
-            keys.push(key.clone());
+            let (source, entry) = parse("{}");
+            let key = CacheKey::of(&source);
+            sources.push(source);
             cache.insert(key, CacheEntry { bytes: limits::PARSED_SCHEMA_BYTES_MAX / 10, ..entry });
-            assert!(cache.get(&keys[0]).is_some());
+            assert!(cache.get(&CacheKey::of(&sources[0])).is_some());
         }
-        let evicted: Vec<usize> = (0..12).filter(|&index| cache.get(&keys[index]).is_none()).collect();
+        let evicted: Vec<usize> =
+            (0..12).filter(|&index| cache.get(&CacheKey::of(&sources[index])).is_none()).collect();
         assert_eq!(evicted, [1, 2]);
     }
 
