@@ -5,11 +5,14 @@
 //! crate checks single values and patterns. It never receives a `$ref`, so it cannot fetch one, and it never recurses
 //! into subschemas, where its work and its stack would have no bound.
 
+mod alphabet;
 mod assertions;
 mod compare;
 mod graph;
+mod linear;
 mod parse;
 mod pattern;
+mod pattern_syntax;
 #[cfg(test)]
 mod tests;
 mod types;

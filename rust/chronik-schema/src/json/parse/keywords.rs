@@ -63,14 +63,14 @@ impl<'a> Keywords<'a, '_> {
         Ok(self.node)
     }
 
+    /// `examples`, `$comment` and `deprecated` may have any value, as in the libraries with which Java clients load schemas.
     fn read_annotations(&mut self) -> Result<()> {
-        for keyword in ["title", "description", "$comment"] {
+        for keyword in ["title", "description"] {
             self.string(keyword)?;
         }
-        for keyword in ["readOnly", "writeOnly", "deprecated"] {
+        for keyword in ["readOnly", "writeOnly"] {
             self.boolean(keyword)?;
         }
-        self.typed("examples", "an array", Json::as_array)?;
         for keyword in ["format", "contentEncoding", "contentMediaType"] {
             if let Some(text) = self.string(keyword)? {
                 self.node.constraints.formats.insert(keyword, text.to_owned());
@@ -292,11 +292,11 @@ impl<'a> Keywords<'a, '_> {
 /// `$defs` counts in every draft, because generators use it without naming one.
 fn has_keyword(draft: Draft, keyword: &str) -> bool {
     match keyword {
-        "const" | "contains" | "propertyNames" | "examples" => draft >= Draft::V6,
-        "if" | "then" | "else" | "$comment" | "readOnly" | "writeOnly" => draft >= Draft::V7,
+        "const" | "contains" | "propertyNames" => draft >= Draft::V6,
+        "if" | "then" | "else" | "readOnly" | "writeOnly" => draft >= Draft::V7,
         "contentEncoding" | "contentMediaType" => draft >= Draft::V7,
         "dependentRequired" | "dependentSchemas" | "minContains" | "maxContains" => draft >= Draft::V2019,
-        "unevaluatedProperties" | "unevaluatedItems" | "deprecated" => draft >= Draft::V2019,
+        "unevaluatedProperties" | "unevaluatedItems" => draft >= Draft::V2019,
         "$recursiveRef" => draft == Draft::V2019,
         "additionalItems" => draft <= Draft::V2019,
         "prefixItems" | "$dynamicRef" => draft >= Draft::V2020,

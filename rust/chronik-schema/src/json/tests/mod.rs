@@ -2,6 +2,7 @@ mod bad_input;
 mod compatibility;
 mod generated;
 mod parsing;
+mod patterns;
 mod records;
 
 use serde_json::Value as Json;

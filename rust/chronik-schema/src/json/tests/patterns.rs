@@ -1,0 +1,78 @@
+use proptest::prelude::*;
+use serde_json::json;
+
+use super::{accepts, parse};
+use crate::json::assertions::options;
+use crate::json::linear::LinearPattern;
+
+#[test]
+fn lookaheads_at_the_start_take_linear_time() {
+    let long = "word ".repeat(20_000);
+    for pattern in [r"^(?!\s*$).+", r"(?!^\s*$)^.+$", r"^(?=.*[d)])(?=.*(w|x))[\p{L} ]{8,}$"] {
+        let schema = parse(&json!({"pattern": pattern}));
+        assert!(accepts(&schema, &json!(long)), "{pattern}");
+        assert!(!accepts(&schema, &json!(" ".repeat(20))), "{pattern}");
+    }
+}
+
+#[test]
+fn a_hyphen_next_to_a_class_escape_is_a_literal() {
+    for pattern in [r"^[\w-\.]+$", r"^[.-\w]+$", r"^[\p{L}-.]+$", r"^(?!-)[\d-.a-z]+$", r"^[.\w-]+$"] {
+        let schema = parse(&json!({"pattern": pattern, "examples": "a-b.c"}));
+        assert!(accepts(&schema, &json!("a-b.c")) && !accepts(&schema, &json!("a/b")), "{pattern}");
+    }
+}
+
+#[test]
+fn repeated_unicode_classes_take_little_memory() {
+    let names = (59..62).map(|length| json!({"pattern": format!(r"^\p{{Lu}}[\p{{L}} .'-]{{0,{length}}}$")}));
+    let address = json!({"pattern": r"^[\p{L}0-9._-]{1,64}@[\p{L}0-9.-]{1,255}$"});
+    let schema = parse(&json!({"anyOf": names.chain([address]).collect::<Vec<_>>()}));
+    assert!((100 << 10..1 << 20).contains(&schema.memory_bytes()), "{}", schema.memory_bytes());
+    for (text, is_valid) in
+        [("Émile", true), ("émile", false), ("用户@例子.公司", true), ("用户@例子。公司", false)]
+    {
+        assert_eq!(accepts(&schema, &json!(text)), is_valid, "{text}");
+    }
+}
+
+fn any_pattern() -> impl Strategy<Value = String> {
+    let atoms = [
+        r"\p{Greek}",
+        "[^é-ü]",
+        "[)|Ω]",
+        "é",
+        "ß",
+        "a",
+        ".",
+        r"\s",
+        r"\W",
+        "(é|Ω)",
+        "[\u{d7ff}-\u{e000}]",
+        r"\)",
+    ];
+    let term = (
+        prop::sample::select(atoms.to_vec()),
+        prop::sample::select(vec!["", "", "*", "?", "{2}", "$", "|", r"\b"]),
+    );
+    let terms = prop::collection::vec(term.prop_map(|(atom, suffix)| [atom, suffix].concat()), 1..3);
+    let terms = terms.prop_map(|terms| terms.concat());
+    let lookahead = ("[=!]", terms.clone()).prop_map(|(sign, body)| format!("(?{sign}{body})"));
+    (r"\^?", prop::collection::vec(lookahead, 0..3), terms)
+        .prop_map(|(start, lookaheads, rest)| start + &lookaheads.concat() + &rest)
+}
+
+proptest! {
+    #[test]
+    fn the_linear_engine_agrees_with_the_backtracking_engine(
+        source in any_pattern(),
+        texts in prop::collection::vec("[aéêüßΩω \u{a0})用\u{d7ff}\u{e000}\u{10ffff}]{0,4}", 40),
+    ) {
+        let reference = options().build(&json!({"pattern": source})).unwrap();
+        let linear = LinearPattern::compile(&source, 1 << 20);
+        prop_assert!(linear.is_some() || source.contains("(?"));
+        for (linear, text) in linear.iter().flat_map(|linear| texts.iter().map(move |text| (linear, text))) {
+            prop_assert_eq!(linear.is_match(text), reference.is_valid(&json!(text)), "{:?}", text);
+        }
+    }
+}
