@@ -3,6 +3,11 @@
 use prost_reflect::DescriptorPool;
 use prost_reflect::prost_types::FileDescriptorProto;
 
+pub(super) const DESCRIPTOR: &str = "google/protobuf/descriptor.proto";
+
+/// Declares the options `confluent.field_meta`, `confluent.message_meta` and so on.
+pub(super) const CONFLUENT_META: &str = "confluent/meta.proto";
+
 macro_rules! sources {
     ($($name:literal)*) => { &[$(($name, include_str!(concat!("imports/", $name)))),*] };
 }
@@ -39,4 +44,12 @@ pub(super) fn source(name: &str) -> Option<&'static str> {
 /// A file under `google/protobuf/`. No reference replaces it, because options and decoding depend on its content.
 pub(super) fn well_known(name: &str) -> Option<FileDescriptorProto> {
     DescriptorPool::global().get_file_by_name(name).map(|file| file.file_descriptor_proto().clone())
+}
+
+/// The built-in `descriptor.proto`, if `file` is any release of it. Serializers register it as they do other imports.
+pub(super) fn replacement(file: &FileDescriptorProto) -> Option<FileDescriptorProto> {
+    let declares = |name| file.message_type.iter().any(|message| message.name() == name);
+    let is_copy =
+        file.package() == "google.protobuf" && declares("FileDescriptorProto") && declares("FileOptions");
+    is_copy.then(|| well_known(DESCRIPTOR))?
 }

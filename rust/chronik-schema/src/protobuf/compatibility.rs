@@ -1,7 +1,7 @@
 //! Whether a reader's file can read what was written with a writer's file.
 //!
-//! Messages are matched by full name and fields by number. Each message is compared once, from a queue, so the work is
-//! linear in the size of the schemas and recursive types need no stack.
+//! Messages are matched by full name and fields by number. An imported message may also have moved to another package.
+//! Each pair of messages is compared once, from a queue, so recursive types need no stack.
 
 use std::collections::{HashSet, VecDeque};
 
@@ -10,8 +10,9 @@ use prost_reflect::{
 };
 
 use super::names;
+use crate::budget::Budget;
 use crate::error::{Incompatibility, quoted};
-use crate::limits::MAX_INCOMPATIBILITIES;
+use crate::limits::{MAX_COMPARISON_STEPS, MAX_INCOMPATIBILITIES};
 
 pub(super) fn compare(reader: &FileDescriptor, writer: &FileDescriptor) -> Vec<Incompatibility> {
     if reader.package_name() != writer.package_name() {
@@ -19,39 +20,53 @@ pub(super) fn compare(reader: &FileDescriptor, writer: &FileDescriptor) -> Vec<I
         let reason = format!("the package is {reader} in the reader's schema and {writer} in the writer's");
         return vec![Incompatibility::new("PACKAGE_CHANGED", "", reason)];
     }
-    let mut comparison = Comparison::default();
-    writer.messages().for_each(|message| comparison.enqueue(message));
-    while let Some(written) = comparison.queue.pop_front() {
-        let Some(read) = reader.parent_pool().get_message_by_name(written.full_name()) else {
+    let mut comparison =
+        Comparison { reader, writer, queue: VecDeque::new(), enqueued: HashSet::new(), found: Vec::new() };
+    let mut budget = Budget::new(MAX_COMPARISON_STEPS);
+    writer.messages().for_each(|message| comparison.enqueue(message.full_name(), &message));
+    while let Some((name, written)) = comparison.queue.pop_front() {
+        let Some(read) = reader.parent_pool().get_message_by_name(&name) else {
             let reason = "the writer's schema has this message and the reader's does not";
             comparison.report("MESSAGE_REMOVED", written.full_name(), reason.to_owned());
             continue;
         };
+        // Messages of one name in many packages can form a quadratic number of pairs.
+        if budget.spend((1 + read.fields().len() + written.fields().len()) as u64).is_err() {
+            return vec![Incompatibility::too_complex()];
+        }
         comparison.messages(&read, &written);
         // A record can have any message of the file as its type, but only those of an import that a field uses.
-        if written.parent_file() == *writer {
+        if written.parent_file() == *writer && name == written.full_name() {
             written
                 .child_messages()
                 .filter(|child| !child.is_map_entry())
-                .for_each(|child| comparison.enqueue(child));
+                .for_each(|child| comparison.enqueue(child.full_name(), &child));
         }
     }
     comparison.found
 }
 
-#[derive(Default)]
-struct Comparison {
-    /// The writer's messages that remain to be compared.
-    queue: VecDeque<MessageDescriptor>,
-    enqueued: HashSet<String>,
+struct Comparison<'a> {
+    reader: &'a FileDescriptor,
+    writer: &'a FileDescriptor,
+    /// The writer's messages that remain to be compared, each with the full name of the reader's.
+    queue: VecDeque<(String, MessageDescriptor)>,
+    enqueued: HashSet<(String, String)>,
     found: Vec<Incompatibility>,
 }
 
-impl Comparison {
-    fn enqueue(&mut self, written: MessageDescriptor) {
-        if self.enqueued.insert(written.full_name().to_owned()) {
-            self.queue.push_back(written);
+impl Comparison<'_> {
+    fn enqueue(&mut self, read: &str, written: &MessageDescriptor) {
+        if self.enqueued.insert((read.to_owned(), written.full_name().to_owned())) {
+            self.queue.push_back((read.to_owned(), written.clone()));
         }
+    }
+
+    /// Whether the messages have the same full name, or are both imported and differ only in their package.
+    fn is_same_message(&self, read: &MessageDescriptor, written: &MessageDescriptor) -> bool {
+        let are_imported = read.parent_file() != *self.reader && written.parent_file() != *self.writer;
+        read.full_name() == written.full_name()
+            || (are_imported && name_in_package(read) == name_in_package(written))
     }
 
     fn report(&mut self, kind: &'static str, path: &str, reason: String) {
@@ -110,8 +125,8 @@ impl Comparison {
     /// The rule that the pair of types violates, if any.
     fn kinds(&mut self, read: &Kind, written: &Kind) -> Option<&'static str> {
         match (read, written) {
-            (Kind::Message(read), Kind::Message(written)) if read.full_name() == written.full_name() => {
-                self.enqueue(written.clone());
+            (Kind::Message(read), Kind::Message(written)) if self.is_same_message(read, written) => {
+                self.enqueue(read.full_name(), written);
                 None
             }
             (Kind::Message(_), Kind::Message(_)) => Some("FIELD_NAMED_TYPE_CHANGED"),
@@ -150,6 +165,10 @@ impl Comparison {
             }
         }
     }
+}
+
+fn name_in_package(message: &MessageDescriptor) -> &str {
+    message.full_name()[message.package_name().len()..].trim_start_matches('.')
 }
 
 /// The field's oneof, unless it is the one that proto3 generates for `optional`.

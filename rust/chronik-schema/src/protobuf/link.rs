@@ -35,14 +35,25 @@ impl LinkedFile {
         dependencies: &[Dependency<'_>],
         cache: &ImportCache,
     ) -> Result<Self, SchemaError> {
-        let source = Source::parse(text)?;
+        let mut source = Source::parse(text)?;
+        match Self::of_source(&source, dependencies, cache) {
+            Err(error) if source.add_implied_import(&error) => Self::of_source(&source, dependencies, cache),
+            result => result,
+        }
+    }
+
+    fn of_source(
+        source: &Source,
+        dependencies: &[Dependency<'_>],
+        cache: &ImportCache,
+    ) -> Result<Self, SchemaError> {
         let mut linker = Linker {
             references: dependencies.iter().map(|dependency| (dependency.name, dependency.text)).collect(),
             ..Linker::default()
         };
         if !source.proto.dependency.is_empty() {
             let imported = cache.get_or_parse(&source.proto.dependency, dependencies, || {
-                linker.import_all(&source)?;
+                linker.import_all(source)?;
                 Ok((linker.files.clone(), prune::memory_bytes(&linker.files.pool)))
             })?;
             linker.files = Files::clone(&imported);
@@ -51,21 +62,25 @@ impl LinkedFile {
         while linker.references.contains_key(name.as_str()) {
             name.push('_');
         }
-        linker.files.checker.check(&source)?;
-        linker.files.add(&name, &source)?;
+        // Options are read with the types of the linked `descriptor.proto`, so only the built-in one is safe to link.
+        let built_in = built_in::replacement(&source.proto).map(Source::from_proto);
+        if built_in.is_none() {
+            linker.files.checker.check(source)?;
+        }
+        let source = built_in.as_ref().unwrap_or(source);
+        linker.files.add(&name, source)?;
         Ok(Self {
             file: linker.files.pool.get_file_by_name(&name).expect("the file was just added"),
-            imports: source.proto.dependency,
-            public_imports: source.proto.public_dependency,
+            imports: source.proto.dependency.clone(),
+            public_imports: source.proto.public_dependency.clone(),
         })
     }
 
     /// The file's `FileDescriptorProto`, with the values of custom options.
     pub(super) fn descriptor(&self) -> DynamicMessage {
         let imported = self.file.parent_pool().get_message_by_name("google.protobuf.FileDescriptorProto");
-        let message = (imported
-            .filter(|message| message.parent_file().name() == "google/protobuf/descriptor.proto"))
-        .unwrap_or_else(|| self.file.file_descriptor_proto().descriptor());
+        let message = (imported.filter(|message| message.parent_file().name() == built_in::DESCRIPTOR))
+            .unwrap_or_else(|| self.file.file_descriptor_proto().descriptor());
         let mut descriptor = DynamicMessage::decode(message, self.file.encode_to_vec().as_slice())
             .expect("the nesting of messages and options is within the decoder's limit");
         set_imports(&mut descriptor, &self.imports, &self.public_imports);
@@ -143,7 +158,7 @@ impl Linker<'_> {
         }
         let in_import =
             |error: SchemaError| if error.dependency.is_some() { error } else { error.in_dependency(name) };
-        let source = if let Some(proto) = built_in::well_known(name) {
+        let mut source = if let Some(proto) = built_in::well_known(name) {
             Source::from_proto(proto)
         } else {
             let text = (self.references.get(name).copied().or_else(|| built_in::source(name)))
@@ -153,7 +168,13 @@ impl Linker<'_> {
             source
         };
         self.chain.push(name.to_owned());
-        self.import_all(&source).and_then(|()| self.files.add(name, &source)).map_err(in_import)?;
+        self.import_all(&source).map_err(in_import)?;
+        if let Err(error) = self.files.add(name, &source) {
+            if !source.add_implied_import(&error) {
+                return Err(in_import(error));
+            }
+            self.import_all(&source).and_then(|()| self.files.add(name, &source)).map_err(in_import)?;
+        }
         self.chain.pop();
         Ok(())
     }

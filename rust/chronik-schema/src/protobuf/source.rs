@@ -6,6 +6,7 @@ use prost_reflect::prost_types::FileDescriptorProto;
 use prost_reflect::prost_types::source_code_info::Location;
 use prost_reflect::{DescriptorPool, DynamicMessage, ReflectMessage as _, Value};
 
+use super::built_in::CONFLUENT_META;
 use crate::error::{Position, SchemaError, quoted};
 use crate::limits::MAX_QUOTED_CHARS;
 
@@ -70,6 +71,16 @@ impl Source {
             sent.clear_field_by_name("syntax");
         }
         Ok(Self { proto, sent: Some(sent), locations: Vec::new() })
+    }
+
+    /// Imports `confluent/meta.proto` if `error` is about one of its options, and returns whether it did. Kafka Connect's
+    /// converter uses them without the import. The stored text has it, so that protoc and other clients accept the text.
+    pub(super) fn add_implied_import(&mut self, error: &SchemaError) -> bool {
+        let is_missing =
+            ["confluent.", "_meta'", "is not defined"].iter().all(|part| error.message.contains(part))
+                && !self.proto.dependency.iter().any(|import| import == CONFLUENT_META);
+        self.proto.dependency.extend(is_missing.then(|| CONFLUENT_META.to_owned()));
+        is_missing
     }
 
     /// An error at the element with this descriptor path, or else at the closest element that encloses it.

@@ -131,3 +131,17 @@ fn the_messages_that_fields_use_are_compared_in_referenced_files() {
          field number"
     );
 }
+
+#[test]
+fn an_imported_message_can_move_to_another_package() {
+    let schema = |package: &str, name: &str, kind: &str| {
+        let imported =
+            proto3(&format!("package {package}; message {name} {{ {kind} n = 1; {name} next = 2; }}"));
+        let text = proto3(&format!("import 'a.proto'; message M {{ {package}.{name} a = 1; }}"));
+        try_parse(&text, &[Dependency { name: "a.proto", text: &imported }]).unwrap()
+    };
+    let writer = schema("v1", "A", "int32");
+    assert_eq!(schema("money.v2", "A", "int32").incompatibilities(&writer), []);
+    assert_eq!(schema("v2", "A", "string").incompatibilities(&writer)[0].kind, "FIELD_SCALAR_KIND_CHANGED");
+    assert_eq!(schema("v2", "B", "int32").incompatibilities(&writer)[0].kind, "FIELD_NAMED_TYPE_CHANGED");
+}

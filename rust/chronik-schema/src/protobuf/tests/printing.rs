@@ -62,6 +62,27 @@ fn every_built_in_file_can_be_imported_and_registered() {
 }
 
 #[test]
+fn the_options_of_kafka_connect_need_no_import() {
+    let body = "message M { int32 n = 1 [(confluent.field_meta) = { params: [{ value: 'int16', key: 'connect.type' }] }]; }";
+    let explicit = parse(&proto3(&format!("import 'confluent/meta.proto'; {body}")));
+    assert!(explicit.text().contains("connect.type"));
+    assert_eq!(parse(&proto3(body)).text(), explicit.text());
+    let with_decimal = proto3(&format!("import 'confluent/type/decimal.proto'; {body}"));
+    assert_stable(&with_decimal);
+    for text in [&proto3(body), &with_decimal] {
+        try_parse("import 'a'; message N { optional M m = 1; }", &[Dependency { name: "a", text }]).unwrap();
+    }
+}
+
+#[test]
+fn any_release_of_descriptor_proto_is_the_built_in_one() {
+    let newer = "package google.protobuf; message FileDescriptorProto {} \
+                 message FileOptions { optional int32 future = 1 [unknown_today = true]; }";
+    assert!(parse(newer).text().contains("message FieldOptions {"));
+    assert_stable(newer);
+}
+
+#[test]
 fn an_explicit_map_entry_is_a_map() {
     let explicit = "message M { repeated TagsEntry tags = 1; \
                     message TagsEntry { option map_entry = true; string key = 1; int32 value = 2; } }";
