@@ -49,6 +49,15 @@ impl Schema {
         }
     }
 
+    /// The first invalid name or default of an Avro schema, apart from its dependencies. Older registries accepted
+    /// these, so parsing does too, and only the registration of a new schema may fail on them.
+    pub fn violation(&self) -> Option<&SchemaError> {
+        match &self.0 {
+            Parsed::Avro(schema) => schema.violation(),
+            Parsed::Protobuf(_) | Parsed::Json(_) => None,
+        }
+    }
+
     /// An estimate of the memory that the schema keeps alive, with its compiled patterns and the types that it uses
     /// from its dependencies. Takes linear time, and always returns the same number.
     pub fn memory_bytes(&self) -> usize {

@@ -8,7 +8,8 @@ fn avro(text: &str) -> Schema {
 }
 
 fn parse_error(text: &str) -> String {
-    Schema::parse(Format::Avro, text, &[]).unwrap_err().to_string()
+    Schema::parse(Format::Avro, text, &[])
+        .map_or_else(|error| error.to_string(), |schema| schema.violation().unwrap().to_string())
 }
 
 fn record(name: &str, fields: &str) -> String {
@@ -60,6 +61,26 @@ fn stored_text_keeps_everything_and_normalized_text_sorts_it() {
         r#"{"type":"record","name":"shop.R","doc":"d","fields":[{"name":"next","type":["null","shop.R"]},{"name":"s","type":"string"}],"a":{"x":2,"y":1},"z":1,"aliases":["A","B"]}"#
     );
     assert_eq!(schema.record_name(&[]).unwrap(), "shop.R");
+}
+
+#[test]
+fn invalid_names_and_defaults_are_reported_but_usable() {
+    for (text, violation) in [
+        (record("orders-db.Order", r#"{"name":"n","type":"int"}"#), "invalid name"),
+        (record("Order", r#"{"name":"n","type":"int"},{"name":"1 a","type":"null"}"#), "invalid name"),
+        (record("Order", r#"{"name":"n","type":"int","default":null}"#), "invalid default"),
+    ] {
+        let schema = avro(&text);
+        assert!(schema.violation().unwrap().message.contains(violation));
+        assert_eq!(avro(&schema.normalized_text()).text(), schema.text());
+        assert_eq!(encode(&text, r#"{"n":1}"#), Ok(vec![2]));
+        assert!(encode(&text, "{}").is_err());
+        let user = Schema::parse(Format::Avro, r#""int""#, &[Dependency { name: "Order", text: &text }]);
+        assert_eq!(user.unwrap().violation(), None);
+    }
+    for name in ["", "a..b", r"a\nb"] {
+        assert!(Schema::parse(Format::Avro, &record(name, ""), &[]).is_err(), "{name}");
+    }
 }
 
 #[test]

@@ -18,8 +18,10 @@ fn items(list: &Value) -> &[Value] {
     items
 }
 
+/// Parses as strictly as Java does by default.
 fn parse(schema: &Value) -> Result<Schema, SchemaError> {
-    Schema::parse(Format::Avro, &schema.to_json(), &[])
+    let schema = Schema::parse(Format::Avro, &schema.to_json(), &[])?;
+    schema.violation().cloned().map_or(Ok(schema), Err)
 }
 
 /// Fails with the shortest disagreements, which are the easiest to understand.

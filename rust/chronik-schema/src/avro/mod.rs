@@ -27,6 +27,7 @@ pub(crate) struct AvroSchema {
     model: Model,
     root: Type,
     text: String,
+    violation: Option<SchemaError>,
 }
 
 impl AvroSchema {
@@ -45,14 +46,18 @@ impl AvroSchema {
             model = Model::clone(&imported);
         }
         let document = Value::from_json(text)?;
-        let root = parse::add_document(&mut model, text, &document)?;
+        let (root, violation) = parse::add_document(&mut model, text, &document)?;
         let text = Printer::new(&model, Style::Stored).print(&document);
         model.retain_used_by(&root);
-        Ok(Self { model, root, text })
+        Ok(Self { model, root, text, violation })
     }
 
     pub(crate) fn memory_bytes(&self) -> usize {
         self.text.capacity() + self.root.memory_bytes() + self.model.memory_bytes()
+    }
+
+    pub(crate) fn violation(&self) -> Option<&SchemaError> {
+        self.violation.as_ref()
     }
 
     pub(crate) fn text(&self) -> &str {

@@ -16,12 +16,16 @@ use crate::value::Value;
 type Result<T> = std::result::Result<T, SchemaError>;
 
 /// Adds the named types of `document`, which was parsed from `text`, to `model`, and returns its top-level type.
-pub(super) fn add_document(model: &mut Model, text: &str, document: &Value) -> Result<Type> {
-    let mut parser = Parser { model, text, pointer: String::new(), records: Vec::new() };
+/// Also returns the first invalid name or default, which does not keep the schema from being used.
+pub(super) fn add_document(
+    model: &mut Model,
+    text: &str,
+    document: &Value,
+) -> Result<(Type, Option<SchemaError>)> {
+    let mut parser = Parser { model, text, pointer: String::new(), records: Vec::new(), invalid_name: None };
     parser.declare_names(document, "");
     let root = parser.parse_type(document, "")?;
-    parser.check_defaults()?;
-    Ok(root)
+    Ok((root, parser.invalid_name.take().or_else(|| parser.check_defaults().err())))
 }
 
 struct Parser<'a> {
@@ -31,6 +35,7 @@ struct Parser<'a> {
     pointer: String,
     /// The index and the pointer of each record. Defaults can only be checked once all types are defined.
     records: Vec<(usize, String)>,
+    invalid_name: Option<SchemaError>,
 }
 
 impl Parser<'_> {
@@ -78,23 +83,31 @@ impl Parser<'_> {
         value.as_str().ok_or_else(|| self.error(format!("expected a string, found {}", value.describe())))
     }
 
-    /// Checks that each of the `parts` of `name` is a valid simple name.
-    fn check_name<'n>(&self, name: &str, mut parts: impl Iterator<Item = &'n str>) -> Result<()> {
+    /// Checks that each of the `parts` of `name` is a valid simple name. Only one that cannot be printed is an error.
+    fn check_name<'n>(&mut self, name: &str, parts: impl Iterator<Item = &'n str>) -> Result<()> {
         if name.len() > MAX_AVRO_NAME_BYTES {
             return Err(
                 self.error(format!("name {} is longer than {MAX_AVRO_NAME_BYTES} bytes", quoted(name)))
             );
         }
-        if !parts.all(names::is_valid) {
-            return Err(self.error(format!(
-                "invalid name {}; a name must start with a letter or _ and contain only letters, digits and _",
-                quoted(name)
-            )));
+        for part in parts.filter(|part| !names::is_valid(part)) {
+            let error = || {
+                self.error(format!(
+                    "invalid name {}; a name must start with a letter or _ and contain only letters, digits and _",
+                    quoted(name)
+                ))
+            };
+            if part.is_empty() || part.contains(char::is_control) {
+                return Err(error());
+            }
+            if self.invalid_name.is_none() {
+                self.invalid_name = Some(error());
+            }
         }
         Ok(())
     }
 
-    fn simple_name<'v>(&self, value: &'v Value) -> Result<&'v str> {
+    fn simple_name<'v>(&mut self, value: &'v Value) -> Result<&'v str> {
         let name = self.string(value)?;
         self.check_name(name, std::iter::once(name)).map(|()| name)
     }
