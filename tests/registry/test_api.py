@@ -283,13 +283,38 @@ def test_configuration_and_mode_are_inherited_from_the_context_and_the_global_sc
 
 
 def test_normalization(registry):
-    first, second = '{"type":"string","x":1,"y":2}', '{"type":"string","y":2,"x":1}'
-    assert registry.register("s", second) == (1, 1)
-    assert registry.code("POST", "/subjects/s", schema=first) == 40403
-    assert registry.ok("POST", "/subjects/s?normalize=true", schema=first)["id"] == 1
-    assert registry.register("s", first, "?normalize=False") == (2, 2)
+    first, second, kind = '{"x":1,"y":2}', '{"y":2,"x":1}', {"schemaType": "JSON"}
+    assert registry.register("s", second, **kind) == (1, 1)
+    assert registry.code("POST", "/subjects/s", schema=first, **kind) == 40403
+    assert registry.ok("POST", "/subjects/s?normalize=true", schema=first, **kind)["id"] == 1
+    assert registry.register("s", first, "?normalize=False", **kind) == (2, 2)
     registry.ok("PUT", "/config/t", normalize=True)
-    assert registry.register("t", second) == registry.register("t", first) == (2, 1)
+    assert registry.register("t", second, **kind) == registry.register("t", first, **kind) == (2, 1)
+
+
+def test_a_schema_is_found_as_java_clients_print_it(registry):
+    tags = {"type": "array", "items": "string"}
+    proto, oneof, field = 'syntax = "proto3"; message M {{ {} {} }}', "oneof o { int32 a = 1; }", "int32 b = 2;"
+    registry.register("item", ITEM)
+    for subject, kind, written, references, printed in (
+        ("array", "AVRO", json.dumps(tags | {"name": "tag"}), [], json.dumps(tags)),
+        ("inline", "AVRO", ORDER, ITEM_V1, record({"name": "item", "type": json.loads(ITEM)})),
+        ("oneof", "PROTOBUF", proto.format(oneof, field), [], proto.format(field, oneof)),
+    ):
+        path = f"/subjects/{subject}"
+        version = registry.ok("POST", f"{path}/versions", schema=written, schemaType=kind, references=references)
+        assert registry.ok("POST", path, schema=printed, schemaType=kind) == version
+        assert registry.ok("POST", f"{path}/versions", schema=printed, schemaType=kind) == version
+
+
+def test_equivalent_versions_are_each_found_by_their_own_text(registry):
+    texts = {10: '{"type":"string","x":1,"y":2}', 20: '{"type":"string","y":2,"x":1}'}
+    registry.ok("PUT", "/mode/s", mode="IMPORT")
+    for id, text in texts.items():
+        registry.register("s", text, id=id)
+    for id, text in texts.items():
+        spaced = json.dumps(json.loads(text))
+        assert [registry.ok("POST", "/subjects/s", schema=form)["id"] for form in (text, spaced)] == [id, id]
 
 
 def test_metadata_and_rule_sets_are_inherited_and_merged(registry):

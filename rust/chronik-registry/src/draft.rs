@@ -12,7 +12,7 @@ use chronik_coordinator::registry::{
     Basis, Definition, Guid, Reference, Registration, RegistryError, RegistryState, Version, code, limits,
     names,
 };
-use chronik_schema::Schema;
+use chronik_schema::{Format, Schema};
 use md5::{Digest, Md5};
 
 use crate::annotations::{merge_metadata, merge_rule_sets};
@@ -135,7 +135,8 @@ impl Candidate<'_> {
         }
     }
 
-    /// Returns the newest eligible version with exactly this definition, or else the newest that is equal as parsed.
+    /// Returns the newest eligible version with exactly this definition, or else the newest that is printed the same, or
+    /// else the newest that is equivalent.
     fn find(
         &self,
         session: &Session<'_>,
@@ -149,16 +150,25 @@ impl Candidate<'_> {
                 .rfind(|version| is_eligible(version))
                 .cloned()
         });
-        exact.or_else(|| {
-            let similar: Vec<Arc<Version>> = session.view.with(|state| {
-                let similar = state.versions_with_fingerprint(subject, self.fingerprint);
-                similar.filter(|version| is_eligible(version)).cloned().collect()
+        let is_candidate = |version: &Version| {
+            is_eligible(version)
+                && version.definition.schema_type == self.definition.schema_type
+                && self.has_annotations_of(&version.definition, must_match_merged)
+        };
+        let printed_the_same = || {
+            let similar: Vec<Arc<Version>> = session
+                .view
+                .with(|state| state.versions_with_fingerprint(subject, self.fingerprint).cloned().collect());
+            similar.into_iter().rfind(|version| is_candidate(version) && self.has_text_of(session, version))
+        };
+        // Stored fingerprints come from the printed text, so they do not lead to these versions.
+        let equivalent = || {
+            let all: Vec<Arc<Version>> = session.view.with(|state| {
+                state.subject(subject).into_iter().flat_map(|found| found.versions()).cloned().collect()
             });
-            similar.into_iter().rfind(|version| {
-                self.has_annotations_of(&version.definition, must_match_merged)
-                    && self.has_schema_of(session, version)
-            })
-        })
+            all.into_iter().rfind(|version| is_candidate(version) && self.is_equivalent_to(session, version))
+        };
+        exact.or_else(printed_the_same).or_else(equivalent)
     }
 
     /// Unless `must_match_merged` is set, metadata and rules that the request leaves out match any.
@@ -175,12 +185,16 @@ impl Candidate<'_> {
             || (!must_match_merged && as_requested())
     }
 
-    fn has_schema_of(&self, session: &Session<'_>, version: &Version) -> bool {
-        let (own, other) = (&*self.definition, &*version.definition);
+    fn has_references_of(&self, other: &Definition) -> bool {
         let mut references = other.references.clone();
         if self.draft.normalize {
             references.sort();
         }
+        self.definition.references == references
+    }
+
+    fn has_text_of(&self, session: &Session<'_>, version: &Version) -> bool {
+        let (own, other) = (&*self.definition, &*version.definition);
         let is_equal_as_parsed = |parsed: Arc<Schema>| {
             if self.draft.normalize {
                 parsed.normalized_text() == own.text
@@ -188,9 +202,17 @@ impl Candidate<'_> {
                 parsed.text() == self.schema.text()
             }
         };
-        own.schema_type == other.schema_type
-            && own.references == references
+        self.has_references_of(other)
             && (own.text == other.text || session.parse_version(version).is_ok_and(is_equal_as_parsed))
+    }
+
+    fn is_equivalent_to(&self, session: &Session<'_>, version: &Version) -> bool {
+        // The classes that Avro generates for Java send their schema with the referenced types inline.
+        let may_be_inline = self.schema.format() == Format::Avro && self.definition.references.is_empty();
+        (may_be_inline || self.has_references_of(&version.definition))
+            && self.schema.may_be_equivalent(&version.definition.text)
+            && (session.parse_version(version))
+                .is_ok_and(|other| self.schema.is_equivalent(&other, self.draft.normalize))
     }
 }
 

@@ -27,6 +27,9 @@ pub const MAX_CACHED_IMPORT_BYTES: usize = 32 * 1024 * 1024;
 /// The entries of an [`crate::ImportCache`], which are searched one by one.
 pub const MAX_CACHED_IMPORTS: usize = 128;
 
+/// The field names that are searched for in a text to decide whether it is worth parsing for a comparison.
+pub const MAX_SEARCHED_FIELD_NAMES: usize = 16;
+
 /// A name in an Avro schema, with its namespace. Types inherit the namespace, so its length multiplies.
 pub const MAX_AVRO_NAME_BYTES: usize = 512;
 

@@ -96,6 +96,27 @@ impl Schema {
         }
     }
 
+    /// Whether the schemas differ only in how a client has printed them. With `normalize`, the order of Protobuf fields
+    /// and of the keys in a JSON Schema is ignored too. Only Avro compares the types in the dependencies.
+    pub fn is_equivalent(&self, other: &Self, normalize: bool) -> bool {
+        match (&self.0, &other.0) {
+            (Parsed::Avro(own), Parsed::Avro(other)) => own.is_equivalent(other),
+            (Parsed::Protobuf(own), Parsed::Protobuf(other)) => own.is_equivalent(other, normalize),
+            (Parsed::Json(own), Parsed::Json(other)) => own.is_equivalent(other, normalize),
+            _ => false,
+        }
+    }
+
+    /// A test that is much quicker than parsing `text`, and false only if it is not [equivalent](Self::is_equivalent).
+    /// It looks for the last fields, because those are usually what a new version adds.
+    pub fn may_be_equivalent(&self, text: &str) -> bool {
+        match &self.0 {
+            Parsed::Avro(schema) => schema.may_be_equivalent(text),
+            Parsed::Protobuf(schema) => schema.may_be_equivalent(text),
+            Parsed::Json(schema) => schema.may_be_equivalent(text),
+        }
+    }
+
     /// The reasons why this schema cannot read what was written with `writer`. Empty if it can.
     pub fn incompatibilities(&self, writer: &Self) -> Vec<Incompatibility> {
         match (&self.0, &writer.0) {

@@ -1,5 +1,5 @@
-//! Compares Avro with the recorded results of Java's Avro library and of fastavro. `make avro-reference` records them
-//! again.
+//! Compares Avro with the recorded results of Java's Avro library and of fastavro, and the lookup of Protobuf schemas
+//! with the texts that Java's Wire library prints. `make avro-reference` records them again.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
@@ -45,6 +45,9 @@ fn compatibility_matches_java() {
                 continue;
             }
         };
+        if first.is_equivalent(&second, true) && items(&results).iter().any(|java| !items(java).is_empty()) {
+            disagreements.push(format!("{} is not equivalent to {}", first.text(), second.text()));
+        }
         for ((reader, writer), java) in
             [(&first, &second), (&second, &first)].into_iter().zip(items(&results))
         {
@@ -100,6 +103,28 @@ fn text_printed_by_java_is_stored_unchanged() {
         (ours != Ok(java.to_json())).then(|| format!("{}: {ours:?}", java.to_json()))
     });
     assert_none(disagreements.collect());
+}
+
+/// Kafka Connect fetches a schema, and looks up what Java prints. A row has a format, a text and Java's print of it.
+#[test]
+fn a_registered_schema_is_found_as_java_prints_it() {
+    let mut printed_differently = BTreeMap::<Format, usize>::new();
+    let mut disagreements = Vec::new();
+    for [format, written, printed] in rows("lookups") {
+        let format = Format::from_name(format.as_str().unwrap()).unwrap();
+        let parse =
+            |text: &str| Schema::parse(format, text, &[]).unwrap_or_else(|error| panic!("{error}: {text}"));
+        let (registered, requested) = (parse(written.as_str().unwrap()), parse(printed.as_str().unwrap()));
+        *printed_differently.entry(format).or_default() += usize::from(registered.text() != requested.text());
+        if !(requested.may_be_equivalent(registered.text()) && requested.is_equivalent(&registered, false)) {
+            disagreements.push(format!("{}\n{}", registered.text(), requested.text()));
+        }
+    }
+    assert_none(disagreements);
+    assert!(
+        printed_differently.values().filter(|count| **count >= 50).count() == 2,
+        "{printed_differently:?}"
+    );
 }
 
 #[test]

@@ -3,5 +3,6 @@
 
 mod avro;
 mod avro_recorded;
+mod equivalence;
 mod framing;
 mod memory;

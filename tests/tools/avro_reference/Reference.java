@@ -1,5 +1,7 @@
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.ObjectMapper;
+import com.squareup.wire.schema.Location;
+import com.squareup.wire.schema.internal.parser.ProtoParser;
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.io.PrintStream;
@@ -13,6 +15,7 @@ import org.apache.avro.SchemaCompatibility;
 /**
  * Reads one JSON list of schema texts per line. For one text it prints the parsed schema, or null if it is invalid. For
  * two it prints why the first cannot read the second and why the second cannot read the first, or null if one is invalid.
+ * With the argument PROTOBUF, it prints each .proto text as Wire does, the parser of Confluent's Java client.
  */
 public class Reference {
     public static void main(String[] arguments) throws Exception {
@@ -21,6 +24,11 @@ public class Reference {
         PrintStream output = new PrintStream(System.out, true, StandardCharsets.UTF_8);
         for (String line = input.readLine(); line != null; line = input.readLine()) {
             JsonNode texts = json.readTree(line);
+            if (List.of(arguments).contains("PROTOBUF")) {
+                String printed = ProtoParser.Companion.parse(Location.get(""), texts.get(0).asText()).toSchema();
+                output.println(json.writeValueAsString(printed));
+                continue;
+            }
             Schema first = parse(texts.get(0).asText());
             Object result = first == null ? null : first.toString();
             if (texts.size() == 2) {

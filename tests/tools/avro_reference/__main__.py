@@ -1,4 +1,4 @@
-"""Records what Avro's Java library and fastavro make of generated schemas and records.
+"""Records what Avro's Java library, fastavro and Wire make of generated schemas and records.
 
     python -m tests.tools.avro_reference [--seed N]
 
@@ -19,18 +19,22 @@ from random import Random
 from typing import Any
 
 from tests.support.paths import ROOT
+from tests.tools.avro_reference.protobuf import FileGenerator
 from tests.tools.avro_reference.records import round_trip
 from tests.tools.avro_reference.schemas import Generator, kind
 
-VERSION = "1.12.1"
-FOLDER = ROOT / "target" / f"avro-{VERSION}"
+VERSION, WIRE_VERSION = "1.12.1", "7.2.2"
+FOLDER = ROOT / "target" / f"avro-{VERSION}-wire-{WIRE_VERSION}"
 RECORDED = ROOT / "rust/chronik-schema/tests/avro_recorded"
-PAIRS, SCHEMAS, RECORDS = 5000, 3000, 1000
+PAIRS, SCHEMAS, RECORDS, AVRO_LOOKUPS, PROTOBUF_LOOKUPS = 5000, 3000, 1000, 500, 100
 TIMEOUT_SECONDS = 600
 POM = f"""<project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion><groupId>chronik</groupId><artifactId>avro</artifactId><version>1</version>
   <dependencies>
     <dependency><groupId>org.apache.avro</groupId><artifactId>avro</artifactId><version>{VERSION}</version></dependency>
+    <dependency>
+      <groupId>com.squareup.wire</groupId><artifactId>wire-schema-jvm</artifactId><version>{WIRE_VERSION}</version>
+    </dependency>
   </dependencies>
 </project>
 """
@@ -40,7 +44,7 @@ def compact(value: Any) -> str:
     return json.dumps(value, separators=(",", ":"))
 
 
-def run_java(cases: list[list[Any]]) -> list[Any]:
+def run_java(cases: list[list[Any]], format: str = "AVRO") -> list[Any]:
     """Returns the output of Reference.java for each list of schemas."""
     if not (FOLDER / "jars").is_dir():
         FOLDER.mkdir(parents=True, exist_ok=True)
@@ -54,8 +58,10 @@ def run_java(cases: list[list[Any]]) -> list[Any]:
         "-cp",
         FOLDER / "jars/*",
         Path(__file__).with_name("Reference.java"),
+        format,
     )
-    lines = "".join(compact([compact(schema) for schema in case]) + "\n" for case in cases)
+    texts = cases if format == "PROTOBUF" else [[compact(schema) for schema in case] for case in cases]
+    lines = "".join(compact(case) + "\n" for case in texts)
     output = subprocess.run(java, input=lines.encode(), stdout=subprocess.PIPE, check=True, timeout=TIMEOUT_SECONDS)
     return [json.loads(line) for line in output.stdout.splitlines()]
 
@@ -90,6 +96,12 @@ def main() -> None:
     valid = run_java([[schema] for schema in candidates])
     records = [(schema, round_trip(schema, random)) for schema, text in zip(candidates, valid, strict=True) if text]
     save("records", [[schema, *result] for schema, result in records if result])
+
+    decorated = [generator.decorated(schema) for generator, schema in generate(AVRO_LOOKUPS)]
+    files = [FileGenerator(random).file() for _ in range(PROTOBUF_LOOKUPS)]
+    written = [["AVRO", compact(schema)] for schema in decorated] + [["PROTOBUF", text] for text in files]
+    printed = run_java([[schema] for schema in decorated]) + run_java([[text] for text in files], "PROTOBUF")
+    save("lookups", [[*row, text] for row, text in zip(written, printed, strict=True) if text])
 
 
 if __name__ == "__main__":

@@ -56,6 +56,17 @@ ATTRIBUTES = (
     "order",
     "aliases",
 )
+STRAY = (
+    ("name", "item"),
+    ("namespace", "a"),
+    ("doc", "text"),
+    ("doc", 1),
+    ("size", 4),
+    ("symbols", ["A"]),
+    ("aliases", [".Old", "a.Old", "Older"]),
+    ("default", None),
+    ("custom", {"b": 1.0, "a": None}),
+)
 DEFAULTS = {"null": None, "boolean": True, "int": 1, "long": 2**40, "float": 1.5, "double": 2.5, "array": [], "map": {}}
 
 
@@ -223,6 +234,20 @@ class Generator:
                 if change == "alias":
                     field["aliases"] = sorted({field["name"], self.random.choice(fields)["name"]})
                 field["name"] += "x"
+
+    def decorated(self, schema: Any) -> Any:
+        """Returns a copy with attributes that schema generators write and Java's parser drops or rewrites."""
+        holder = [copy.deepcopy(schema)]
+        for parent, key in list(slots(holder, 0)):
+            if kind(parent[key]) == "union" or self.chance(0.6):
+                continue
+            if key == "type" and kind(parent[key]) in ("float", "double"):
+                parent["default"] = self.random.choice(("1.5", "2", "1e3", "NaN", "-Infinity", 1, 1e21))
+            target = parent[key] = parent[key] if isinstance(parent[key], dict) else {"type": parent[key]}
+            for attribute, value in self.random.sample(STRAY, 2):
+                if kind(target) not in NAMED or attribute not in ("name", "namespace"):
+                    target.setdefault(attribute, value)
+        return holder[0]
 
     def corrupted(self, schema: Any) -> Any:
         """Returns a copy in which one attribute is missing, repeated or arbitrary. It may still be valid."""

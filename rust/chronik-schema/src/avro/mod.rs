@@ -3,6 +3,7 @@
 //! Where the specification leaves room, validity and compatibility follow Avro's Java library.
 //! `tests/avro_recorded.rs` compares them with its recorded results.
 
+mod canonical;
 mod compatibility;
 pub(crate) mod container;
 mod decimal;
@@ -15,11 +16,12 @@ mod names;
 mod parse;
 mod print;
 
-use self::model::{Model, Type};
+use self::model::{Body, Model, Type};
 use self::print::{Printer, Style};
 use crate::error::{Incompatibility, RecordError, SchemaError};
 use crate::format::Dependency;
 use crate::import_cache::ImportCache;
+use crate::limits::MAX_SEARCHED_FIELD_NAMES;
 use crate::value::Value;
 
 #[derive(Debug)]
@@ -27,6 +29,8 @@ pub(crate) struct AvroSchema {
     model: Model,
     root: Type,
     text: String,
+    /// The [`canonical`] text of `root`.
+    canonical: String,
     violation: Option<SchemaError>,
 }
 
@@ -48,12 +52,16 @@ impl AvroSchema {
         let document = Value::from_json(text)?;
         let (root, violation) = parse::add_document(&mut model, text, &document)?;
         let text = Printer::new(&model, Style::Stored).print(&document);
+        let canonical = canonical::of_type(&model, &document, "");
         model.retain_used_by(&root);
-        Ok(Self { model, root, text, violation })
+        Ok(Self { model, root, text, canonical, violation })
     }
 
     pub(crate) fn memory_bytes(&self) -> usize {
-        self.text.capacity() + self.root.memory_bytes() + self.model.memory_bytes()
+        self.text.capacity()
+            + self.canonical.capacity()
+            + self.root.memory_bytes()
+            + self.model.memory_bytes()
     }
 
     pub(crate) fn violation(&self) -> Option<&SchemaError> {
@@ -67,6 +75,21 @@ impl AvroSchema {
     pub(crate) fn normalized_text(&self) -> String {
         let document = Value::from_json(&self.text).expect("the stored text is no deeper than its source");
         Printer::new(&self.model, Style::Normalized).print(&document)
+    }
+
+    pub(crate) fn is_equivalent(&self, other: &Self) -> bool {
+        self.canonical == other.canonical && self.model.canonical_texts() == other.model.canonical_texts()
+    }
+
+    pub(crate) fn may_be_equivalent(&self, text: &str) -> bool {
+        let Type::Named(index) = self.root else { return true };
+        let Body::Record(fields) = &self.model.definition(index).body else { return true };
+        // The text may only name a record of its references, and may have escapes in a name.
+        let mut names =
+            fields.keys().rev().take(MAX_SEARCHED_FIELD_NAMES).filter(|name| names::is_valid(name));
+        names.all(|name| text.contains(name.as_str()))
+            || !text.contains(r#""fields""#)
+            || text.contains("\\u")
     }
 
     pub(crate) fn incompatibilities(&self, writer: &Self) -> Vec<Incompatibility> {

@@ -1,6 +1,6 @@
 //! The types of an Avro schema, without what affects neither compatibility nor records.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use indexmap::{IndexMap, IndexSet};
@@ -120,6 +120,8 @@ pub(super) struct Definition {
     pub(super) body: Body,
     /// As written: an alias without a dot is in the namespace of the definition.
     pub(super) aliases: BTreeSet<String>,
+    /// The [`super::canonical`] text, which has all attributes.
+    pub(super) canonical: String,
 }
 
 impl Definition {
@@ -137,7 +139,7 @@ impl Definition {
             Body::Enum { symbols, .. } => symbols.iter().map(|symbol| memory::of_text(symbol)).sum(),
             Body::Fixed { .. } => 0,
         };
-        size_of::<Self>() + memory::of_set(&self.aliases) + body
+        size_of::<Self>() + self.canonical.capacity() + memory::of_set(&self.aliases) + body
     }
 }
 
@@ -199,6 +201,15 @@ impl Model {
     pub(super) fn memory_bytes(&self) -> usize {
         let definitions = self.types.values().flatten().map(|definition| definition.memory_bytes());
         self.types.keys().map(|name| memory::of_text(name)).chain(definitions).sum()
+    }
+
+    /// The canonical text of each definition, by full name.
+    pub(super) fn canonical_texts(&self) -> BTreeMap<&str, &str> {
+        let texts = self
+            .types
+            .iter()
+            .filter_map(|(name, found)| Some((name.as_str(), found.as_ref()?.canonical.as_str())));
+        texts.collect()
     }
 
     pub(super) fn full_name(&self, index: usize) -> &str {

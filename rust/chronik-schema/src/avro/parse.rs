@@ -8,7 +8,7 @@ use indexmap::{IndexMap, IndexSet};
 use super::defaults::DefaultChecker;
 use super::logical::Logical;
 use super::model::{Body, Definition, Field, Model, Primitive, Type};
-use super::names;
+use super::{canonical, names};
 use crate::error::{SchemaError, quoted};
 use crate::limits::MAX_AVRO_NAME_BYTES;
 use crate::value::Value;
@@ -212,7 +212,8 @@ impl Parser<'_> {
             }
         };
         let aliases = self.parse_aliases(schema, true)?;
-        if !self.model.define(index, Definition { body, aliases }) {
+        let canonical = canonical::of_definition(self.model, schema, names::split(&name).0);
+        if !self.model.define(index, Definition { body, aliases, canonical }) {
             return Err(self.error(format!(
                 "type \"{name}\" is already defined differently; refer to it by name, or rename one of the two"
             )));

@@ -55,6 +55,17 @@ impl JsonSchema {
         to_json(&Value::from_json(&self.text).expect("the stored text is JSON")).to_string()
     }
 
+    pub(crate) fn is_equivalent(&self, other: &Self, normalize: bool) -> bool {
+        canonical(&self.text, normalize) == canonical(&other.text, normalize)
+    }
+
+    /// Reading JSON is cheap compared with compiling its patterns, and counting its members is cheaper still.
+    pub(crate) fn may_be_equivalent(&self, text: &str) -> bool {
+        let has_same_colons =
+            text.contains("\\u003") || text.matches(':').count() == self.text.matches(':').count();
+        has_same_colons && canonical(text, true) == canonical(&self.text, true)
+    }
+
     pub(crate) fn incompatibilities(&self, writer: &Self) -> Vec<Incompatibility> {
         compare::incompatibilities(&self.graph, &writer.graph)
     }
@@ -88,4 +99,8 @@ impl JsonSchema {
         self.validate(&payload)?;
         Ok(payload)
     }
+}
+
+fn canonical(text: &str, sort_keys: bool) -> Option<Value> {
+    Value::from_json(text).ok().map(|document| document.canonical(sort_keys))
 }

@@ -21,6 +21,7 @@ mod well_known;
 
 use base64::Engine as _;
 use prost::Message as _;
+use prost_reflect::prost_types::field_descriptor_proto::Type;
 use prost_reflect::{DescriptorPool, FileDescriptor, MessageDescriptor};
 
 use self::link::LinkedFile;
@@ -30,7 +31,7 @@ use crate::budget::Budget;
 use crate::error::{Incompatibility, RecordError, SchemaError, quoted};
 use crate::format::Dependency;
 use crate::import_cache::ImportCache;
-use crate::limits::MAX_RECORD_VALUES;
+use crate::limits::{MAX_RECORD_VALUES, MAX_SEARCHED_FIELD_NAMES};
 use crate::value::Value;
 
 /// A Protobuf file together with the imported types that it uses. The texts need all imports, so they are printed
@@ -42,6 +43,7 @@ pub(crate) struct ProtobufSchema {
     unpruned: Option<Vec<u8>>,
     text: String,
     normalized_text: String,
+    canonical_text: String,
     /// The encoded `FileDescriptorProto`.
     descriptor: Vec<u8>,
     validator: Validator,
@@ -72,13 +74,17 @@ impl ProtobufSchema {
             unpruned: shares_package.then(|| pool.encode_to_vec()),
             text,
             normalized_text: print::print(&linked, Style::Normalized),
+            canonical_text: print::print(&linked, Style::Canonical),
             descriptor: linked.descriptor().encode_to_vec(),
         })
     }
 
     pub(crate) fn memory_bytes(&self) -> usize {
-        let texts = self.text.capacity() + self.normalized_text.capacity() + self.descriptor.capacity();
-        texts + self.unpruned.as_ref().map_or(0, Vec::capacity) + prune::memory_bytes(self.file.parent_pool())
+        let texts = [&self.text, &self.normalized_text, &self.canonical_text].map(String::capacity);
+        texts.iter().sum::<usize>()
+            + self.descriptor.capacity()
+            + self.unpruned.as_ref().map_or(0, Vec::capacity)
+            + prune::memory_bytes(self.file.parent_pool())
     }
 
     pub(crate) fn text(&self) -> &str {
@@ -91,6 +97,23 @@ impl ProtobufSchema {
 
     pub(crate) fn serialized(&self) -> String {
         base64::engine::general_purpose::STANDARD.encode(&self.descriptor)
+    }
+
+    pub(crate) fn is_equivalent(&self, other: &Self, normalize: bool) -> bool {
+        let mut pairs = self.file.messages().zip(other.file.messages());
+        self.canonical_text == other.canonical_text
+            && (normalize || pairs.all(|(own, other)| has_same_field_order(&own, &other)))
+    }
+
+    pub(crate) fn may_be_equivalent(&self, text: &str) -> bool {
+        let messages = &self.file.file_descriptor_proto().message_type;
+        let fields = messages.iter().flat_map(|message| message.field.iter().rev());
+        // The text of a group has only the name of its type.
+        let mut fields = fields.filter(|field| field.r#type() != Type::Group).take(MAX_SEARCHED_FIELD_NAMES);
+        // An import stores its text as it was sent, which may be base64 or another release of `descriptor.proto`.
+        fields.all(|field| text.contains(field.name()))
+            || !text.contains('{')
+            || self.file.package_name() == "google.protobuf"
     }
 
     pub(crate) fn incompatibilities(&self, writer: &Self) -> Vec<Incompatibility> {
@@ -158,4 +181,21 @@ impl ProtobufSchema {
                 ))
             })
     }
+}
+
+/// Compares messages that have the same canonical text. Java clients print plain fields, then oneofs, then groups, so
+/// only the order within each of these counts.
+fn has_same_field_order(own: &MessageDescriptor, other: &MessageDescriptor) -> bool {
+    let numbers = |message: &MessageDescriptor| {
+        let mut fields: Vec<_> = message.descriptor_proto().field.iter().collect();
+        fields.sort_by_key(|field| {
+            (field.r#type() == Type::Group, field.oneof_index.filter(|_| !field.proto3_optional()))
+        });
+        fields.iter().map(|field| field.number()).collect::<Vec<_>>()
+    };
+    numbers(own) == numbers(other)
+        && own.child_messages().all(|child| {
+            let twin = other.parent_pool().get_message_by_name(child.full_name());
+            twin.is_some_and(|twin| has_same_field_order(&child, &twin))
+        })
 }

@@ -26,6 +26,9 @@ pub(super) enum Style {
     Stored,
     /// Imports, options, fields and ranges sorted, with fully qualified type names.
     Normalized,
+    /// For comparisons only: normalized, with extensions sorted and with the explicit messages after all fields. That
+    /// can change the indexes of messages, but Java clients print every file so.
+    Canonical,
 }
 
 pub(super) fn print(linked: &LinkedFile, style: Style) -> String {
@@ -95,9 +98,13 @@ impl Block {
     }
 
     /// Groups adjacent extensions of the same message. A group gets its own block, so that messages can precede it.
-    fn of_extensions(extensions: impl Iterator<Item = ExtensionDescriptor>) -> Vec<Self> {
+    fn of_extensions(extensions: impl Iterator<Item = ExtensionDescriptor>, style: Style) -> Vec<Self> {
+        let mut extensions: Vec<_> = extensions.map(|extension| Field::of_extension(&extension)).collect();
+        if style == Style::Canonical {
+            extensions.sort_by_cached_key(|field| (field.proto.extendee.clone(), field.proto.number));
+        }
         let mut blocks = Vec::new();
-        for field in extensions.map(|extension| Field::of_extension(&extension)) {
+        for field in extensions {
             match blocks.last_mut() {
                 Some(Self::Extend(fields))
                     if fields[0].proto.extendee == field.proto.extendee && field.declares.is_none() =>
@@ -149,7 +156,7 @@ impl Printer<'_> {
 
     fn sorted<T: Ord>(&self, items: impl Iterator<Item = T>) -> Vec<T> {
         let mut items: Vec<T> = items.collect();
-        if self.style == Style::Normalized {
+        if self.style != Style::Stored {
             items.sort();
         }
         items
@@ -180,7 +187,11 @@ impl Printer<'_> {
             self.line(&format!("import {modifier}{};", literals::string(name)));
         }
         self.option_statements(&file.options(), package);
-        self.blocks_and_messages(package, Block::of_extensions(file.extensions()), file.messages());
+        self.blocks_and_messages(
+            package,
+            Block::of_extensions(file.extensions(), self.style),
+            file.messages(),
+        );
         file.enums().for_each(|enumeration| self.enumeration(&enumeration));
         file.services().for_each(|service| self.service(&service));
     }
@@ -192,7 +203,7 @@ impl Printer<'_> {
             (format!("({})", self.symbols.absolute(extension.full_name(), scope)), extension.kind(), value)
         });
         let mut options: Vec<_> = standard.chain(custom).collect();
-        if self.style == Style::Normalized {
+        if self.style != Style::Stored {
             options.sort_by(|a, b| a.0.cmp(&b.0));
         }
         let assignments = options.into_iter().flat_map(|(name, kind, value)| {
@@ -227,7 +238,7 @@ impl Printer<'_> {
     fn reference(&self, full_name: &str, scope: &str) -> String {
         match self.style {
             Style::Stored => self.symbols.relative(full_name, self.linked.file.package_name(), scope),
-            Style::Normalized => format!(".{full_name}"),
+            Style::Normalized | Style::Canonical => format!(".{full_name}"),
         }
     }
 
@@ -243,7 +254,7 @@ impl Printer<'_> {
             messages.enumerate().filter(|(_, message)| !implicit.contains(message.name())).collect();
         let mut next_index = 0;
         for block in &blocks {
-            let declared = block.declared().count();
+            let declared = if self.style == Style::Canonical { 0 } else { block.declared().count() };
             while declared > 0 && explicit.front().is_some_and(|(index, _)| *index <= next_index) {
                 explicit.pop_front().iter().for_each(|(_, message)| self.message(message));
                 next_index += 1;
@@ -316,7 +327,7 @@ impl Printer<'_> {
         }
         // An extension that is a group goes before the fields that declare later messages.
         let mut extensions =
-            Block::of_extensions(message.child_extensions()).into_iter().collect::<VecDeque<_>>();
+            Block::of_extensions(message.child_extensions(), self.style).into_iter().collect::<VecDeque<_>>();
         let mut merged = Vec::new();
         for block in blocks {
             if let Some(index) = block.first_index().filter(|_| self.style == Style::Stored) {

@@ -62,6 +62,25 @@ impl Value {
         }
     }
 
+    /// A JSON document with each whole number as an integer, because some clients print `1.0` as `1`.
+    pub(crate) fn canonical(&self, sort_keys: bool) -> Self {
+        match self {
+            Self::Float(number) if number.fract() == 0.0 && number.abs() < i64::MAX as f64 => {
+                Self::Int(*number as i64)
+            }
+            Self::List(items) => Self::List(items.iter().map(|item| item.canonical(sort_keys)).collect()),
+            Self::Object(members) => {
+                let mut members: Vec<_> =
+                    members.iter().map(|(key, value)| (key.clone(), value.canonical(sort_keys))).collect();
+                if sort_keys {
+                    members.sort_unstable_by(|a, b| a.0.cmp(&b.0));
+                }
+                Self::Object(members)
+            }
+            other => other.clone(),
+        }
+    }
+
     /// The text of a logical type: ISO 8601, a decimal number or a UUID. `None` for the other variants.
     pub fn logical_text(&self) -> Option<String> {
         match self {
