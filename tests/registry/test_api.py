@@ -317,6 +317,24 @@ def test_equivalent_versions_are_each_found_by_their_own_text(registry):
         assert [registry.ok("POST", "/subjects/s", schema=form)["id"] for form in (text, spaced)] == [id, id]
 
 
+def test_invalid_avro_names_and_defaults_need_an_import_or_a_setting(registry):
+    texts = (record("a", name="orders-db.Order"), record({"name": "a", "type": "int", "default": None}))
+    for number, text in enumerate(texts, 1):
+        old, lenient = f"old{number}", f"lenient{number}"
+        assert registry.code("POST", f"/subjects/{old}/versions", schema=text) == 42201
+        assert registry.code("POST", f"/compatibility/subjects/{old}/versions", schema=text) == 42201
+
+        registry.ok("PUT", f"/mode/{old}", mode="IMPORT")
+        imported = registry.register(old, text, id=100 * number)
+        registry.ok("DELETE", f"/mode/{old}")
+        assert registry.register(old, text) == imported
+        assert registry.ok("POST", f"/subjects/{old}", schema=text)["id"] == 100 * number
+
+        assert registry.ok("PUT", f"/config/{lenient}", validateNewSchemas=False) == {"validateNewSchemas": False}
+        registry.ok("PUT", f"/config/{lenient}", compatibility="FULL")
+        assert registry.register(lenient, text) == imported
+
+
 def test_metadata_and_rule_sets_are_inherited_and_merged(registry):
     rule = {"name": "positive", "kind": "CONDITION", "expr": "message.a > 0"}
     metadata, rules = {"properties": {"owner": "a b"}, "tags": {"a": ["PII"]}}, {"domainRules": [rule]}

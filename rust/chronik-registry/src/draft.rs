@@ -9,8 +9,8 @@ use std::sync::Arc;
 use chronik_broker::schemas::{SchemaSource, SubjectAccess};
 use chronik_broker::security::Operation;
 use chronik_coordinator::registry::{
-    Basis, Definition, Guid, Reference, Registration, RegistryError, RegistryState, Version, code, limits,
-    names,
+    Basis, Definition, Guid, Mode, Reference, Registration, RegistryError, RegistryState, Version, code,
+    limits, names,
 };
 use chronik_schema::{Format, Schema};
 use md5::{Digest, Md5};
@@ -121,6 +121,16 @@ impl Candidate<'_> {
     pub(crate) fn look_up(&self, session: &Session<'_>, include_deleted: bool) -> Option<Arc<Version>> {
         let live = self.find(session, false, |version| !version.is_deleted);
         live.or_else(|| include_deleted.then(|| self.find(session, false, |version| version.is_deleted))?)
+    }
+
+    /// Rejects invalid names and defaults. An import may have them, because older registries accepted them.
+    pub(crate) fn validate_as_new(&self) -> Result<(), RegistryError> {
+        let Basis { config, mode, .. } = &self.draft.basis;
+        let is_strict = *mode != Mode::Import && config.validate_new_schemas != Some(false);
+        self.schema.violation().filter(|_| is_strict).map_or(Ok(()), |violation| {
+            Err(RegistryError::invalid_schema(violation)
+                .with_advice("Correct the schema, or set \"validateNewSchemas\" to false for the subject."))
+        })
     }
 
     pub(crate) fn to_registration(&self) -> Registration {

@@ -63,6 +63,9 @@ pub struct Config {
     pub alias: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub normalize: Option<bool>,
+    /// Unless this is false, a new Avro schema must have valid names and defaults. Needs cluster level 6.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub validate_new_schemas: Option<bool>,
     /// A metadata property. Only versions that have the same value for it are compared.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub compatibility_group: Option<String>,
@@ -83,6 +86,7 @@ impl Config {
             compatibility_level: self.compatibility_level.or(fallback.compatibility_level),
             alias: self.alias.or_else(|| fallback.alias.clone()),
             normalize: self.normalize.or(fallback.normalize),
+            validate_new_schemas: self.validate_new_schemas.or(fallback.validate_new_schemas),
             compatibility_group: self.compatibility_group.or_else(|| fallback.compatibility_group.clone()),
             default_metadata: self.default_metadata.or_else(|| fallback.default_metadata.clone()),
             override_metadata: self.override_metadata.or_else(|| fallback.override_metadata.clone()),

@@ -33,11 +33,13 @@ pub(super) fn versions_to_compare(state: &RegistryState, draft: &Draft<'_>) -> V
 
 impl Session<'_> {
     /// Returns the reasons why the candidate is incompatible with the first such version in `earlier`, if there is one.
+    /// Fails if it is not valid as a new schema.
     pub(super) async fn incompatibilities(
         &self,
         candidate: &Candidate<'_>,
         earlier: &[Arc<Version>],
     ) -> Result<Vec<String>, RegistryError> {
+        candidate.validate_as_new()?;
         let level = candidate.draft.basis.config.compatibility_level.unwrap_or_default();
         for (position, version) in earlier.iter().enumerate() {
             if position > 0 {

@@ -112,7 +112,11 @@ impl RegistryClient {
         if self.runtime.now_ms() >= deadline_ms {
             return Err(write_timeout_error());
         }
-        if !self.has_topic(deadline_ms).await? {
+        let has_topic = self.has_topic(deadline_ms).await?;
+        if matches!(&command, Command::UpdateConfig { config, .. } if config.validate_new_schemas.is_some()) {
+            self.require_level("The setting validateNewSchemas", Level::V6)?;
+        }
+        if !has_topic {
             if let Some(result) = RegistryCoordinator::result_without_state(&command) {
                 return result;
             }
@@ -177,19 +181,22 @@ impl RegistryClient {
         }
     }
 
+    fn require_level(&self, feature: &str, needed: Level) -> Result<(), RegistryError> {
+        let level = self.metadata.image().level;
+        if level >= needed {
+            return Ok(());
+        }
+        let message = format!(
+            "{feature} needs cluster level {needed}, but the cluster is at level {level}. Upgrade all nodes, then run \
+             `chronik-server level --raise`."
+        );
+        Err(RegistryError::new(code::STORE_FAILED, message))
+    }
+
     /// Creates the topic. The caller has passed the metadata read gate.
     async fn create_topic(&self, deadline_ms: u64) -> Result<(), RegistryError> {
-        let image = self.metadata.image();
-        if image.level < Level::V3 {
-            let message = format!(
-                "The Schema Registry needs cluster level {}, but the cluster is at level {}. Upgrade all nodes, then \
-                 run `chronik-server level --raise`.",
-                Level::V3,
-                image.level
-            );
-            return Err(RegistryError::new(code::STORE_FAILED, message));
-        }
-        if image.topic(SCHEMAS_TOPIC).is_none() {
+        self.require_level("The Schema Registry", Level::V3)?;
+        if self.metadata.image().topic(SCHEMAS_TOPIC).is_none() {
             self.coordinators.create_internal_topic(InternalTopic::Schemas, deadline_ms).await;
         }
         let message = match self.metadata.image().topic(SCHEMAS_TOPIC) {
