@@ -129,7 +129,7 @@ ROWS = {
     "Text of a pattern": "schema MAX_PATTERN_BYTES",
     "Nesting of groups in a pattern": "schema MAX_PATTERN_DEPTH",
     "Compiled patterns of a schema, at least 32 KiB each": "schema MAX_COMPILED_PATTERNS_BYTES",
-    "Backtracking steps of a pattern with lookaround or backreferences": "schema MAX_PATTERN_BACKTRACKS",
+    "Backtracking steps of a pattern that cannot be matched in linear time": "schema MAX_PATTERN_BACKTRACKS",
     "JSON record that is validated or decoded": "schema MAX_JSON_RECORD_BYTES",
     "Validation steps of any JSON record": "schema JSON_VALIDATION_STEPS_PER_RECORD",
     "Further validation steps per byte of the record": "schema JSON_VALIDATION_STEPS_PER_BYTE",

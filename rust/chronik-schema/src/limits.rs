@@ -89,7 +89,7 @@ pub const MAX_PATTERN_DEPTH: usize = 16;
 /// The compiled regular expressions of a JSON Schema and its references. Each counts as at least 32 KiB.
 pub const MAX_COMPILED_PATTERNS_BYTES: usize = 32 * 1024 * 1024;
 
-/// The backtracking of one match of a pattern that has lookaround or backreferences. Other patterns never backtrack.
+/// The backtracking of one match of a pattern that has backreferences, or lookaround that is not at its start.
 pub const MAX_PATTERN_BACKTRACKS: usize = 20_000;
 
 /// A JSON record that is validated or decoded. The parsed record is up to 32 times as large.
