@@ -606,8 +606,8 @@ class Schema:
     def decode_as_json(self, header: bytes | None, data: bytes) -> str:
         """Like `decode`, but returns JSON text."""
 
-    def encode(self, value: object, message: str | None) -> tuple[list[int], bytes]:
-        """Returns the Protobuf message indexes and the payload."""
+    def encode(self, value: object, message: str | None, is_json: bool) -> tuple[list[int], bytes]:
+        """Returns the Protobuf message indexes and the payload. With `is_json`, bytes may be Base64 text."""
 
     def prefix(self, id: int, indexes: Sequence[int]) -> bytes:
         """Returns the prefix of a payload that `encode` has returned."""

@@ -77,6 +77,8 @@ def test_records_round_trip_as_text_bytes_and_schemas(cluster, control):
     assert first == expected | {"key_base64": binary, "value": '{"id":1}'}
     schema = {"type": "record", "name": "Order", "fields": [{"name": "id", "type": "int"}]}
     control("produce", topic="orders", value={"id": 2}, schema=schema)
+    control("produce_many", topic="binary", values=["dGVzdA==", None], schema='"bytes"')
+    assert [record.decode() for record in cluster.records("binary")] == [b"test", None]
     control("produce_many", topic="orders", values_base64=[binary])
     records = control("wait_for_records", topic="orders", count=3)
     assert (records[0], records[1]["value_decoded"], records[2]["value_base64"]) == (first, {"id": 2}, binary)

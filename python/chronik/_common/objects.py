@@ -35,7 +35,7 @@ def for_schema(value: Any, *, is_in_model: bool = False) -> Any:
     value = _expand(value)
     if isinstance(value, Mapping):
         return {
-            str(name) if _is_uuid_or_decimal(name) else name: for_schema(member, is_in_model=is_in_model)
+            _key_for_schema(name, is_in_model=is_in_model): for_schema(member, is_in_model=is_in_model)
             for name, member in value.items()
         }
     if isinstance(value, list | tuple):
@@ -48,6 +48,12 @@ def for_schema(value: Any, *, is_in_model: bool = False) -> Any:
         with contextlib.suppress(ValueError):
             return sys.modules["pydantic_core"].to_jsonable_python(value)
     return value
+
+
+def _key_for_schema(key: object, *, is_in_model: bool) -> object:
+    """A pydantic model writes its integer keys as text, and restores them when it reads."""
+    is_number = isinstance(key, int) and not isinstance(key, bool | Enum)
+    return str(key) if _is_uuid_or_decimal(key) or (is_in_model and is_number) else key
 
 
 def _expand(value: Any) -> Any:

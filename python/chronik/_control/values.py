@@ -15,6 +15,7 @@ from .._formats import record_json
 from .._formats.times import parse_timestamp
 from .._schemas.decoded import decode_record
 from .._schemas.decoding import Decoder
+from .._schemas.encoding import FromJson
 from .._schemas.registry import Registry
 from ..acl import Acl
 from ..errors import InvalidTypeError, InvalidValueError
@@ -37,6 +38,8 @@ def to_arguments(route: Route, given: Mapping[str, Any], handles: Handles) -> di
         _decode_base64(arguments, name)
         if name in arguments and arguments.get("key_schema" if name == "key" else "schema") is None:
             arguments[name] = _keep_numbers(name, arguments[name])
+        elif name in arguments and named.keys() & {"value", "values"}:
+            arguments[name] = _mark_as_json(name, arguments[name])
     if len(named) == len(parameters):
         _reject_unknown(route.name, arguments, list(named))
     for name, parameter in named.items():
@@ -52,6 +55,13 @@ def _keep_numbers(name: str, data: object) -> object:
     if name == "values":
         return [_keep_numbers("value", item) for item in data] if isinstance(data, list) else data
     return record_json.as_exact_bytes(data) if isinstance(data, dict | list | float) else data
+
+
+def _mark_as_json(name: str, data: object) -> object:
+    """Lets the schema of a key or value take Base64 text for bytes."""
+    if name == "values":
+        return [_mark_as_json("value", item) for item in data] if isinstance(data, list) else data
+    return None if data is None else FromJson(data)
 
 
 def _reject_unknown(owner: str, given: Mapping[str, Any], known: list[str]) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Iterable
-from typing import Any, TypeAlias
+from typing import Any, NamedTuple, TypeAlias
 
 from .._common import objects
 from ..errors import InvalidTypeError, InvalidValueError, NotFoundError
@@ -14,6 +14,12 @@ from .sources import read_definition, to_schema
 
 Encoded: TypeAlias = tuple[list[int], bytes] | None
 """The Protobuf message indexes and the payload, or None for null."""
+
+
+class FromJson(NamedTuple):
+    """A key or value that was read from JSON, in which bytes are Base64 text."""
+
+    value: object
 
 
 class EncodedColumn:
@@ -39,13 +45,15 @@ class EncodedColumn:
         return [None if item is None else self._parsed.prefix(id, item[0]) + item[1] for item in self._encoded]
 
     def _encode(self, item: Any, index: int) -> Encoded:
+        is_json = isinstance(item, FromJson)
+        item = item.value if is_json else item
         try:
             try:
-                return None if item is None else self._parsed.encode(item, self._message)
+                return None if item is None else self._parsed.encode(item, self._message, is_json)
             except InvalidTypeError:
                 # Converting only now keeps dicts, the usual case, fast. A value that contains itself stays rejected.
                 with contextlib.suppress(RecursionError):
-                    return self._parsed.encode(objects.for_schema(item), self._message)
+                    return self._parsed.encode(objects.for_schema(item), self._message, is_json)
                 raise
         except (InvalidTypeError, InvalidValueError) as error:
             raise type(error)(f"{self._argument.format(index)} does not match its schema: {error}") from None

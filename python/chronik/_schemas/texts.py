@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from typing import Any, NamedTuple
 
 from ..errors import InvalidTypeError, InvalidValueError
-from .encoding import Encoded, EncodedColumn
+from .encoding import Encoded, EncodedColumn, FromJson
 from .registry import Definition, format_of
 
 _PROTOBUF_NON_TEXT_FIELD = re.compile(r"\b(?:bool|double|float|[su]?int(?:32|64)|s?fixed(?:32|64))\s+(\w+)\s*=")
@@ -34,7 +34,7 @@ class TextColumn(EncodedColumn):
         first_error = None
         for value in self._interpretations(item):
             try:
-                return super()._encode(value, item.line_number)
+                return super()._encode(FromJson(value), item.line_number)
             except (InvalidTypeError, InvalidValueError) as error:
                 first_error = first_error or error
         raise InvalidValueError(

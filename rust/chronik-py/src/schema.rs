@@ -51,16 +51,19 @@ impl Schema {
     }
 
     /// Returns the Protobuf message indexes and the payload. They are framed separately, so that a value can be
-    /// checked before its schema is registered.
+    /// checked before its schema is registered. `is_json` tells that the value was read from JSON.
     fn encode(
         &self,
         py: Python<'_>,
         value: &Bound<'_, PyAny>,
         message: Option<&str>,
+        is_json: bool,
     ) -> PyResult<(Vec<i32>, Vec<u8>)> {
         let value = Converter::get(py)?.value(value)?;
         run_inline(py, || {
-            self.0.encode(message, &value).map_err(|error| BindingError::Request(error.to_string()))
+            let encoded =
+                if is_json { self.0.encode(message, &value) } else { self.0.encode_exactly(message, &value) };
+            encoded.map_err(|error| BindingError::Request(error.to_string()))
         })
     }
 

@@ -84,6 +84,7 @@ impl Converter {
             Value::Bool(value) => value.into_bound_py_any(py),
             Value::Int(value) => value.into_bound_py_any(py),
             Value::UInt(value) => value.into_bound_py_any(py),
+            Value::BigInt(digits) => py.get_type::<PyInt>().call1((digits,)),
             Value::Float(value) => value.into_bound_py_any(py),
             Value::String(value) => value.into_bound_py_any(py),
             Value::Bytes(value) => Ok(PyBytes::new(py, value).into_any()),
@@ -95,6 +96,13 @@ impl Converter {
                 let dict = PyDict::new(py);
                 for (name, member) in members {
                     dict.set_item(name, self.python_object(py, member)?)?;
+                }
+                Ok(dict.into_any())
+            }
+            Value::Map(entries) => {
+                let dict = PyDict::new(py);
+                for (key, value) in entries {
+                    dict.set_item(self.python_object(py, key)?, self.python_object(py, value)?)?;
                 }
                 Ok(dict.into_any())
             }
@@ -130,7 +138,7 @@ impl Converter {
             Value::Bool(object.is_truthy()?)
         } else if object.is_instance_of::<PyInt>() {
             let integer = object.extract().map(Value::Int).or_else(|_| object.extract().map(Value::UInt));
-            integer.map_err(|_| Failure::unsupported("the integer does not fit in 64 bits".to_owned()))?
+            integer.or_else(|_| big_integer(object))?
         } else if object.is_instance_of::<PyFloat>() {
             Value::Float(object.extract()?)
         } else if object.is_instance_of::<PyString>() {
@@ -149,7 +157,12 @@ impl Converter {
             Value::List(items.collect::<Result<_, Failure>>()?)
         } else if object.is_instance(self.mapping.bind(py))? {
             let members = object.try_iter()?.map(|key| self.member(object, &key?, depth + 1));
-            Value::Object(members.collect::<Result<_, Failure>>()?)
+            let members: Vec<_> = members.collect::<Result<_, Failure>>()?;
+            if members.iter().all(|(key, _)| key.as_str().is_some()) {
+                Value::Object(members.into_iter().map(|(key, value)| (key.key_text(), value)).collect())
+            } else {
+                Value::Map(members)
+            }
         } else if object.is_instance(self.enumeration.bind(py))? {
             Value::String(text(&object.getattr("name")?)?)
         } else if let Some(value) = self.logical_value(object)? {
@@ -167,21 +180,20 @@ impl Converter {
         mapping: &Bound<'_, PyAny>,
         key: &Bound<'_, PyAny>,
         depth: usize,
-    ) -> Result<(String, Value), Failure> {
-        // A Protobuf map may have integer or boolean keys, which its encoder takes as text.
+    ) -> Result<(Value, Value), Failure> {
+        // A Protobuf map may have integer or boolean keys.
         let name = match self.nested_value(key, depth)? {
-            Value::String(name) => name,
-            key @ (Value::Int(_) | Value::UInt(_) | Value::Bool(_)) => key.to_json(),
+            key @ (Value::String(_) | Value::Int(_) | Value::UInt(_) | Value::Bool(_)) => key,
             key => {
                 return Err(Failure::unsupported(format!("{} cannot be a key; use a str", key.describe())));
             }
         };
         let value = self.nested_value(&mapping.get_item(key)?, depth);
-        let value = value.map_err(|failure| failure.within(|error| error.in_field(&name)))?;
+        let value = value.map_err(|failure| failure.within(|error| error.in_field(&name.key_text())))?;
         Ok((name, value))
     }
 
-    fn logical_value(&self, object: &Bound<'_, PyAny>) -> PyResult<Option<Value>> {
+    fn logical_value(&self, object: &Bound<'_, PyAny>) -> Result<Option<Value>, Failure> {
         let py = object.py();
         let micros_since = |epoch: &Py<PyAny>, time: &Bound<'_, PyAny>| -> PyResult<i64> {
             time.sub(epoch)?.floor_div(self.timedelta.call1(py, (0, 0, 1))?)?.extract()
@@ -196,6 +208,11 @@ impl Converter {
         } else if object.is_instance(self.date.bind(py))? {
             Value::Date(object.call_method0("toordinal")?.sub(EPOCH_ORDINAL)?.extract()?)
         } else if object.is_instance(self.time.bind(py))? {
+            if !object.getattr("tzinfo")?.is_none() {
+                return Err(Failure::unsupported(
+                    "a time of day cannot keep its time zone; remove tzinfo".to_owned(),
+                ));
+            }
             let on_first_day =
                 self.datetime.bind(py).call_method1("combine", (&self.local_epoch, object, py.None()))?;
             Value::Time(micros_since(&self.local_epoch, &on_first_day)?)
@@ -207,6 +224,13 @@ impl Converter {
             return Ok(None);
         }))
     }
+}
+
+fn big_integer(integer: &Bound<'_, PyAny>) -> Result<Value, Failure> {
+    // The method of `int` itself, because a subclass such as `IntEnum` may print a name. Python limits the digits.
+    let digits =
+        integer.py().get_type::<PyInt>().call_method1("__repr__", (integer,)).and_then(|text| text.extract());
+    digits.map(Value::BigInt).map_err(|_| Failure::unsupported("the integer has too many digits".to_owned()))
 }
 
 fn text(string: &Bound<'_, PyAny>) -> Result<String, Failure> {

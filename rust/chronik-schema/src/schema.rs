@@ -6,7 +6,7 @@ use crate::format::{Dependency, Format};
 use crate::import_cache::ImportCache;
 use crate::json::JsonSchema;
 use crate::protobuf::ProtobufSchema;
-use crate::value::Value;
+use crate::value::{Source, Value};
 
 /// A parsed schema together with its dependencies.
 ///
@@ -157,15 +157,35 @@ impl Schema {
     }
 
     /// Returns the message indexes and the payload. `message_name` selects a Protobuf message other than the first.
+    /// `value` may come from JSON text, so bytes may be base64.
     pub fn encode(
         &self,
         message_name: Option<&str>,
         value: &Value,
     ) -> Result<(Vec<i32>, Vec<u8>), RecordError> {
+        self.encode_from(Source::Json, message_name, value)
+    }
+
+    /// Like [`Self::encode`], for the value of a program. Rejects what would be decoded as another value, such as a
+    /// string for bytes, or an integer that a `double` cannot hold.
+    pub fn encode_exactly(
+        &self,
+        message_name: Option<&str>,
+        value: &Value,
+    ) -> Result<(Vec<i32>, Vec<u8>), RecordError> {
+        self.encode_from(Source::Program, message_name, value)
+    }
+
+    fn encode_from(
+        &self,
+        source: Source,
+        message_name: Option<&str>,
+        value: &Value,
+    ) -> Result<(Vec<i32>, Vec<u8>), RecordError> {
         match &self.0 {
-            Parsed::Avro(schema) => Ok((Vec::new(), schema.encode(value)?)),
-            Parsed::Protobuf(schema) => schema.encode(message_name, value),
-            Parsed::Json(schema) => Ok((Vec::new(), schema.encode(value)?)),
+            Parsed::Avro(schema) => Ok((Vec::new(), schema.encode(value, source)?)),
+            Parsed::Protobuf(schema) => schema.encode(message_name, value, source),
+            Parsed::Json(schema) => Ok((Vec::new(), schema.encode(value, source)?)),
         }
     }
 }

@@ -1,7 +1,8 @@
 //! Writes a [`Value`] in Avro's binary encoding.
 //!
 //! Besides the values that the decoder produces, the encoder accepts their JSON forms: ISO 8601 text for dates and
-//! times, base64 for bytes, and so on. A value does not name its branch of a union, so the encoder tries the branches
+//! times, base64 for bytes if the value comes from JSON, and so on.
+//! A value does not name its branch of a union, so the encoder tries the branches
 //! in the order of their [`Fit`] and keeps the first that succeeds.
 
 use std::borrow::Cow;
@@ -10,19 +11,24 @@ use base64::Engine as _;
 use indexmap::IndexMap;
 
 use super::decimal;
-use super::logical::Logical;
+use super::logical::{Logical, Unit};
 use super::model::{Body, Field, Model, Primitive, Type, abbreviated};
 use crate::budget::Budget;
 use crate::error::{RecordError, quoted};
 use crate::limits::{AVRO_TEXT_BYTES_PER_VALUE, MAX_RECORD_DEPTH, MAX_RECORD_VALUES};
-use crate::value::Value;
+use crate::value::{Source, Value, number};
 use crate::varint;
 
 type Result<T> = std::result::Result<T, RecordError>;
 
-pub(super) fn write(model: &Model, root: &Type, value: &Value) -> Result<Vec<u8>> {
-    let mut encoder =
-        Encoder { model, output: Vec::new(), budget: Budget::new(MAX_RECORD_VALUES), in_default: false };
+pub(super) fn write(model: &Model, root: &Type, value: &Value, source: Source) -> Result<Vec<u8>> {
+    let mut encoder = Encoder {
+        model,
+        source,
+        output: Vec::new(),
+        budget: Budget::new(MAX_RECORD_VALUES),
+        in_default: false,
+    };
     match root {
         // Confluent's serializers write top-level bytes without their length.
         Type::Primitive(Primitive::Bytes, logical) => encoder
@@ -48,6 +54,7 @@ enum Fit {
 
 struct Encoder<'a> {
     model: &'a Model,
+    source: Source,
     output: Vec<u8>,
     /// Bounds the expansion of defaults and the search among the branches of nested unions.
     budget: Budget,
@@ -73,7 +80,16 @@ impl Encoder<'_> {
                 expected += &format!(" ({})", logical.describe())
             }
             (_, Some(Body::Fixed { .. })) | (Type::Primitive(Primitive::Bytes, None), _) => {
-                expected += " (base64 in JSON)";
+                match (self.source, value) {
+                    (Source::Json, _) => expected += " (base64 in JSON)",
+                    (Source::Program, Value::String(_)) => expected += " (encode the text first)",
+                    (Source::Program, _) => {}
+                }
+            }
+            (Type::Primitive(Primitive::Float | Primitive::Double, _), _)
+                if number::to_float(value, false, Source::Json).is_some() =>
+            {
+                expected += " (which cannot hold this number exactly)";
             }
             _ => {}
         }
@@ -132,6 +148,8 @@ impl Encoder<'_> {
         match (primitive, value) {
             (Primitive::Null, Value::Null) => {}
             (Primitive::Boolean, Value::Bool(value)) => self.output.push(u8::from(*value)),
+            // The time of day would change with the offset.
+            (_, Value::Timestamp(_)) if matches!(logical, Some(Logical::LocalTimestamp(_))) => return None,
             (Primitive::Int | Primitive::Long, _) => {
                 let number = match logical.and_then(|logical| logical.encode(value)).as_ref().unwrap_or(value)
                 {
@@ -144,11 +162,8 @@ impl Encoder<'_> {
                 }
                 varint::write(&mut self.output, number);
             }
-            (Primitive::Float, _) => {
-                let number = self.float_of(value).filter(|n| n.is_finite() == (*n as f32).is_finite())?;
-                self.output.extend((number as f32).to_le_bytes());
-            }
-            (Primitive::Double, _) => self.output.extend(self.float_of(value)?.to_le_bytes()),
+            (Primitive::Float, _) => self.output.extend((self.float_of(value, true)? as f32).to_le_bytes()),
+            (Primitive::Double, _) => self.output.extend(self.float_of(value, false)?.to_le_bytes()),
             (Primitive::Bytes, _) => self.write_with_length(&self.bytes_of(value, logical, None)?),
             (Primitive::String, Value::String(text)) => self.write_with_length(text.as_bytes()),
             (Primitive::String, _) => self.write_with_length(value.logical_text()?.as_bytes()),
@@ -157,16 +172,11 @@ impl Encoder<'_> {
         Some(())
     }
 
-    fn float_of(&self, value: &Value) -> Option<f64> {
+    fn float_of(&self, value: &Value, is_single: bool) -> Option<f64> {
         match value {
-            Value::Float(number) => Some(*number),
-            Value::Int(number) => Some(*number as f64),
-            Value::UInt(number) => Some(*number as f64),
-            Value::Decimal(number) => number.parse().ok(),
-            Value::String(text) if self.in_default || matches!(&**text, "NaN" | "Infinity" | "-Infinity") => {
-                text.parse().ok()
-            }
-            _ => None,
+            _ if self.in_default => number::to_float(value, is_single, Source::Json),
+            Value::String(text) if !matches!(&**text, "NaN" | "Infinity" | "-Infinity") => None,
+            _ => number::to_float(value, is_single, self.source),
         }
     }
 
@@ -182,7 +192,7 @@ impl Encoder<'_> {
             (Value::String(text), _) if self.in_default => {
                 text.chars().map(|c| u8::try_from(c).ok()).collect::<Option<Vec<u8>>>()?.into()
             }
-            (Value::String(text), None) => {
+            (Value::String(text), None) if self.source == Source::Json => {
                 base64::engine::general_purpose::STANDARD.decode(text).ok()?.into()
             }
             _ => match logical?.encode(value)? {
@@ -317,6 +327,8 @@ fn scalar_fit(primitive: Primitive, logical: Option<Logical>, value: &Value) -> 
     use Primitive::{Boolean, Bytes, Double, Float, Int, Long, Null, String};
 
     Some(match (primitive, logical, value) {
+        // Another branch may keep the microseconds.
+        (_, Some(Logical::Time(Unit::Millis)), Value::Time(micros)) if micros % 1000 != 0 => Fit::Converted,
         (Null, _, Value::Null)
         | (Boolean, _, Value::Bool(_))
         | (Int | Long, None, Value::Int(_) | Value::UInt(_))
@@ -336,12 +348,14 @@ fn scalar_fit(primitive: Primitive, logical: Option<Logical>, value: &Value) -> 
         | (Int | Long, Some(_), Value::Int(_) | Value::UInt(_) | Value::String(_))
         | (Float, _, Value::Float(_))
         | (Int | Long, Some(_), Value::Timestamp(_) | Value::LocalTimestamp(_))
-        | (Bytes, Some(_), Value::Bytes(_) | Value::String(_) | Value::Int(_) | Value::UInt(_)) => {
-            Fit::Converted
-        }
+        | (
+            Bytes,
+            Some(_),
+            Value::Bytes(_) | Value::String(_) | Value::Int(_) | Value::UInt(_) | Value::BigInt(_),
+        ) => Fit::Converted,
         (Float, _, Value::Int(_) | Value::UInt(_) | Value::String(_))
         | (Bytes, Some(_), Value::Float(_))
-        | (Float | Double, _, Value::Decimal(_))
+        | (Float | Double, _, Value::Decimal(_) | Value::BigInt(_))
         | (Bytes, None, Value::String(_)) => Fit::LastResort,
         (String, ..) if value.logical_text().is_some() => Fit::Converted,
         _ => return None,

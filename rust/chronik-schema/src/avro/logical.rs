@@ -127,9 +127,10 @@ impl Logical {
             (Self::Decimal { precision, scale }, Value::Decimal(number) | Value::String(number)) => {
                 decimal::from_text(number, precision, scale).map(Value::Bytes)
             }
-            (Self::Decimal { precision, scale }, Value::Int(_) | Value::UInt(_) | Value::Float(_)) => {
-                decimal::from_text(&value.to_json(), precision, scale).map(Value::Bytes)
-            }
+            (
+                Self::Decimal { precision, scale },
+                Value::Int(_) | Value::UInt(_) | Value::BigInt(_) | Value::Float(_),
+            ) => decimal::from_text(&value.to_json(), precision, scale).map(Value::Bytes),
             (Self::Uuid, Value::Uuid(bytes)) => Some(Value::Uuid(*bytes)),
             (Self::Uuid, Value::String(uuid)) => text::parse_uuid(uuid).map(Value::Uuid),
             _ => None,

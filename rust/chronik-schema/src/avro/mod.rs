@@ -22,7 +22,7 @@ use crate::error::{Incompatibility, RecordError, SchemaError};
 use crate::format::Dependency;
 use crate::import_cache::ImportCache;
 use crate::limits::MAX_SEARCHED_FIELD_NAMES;
-use crate::value::Value;
+use crate::value::{Source, Value};
 
 #[derive(Debug)]
 pub(crate) struct AvroSchema {
@@ -108,8 +108,8 @@ impl AvroSchema {
         decode::read::<true>(&self.model, &self.root, payload)
     }
 
-    pub(crate) fn encode(&self, value: &Value) -> Result<Vec<u8>, RecordError> {
-        encode::write(&self.model, &self.root, value)
+    pub(crate) fn encode(&self, value: &Value, source: Source) -> Result<Vec<u8>, RecordError> {
+        encode::write(&self.model, &self.root, value, source)
     }
 }
 

@@ -23,7 +23,7 @@ use self::graph::Graph;
 use crate::error::{Incompatibility, RecordError, SchemaError};
 use crate::format::Dependency;
 use crate::limits::MAX_JSON_RECORD_BYTES;
-use crate::value::Value;
+use crate::value::{Source, Value};
 
 #[derive(Debug)]
 pub(crate) struct JsonSchema {
@@ -88,17 +88,43 @@ impl JsonSchema {
         let text = str::from_utf8(payload).map_err(|error| {
             RecordError::new(format!("invalid JSON: {error}; encode the record as UTF-8"))
         })?;
-        let value = Value::from_json(text).map_err(|error| RecordError::new(error.to_string()))?;
+        let value = Value::from_json_record(text).map_err(|error| RecordError::new(error.to_string()))?;
         validate::validate(&self.graph, &value, payload.len())?;
         Ok(value)
     }
 
     /// Validates the text instead of `value`, because values that JSON lacks are written as strings.
-    pub(crate) fn encode(&self, value: &Value) -> Result<Vec<u8>, RecordError> {
+    pub(crate) fn encode(&self, value: &Value, source: Source) -> Result<Vec<u8>, RecordError> {
+        if source == Source::Program {
+            check_representable(value)?;
+        }
         let payload = value.to_json().into_bytes();
         self.validate(&payload)?;
         Ok(payload)
     }
+}
+
+/// Rejects the values that JSON could hold only as a string with another meaning.
+fn check_representable(value: &Value) -> Result<(), RecordError> {
+    let remedy = match value {
+        Value::List(items) => {
+            let mut items = items.iter().enumerate();
+            return items.try_for_each(|(index, item)| {
+                check_representable(item).map_err(|error| error.in_item(index))
+            });
+        }
+        Value::Object(members) => {
+            let mut members = members.iter();
+            return members.try_for_each(|(name, member)| {
+                check_representable(member).map_err(|error| error.in_field(name))
+            });
+        }
+        Value::Bytes(_) => "decode them, or convert them to base64 text",
+        Value::Map(_) => "convert the keys to strings",
+        Value::Float(number) if !number.is_finite() => "use null or a string",
+        _ => return Ok(()),
+    };
+    Err(RecordError::new(format!("JSON cannot represent {}; {remedy}", value.describe())))
 }
 
 fn canonical(text: &str, sort_keys: bool) -> Option<Value> {

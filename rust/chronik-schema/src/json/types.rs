@@ -41,7 +41,7 @@ impl Types {
             Value::Null => Self::NULL,
             Value::Bool(_) => Self::BOOLEAN,
             Value::Float(number) if number.fract() != 0.0 => Self::FRACTION,
-            Value::Int(_) | Value::UInt(_) | Value::Float(_) => Self::INTEGER,
+            Value::Int(_) | Value::UInt(_) | Value::BigInt(_) | Value::Float(_) => Self::INTEGER,
             Value::List(_) => Self::ARRAY,
             Value::Object(_) => Self::OBJECT,
             _ => Self::STRING,

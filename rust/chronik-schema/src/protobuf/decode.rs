@@ -76,25 +76,31 @@ impl Decoder {
                 Value::List(items.iter().map(|item| self.value(item, kind)).collect::<Result<_, _>>()?)
             }
             Dynamic::Map(entries) => {
-                let kind =
-                    kind.as_message().map_or(Kind::Bytes, |entry| entry.map_entry_value_field().kind());
+                let entry = kind.as_message().expect("the type of a map is its entry");
+                let (key_kind, kind) =
+                    (entry.map_entry_key_field().kind(), entry.map_entry_value_field().kind());
                 let mut entries: Vec<_> = entries.iter().collect();
                 entries.sort_by_key(|(key, _)| *key);
-                let members =
-                    entries.into_iter().map(|(key, value)| Ok((key_text(key), self.value(value, &kind)?)));
-                Value::Object(members.collect::<Result<_, RecordError>>()?)
+                let entries =
+                    entries.into_iter().map(|(key, value)| Ok((key_value(key), self.value(value, &kind)?)));
+                let entries: Vec<_> = entries.collect::<Result<_, RecordError>>()?;
+                if key_kind == Kind::String {
+                    Value::Object(entries.into_iter().map(|(key, value)| (key.key_text(), value)).collect())
+                } else {
+                    Value::Map(entries)
+                }
             }
         })
     }
 }
 
-fn key_text(key: &MapKey) -> String {
+fn key_value(key: &MapKey) -> Value {
     match key {
-        MapKey::Bool(key) => key.to_string(),
-        MapKey::I32(key) => key.to_string(),
-        MapKey::I64(key) => key.to_string(),
-        MapKey::U32(key) => key.to_string(),
-        MapKey::U64(key) => key.to_string(),
-        MapKey::String(key) => key.clone(),
+        MapKey::Bool(key) => Value::Bool(*key),
+        MapKey::I32(key) => Value::Int((*key).into()),
+        MapKey::I64(key) => Value::Int(*key),
+        MapKey::U32(key) => Value::Int((*key).into()),
+        MapKey::U64(key) => i64::try_from(*key).map_or(Value::UInt(*key), Value::Int),
+        MapKey::String(key) => Value::String(key.clone()),
     }
 }

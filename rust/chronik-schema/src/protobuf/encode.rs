@@ -1,10 +1,10 @@
 //! Encodes a [`Value`] as a record. It accepts what decoding returns, and the forms of Protobuf's JSON mapping: JSON
-//! names, numbers as strings, and bytes in base64.
+//! names, numbers as strings, and bytes in base64 if the value comes from JSON.
 //!
 //! The encoder of `prost-reflect` writes maps in random order. This one keeps the order given, so that equal keys of
 //! records are equal bytes.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use base64::Engine as _;
 use prost::encoding::{WireType, encode_key, encode_varint};
@@ -14,10 +14,26 @@ use super::validate::too_deep;
 use super::{names, well_known};
 use crate::error::{RecordError, quoted};
 use crate::limits::MAX_RECORD_DEPTH;
-use crate::value::Value;
+use crate::value::{Source, Value, number};
 
-pub(super) fn encode(message: &MessageDescriptor, value: &Value) -> Result<Vec<u8>, RecordError> {
-    encode_message(message, value, 0)
+pub(super) fn encode(
+    message: &MessageDescriptor,
+    value: &Value,
+    source: Source,
+) -> Result<Vec<u8>, RecordError> {
+    encode_message(message, value, Context { source, depth: 0 })
+}
+
+#[derive(Clone, Copy)]
+struct Context {
+    source: Source,
+    depth: usize,
+}
+
+impl Context {
+    fn nested(self) -> Self {
+        Self { depth: self.depth + 1, ..self }
+    }
 }
 
 /// What encoding needs to know of a field or an extension.
@@ -62,8 +78,12 @@ fn mismatch(expected: &str, value: &Value) -> RecordError {
     RecordError::new(format!("expected {expected}, found {}", value.describe()))
 }
 
-fn encode_message(message: &MessageDescriptor, value: &Value, depth: usize) -> Result<Vec<u8>, RecordError> {
-    if depth >= MAX_RECORD_DEPTH {
+fn encode_message(
+    message: &MessageDescriptor,
+    value: &Value,
+    context: Context,
+) -> Result<Vec<u8>, RecordError> {
+    if context.depth >= MAX_RECORD_DEPTH {
         return Err(too_deep());
     }
     let mut storage = Vec::new();
@@ -92,7 +112,7 @@ fn encode_message(message: &MessageDescriptor, value: &Value, depth: usize) -> R
             );
             return Err(RecordError::new(message).in_field(name));
         }
-        let bytes = field.encode(value, depth).map_err(|error| error.in_field(name))?;
+        let bytes = field.encode(value, context).map_err(|error| error.in_field(name))?;
         if encoded.insert(field.number, bytes).is_some() {
             return Err(RecordError::new("the field is given twice").in_field(name));
         }
@@ -101,29 +121,30 @@ fn encode_message(message: &MessageDescriptor, value: &Value, depth: usize) -> R
 }
 
 impl Field {
-    fn encode(&self, value: &Value, depth: usize) -> Result<Vec<u8>, RecordError> {
+    fn encode(&self, value: &Value, context: Context) -> Result<Vec<u8>, RecordError> {
         let mut output = Vec::new();
         match (value, &self.kind) {
-            (Value::Object(entries), Kind::Message(entry)) if self.is_map => {
-                let [key_field, value_field] = [entry.map_entry_key_field(), entry.map_entry_value_field()]
-                    .map(|field| Self { omits_default: false, ..Self::from(&field) });
-                for (name, value) in entries {
-                    let key = match (&key_field.kind, name.parse()) {
-                        (Kind::Bool, Ok(key)) => Value::Bool(key),
-                        _ => Value::String(name.clone()),
-                    };
-                    let mut entry = Vec::new();
-                    (key_field.write(&key, depth + 1, &mut entry))
-                        .and_then(|()| value_field.write(value, depth + 1, &mut entry))
-                        .map_err(|error| error.in_field(name))?;
-                    self.write_delimited(&entry, &mut output);
-                }
+            (Value::Object(members), Kind::Message(entry)) if self.is_map => {
+                let has_bool_keys = entry.map_entry_key_field().kind() == Kind::Bool;
+                let entries = members.iter().map(|(name, value)| match name.parse() {
+                    Ok(key) if has_bool_keys => (Value::Bool(key), value),
+                    _ => (Value::String(name.clone()), value),
+                });
+                self.write_map(entry, entries, context, &mut output)?;
+            }
+            (Value::Map(entries), Kind::Message(entry)) if self.is_map => {
+                self.write_map(
+                    entry,
+                    entries.iter().map(|(key, value)| (key.clone(), value)),
+                    context,
+                    &mut output,
+                )?;
             }
             _ if self.is_map => return Err(mismatch("an object", value)),
             (Value::List(items), _) if self.is_packed => {
                 let mut packed = Vec::new();
                 for (index, item) in items.iter().enumerate() {
-                    packed.extend(self.content(item, depth).map_err(|error| error.in_item(index))?);
+                    packed.extend(self.content(item, context).map_err(|error| error.in_item(index))?);
                 }
                 if !packed.is_empty() {
                     self.write_delimited(&packed, &mut output);
@@ -131,18 +152,40 @@ impl Field {
             }
             (Value::List(items), _) if self.is_list => {
                 for (index, item) in items.iter().enumerate() {
-                    self.write(item, depth, &mut output).map_err(|error| error.in_item(index))?;
+                    self.write(item, context, &mut output).map_err(|error| error.in_item(index))?;
                 }
             }
             _ if self.is_list => return Err(mismatch("a list", value)),
-            _ => self.write(value, depth, &mut output)?,
+            _ => self.write(value, context, &mut output)?,
         }
         Ok(output)
     }
 
+    fn write_map<'a>(
+        &self,
+        entry: &MessageDescriptor,
+        entries: impl Iterator<Item = (Value, &'a Value)>,
+        context: Context,
+        output: &mut Vec<u8>,
+    ) -> Result<(), RecordError> {
+        let [key_field, value_field] = [entry.map_entry_key_field(), entry.map_entry_value_field()]
+            .map(|field| Self { omits_default: false, ..Self::from(&field) });
+        let mut keys = HashSet::new();
+        for (key, value) in entries {
+            let (mut entry, locate) = (Vec::new(), |error: RecordError| error.in_field(&key.key_text()));
+            key_field.write(&key, context.nested(), &mut entry).map_err(locate)?;
+            if !keys.insert(entry.clone()) {
+                return Err(locate(RecordError::new("the key is given twice")));
+            }
+            value_field.write(value, context.nested(), &mut entry).map_err(locate)?;
+            self.write_delimited(&entry, output);
+        }
+        Ok(())
+    }
+
     /// Writes one value with its tag.
-    fn write(&self, value: &Value, depth: usize, output: &mut Vec<u8>) -> Result<(), RecordError> {
-        let content = self.content(value, depth)?;
+    fn write(&self, value: &Value, context: Context, output: &mut Vec<u8>) -> Result<(), RecordError> {
+        let content = self.content(value, context)?;
         match self.kind.wire_type() {
             _ if self.is_group => {
                 encode_key(self.number, WireType::StartGroup, output);
@@ -167,24 +210,35 @@ impl Field {
     }
 
     /// One value without its tag and length.
-    fn content(&self, value: &Value, depth: usize) -> Result<Vec<u8>, RecordError> {
+    fn content(&self, value: &Value, context: Context) -> Result<Vec<u8>, RecordError> {
         match &self.kind {
-            Kind::Message(message) => encode_message(message, value, depth + 1),
-            Kind::Bytes => {
-                scalar(&self.kind, value).ok_or_else(|| mismatch("bytes or a base64 string", value))
-            }
-            kind => scalar(kind, value).ok_or_else(|| mismatch(names::of_kind(kind), value)),
+            Kind::Message(message) => encode_message(message, value, context.nested()),
+            kind => scalar(kind, value, context.source).ok_or_else(|| {
+                let hint = match (kind, context.source) {
+                    (Kind::Bytes, Source::Json) => " or a base64 string",
+                    (Kind::Bytes, Source::Program) if value.as_str().is_some() => " (encode the text first)",
+                    (Kind::Float | Kind::Double, _)
+                        if number::to_float(value, false, Source::Json).is_some() =>
+                    {
+                        " (which cannot hold this number exactly)"
+                    }
+                    _ => "",
+                };
+                mismatch(&[names::of_kind(kind), hint].concat(), value)
+            }),
         }
     }
 }
 
-fn scalar(kind: &Kind, value: &Value) -> Option<Vec<u8>> {
+fn scalar(kind: &Kind, value: &Value, source: Source) -> Option<Vec<u8>> {
     Some(match (kind, value) {
         (Kind::Bool, Value::Bool(value)) => vec![u8::from(*value)],
         (Kind::String, Value::String(text)) => text.clone().into_bytes(),
         (Kind::String, _) => value.logical_text()?.into_bytes(),
         (Kind::Bytes, Value::Bytes(bytes)) => bytes.clone(),
-        (Kind::Bytes, Value::String(text)) => base64::engine::general_purpose::STANDARD.decode(text).ok()?,
+        (Kind::Bytes, Value::String(text)) if source == Source::Json => {
+            base64::engine::general_purpose::STANDARD.decode(text).ok()?
+        }
         (Kind::Enum(_), Value::Null) if well_known::accepts_null(kind) => vec![0],
         (Kind::Enum(enumeration), Value::String(name)) => {
             signed(enumeration.get_value_by_name(name)?.number().into())
@@ -199,11 +253,8 @@ fn scalar(kind: &Kind, value: &Value) -> Option<Vec<u8>> {
         (Kind::Fixed64, _) => integer::<u64>(value)?.to_le_bytes().into(),
         (Kind::Sfixed32, _) => integer::<i32>(value)?.to_le_bytes().into(),
         (Kind::Sfixed64, _) => integer::<i64>(value)?.to_le_bytes().into(),
-        (Kind::Double, _) => float(value)?.to_le_bytes().into(),
-        (Kind::Float, _) => {
-            let wide = float(value)?;
-            Some(wide as f32).filter(|narrow| narrow.is_finite() == wide.is_finite())?.to_le_bytes().into()
-        }
+        (Kind::Double, _) => number::to_float(value, false, source)?.to_le_bytes().into(),
+        (Kind::Float, _) => (number::to_float(value, true, source)? as f32).to_le_bytes().into(),
         _ => return None,
     })
 }
@@ -216,16 +267,6 @@ fn integer<T: TryFrom<i128>>(value: &Value) -> Option<T> {
         _ => return None,
     };
     number.try_into().ok()
-}
-
-fn float(value: &Value) -> Option<f64> {
-    match value {
-        Value::Float(number) => Some(*number),
-        Value::Int(number) => Some(*number as f64),
-        Value::UInt(number) => Some(*number as f64),
-        Value::String(text) | Value::Decimal(text) => text.parse().ok(),
-        _ => None,
-    }
 }
 
 fn varint(number: u64) -> Vec<u8> {

@@ -32,7 +32,7 @@ use crate::error::{Incompatibility, RecordError, SchemaError, quoted};
 use crate::format::Dependency;
 use crate::import_cache::ImportCache;
 use crate::limits::{MAX_RECORD_VALUES, MAX_SEARCHED_FIELD_NAMES};
-use crate::value::Value;
+use crate::value::{Source, Value};
 
 /// A Protobuf file together with the imported types that it uses. The texts need all imports, so they are printed
 /// before the others are dropped.
@@ -144,9 +144,10 @@ impl ProtobufSchema {
         &self,
         name: Option<&str>,
         value: &Value,
+        source: Source,
     ) -> Result<(Vec<i32>, Vec<u8>), RecordError> {
         let message = name.map_or_else(|| self.message_at(&[0]), |name| self.message_named(name))?;
-        let payload = encode::encode(&message, value)?;
+        let payload = encode::encode(&message, value, source)?;
         self.validator.validate(&message, &payload, Budget::new(MAX_RECORD_VALUES))?;
         // A descriptor's path alternates between field numbers of `descriptor.proto` and indexes.
         Ok((message.path().iter().copied().skip(1).step_by(2).collect(), payload))

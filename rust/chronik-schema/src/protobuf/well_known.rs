@@ -91,9 +91,9 @@ fn json_field(value: &Value) -> &'static str {
     match value {
         Value::Null => "null_value",
         Value::Bool(_) => "bool_value",
-        Value::Int(_) | Value::UInt(_) | Value::Float(_) => "number_value",
+        Value::Int(_) | Value::UInt(_) | Value::BigInt(_) | Value::Float(_) => "number_value",
         Value::List(_) => "list_value",
-        Value::Object(_) => "struct_value",
+        Value::Object(_) | Value::Map(_) => "struct_value",
         _ => "string_value",
     }
 }

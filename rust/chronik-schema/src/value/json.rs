@@ -1,5 +1,6 @@
 //! Reads JSON text into a [`Value`].
 
+use std::cell::Cell;
 use std::fmt;
 
 use indexmap::IndexMap;
@@ -9,9 +10,11 @@ use super::Value;
 use crate::error::{Position, SchemaError};
 use crate::limits::MAX_JSON_DEPTH;
 
-pub(super) fn parse(text: &str) -> Result<Value, SchemaError> {
+pub(super) fn parse(text: &str, keeps_big_integers: bool) -> Result<Value, SchemaError> {
     let mut deserializer = serde_json::Deserializer::from_str(text);
-    let parsed = Seed { depth: 0 }.deserialize(&mut deserializer);
+    let literals = Literals { rest: Cell::new(text), skipped: Cell::new(0) };
+    let parsed =
+        Seed { depth: 0, literals: keeps_big_integers.then_some(&literals) }.deserialize(&mut deserializer);
     parsed.and_then(|value| deserializer.end().map(|()| value)).map_err(|error| {
         let message = error.to_string();
         let cause = message.rsplit_once(" at line ").map_or(&*message, |(cause, _)| cause);
@@ -22,23 +25,62 @@ pub(super) fn parse(text: &str) -> Result<Value, SchemaError> {
     })
 }
 
-#[derive(Clone, Copy)]
-struct Seed {
-    depth: usize,
+/// Finds the text of a number, which `serde_json` does not provide. The text is searched only as far as needed.
+struct Literals<'a> {
+    rest: Cell<&'a str>,
+    /// The numbers in `rest` that the parser has already visited.
+    skipped: Cell<usize>,
 }
 
-impl Seed {
+impl<'a> Literals<'a> {
+    /// The number that the parser is visiting.
+    fn current(&self) -> &'a str {
+        (0..=self.skipped.take()).fold("", |_, _| self.next())
+    }
+
+    fn next(&self) -> &'a str {
+        let (mut is_in_string, mut is_escaped) = (false, false);
+        let rest = self.rest.get().trim_start_matches(|c: char| {
+            let is_number = !is_in_string && (c == '-' || c.is_ascii_digit());
+            is_in_string ^= c == '"' && !is_escaped;
+            is_escaped = c == '\\' && !is_escaped;
+            !is_number
+        });
+        let length =
+            rest.find(|c| !matches!(c, '0'..='9' | '-' | '+' | '.' | 'e' | 'E')).unwrap_or(rest.len());
+        self.rest.set(&rest[length..]);
+        &rest[..length]
+    }
+}
+
+#[derive(Clone, Copy)]
+struct Seed<'a> {
+    depth: usize,
+    literals: Option<&'a Literals<'a>>,
+}
+
+impl Seed<'_> {
+    fn number(self, value: Value) -> Value {
+        let Some(literals) = self.literals else { return value };
+        if !matches!(value, Value::Float(number) if number.abs() >= i64::MAX as f64) {
+            literals.skipped.set(literals.skipped.get() + 1);
+            return value;
+        }
+        let literal = literals.current();
+        if literal.contains(['.', 'e', 'E']) { value } else { Value::BigInt(literal.to_owned()) }
+    }
+
     fn nested<E: de::Error>(self) -> Result<Self, E> {
         if self.depth == MAX_JSON_DEPTH {
             return Err(E::custom(format!(
                 "arrays and objects are nested more than {MAX_JSON_DEPTH} levels deep; reduce the nesting"
             )));
         }
-        Ok(Self { depth: self.depth + 1 })
+        Ok(Self { depth: self.depth + 1, ..self })
     }
 }
 
-impl<'de> DeserializeSeed<'de> for Seed {
+impl<'de> DeserializeSeed<'de> for Seed<'_> {
     type Value = Value;
 
     fn deserialize<D: de::Deserializer<'de>>(self, deserializer: D) -> Result<Value, D::Error> {
@@ -46,7 +88,7 @@ impl<'de> DeserializeSeed<'de> for Seed {
     }
 }
 
-impl<'de> Visitor<'de> for Seed {
+impl<'de> Visitor<'de> for Seed<'_> {
     type Value = Value;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -62,15 +104,15 @@ impl<'de> Visitor<'de> for Seed {
     }
 
     fn visit_i64<E>(self, value: i64) -> Result<Value, E> {
-        Ok(Value::Int(value))
+        Ok(self.number(Value::Int(value)))
     }
 
     fn visit_u64<E>(self, value: u64) -> Result<Value, E> {
-        Ok(i64::try_from(value).map_or(Value::UInt(value), Value::Int))
+        Ok(self.number(i64::try_from(value).map_or(Value::UInt(value), Value::Int)))
     }
 
     fn visit_f64<E>(self, value: f64) -> Result<Value, E> {
-        Ok(Value::Float(value))
+        Ok(self.number(Value::Float(value)))
     }
 
     fn visit_str<E>(self, value: &str) -> Result<Value, E> {

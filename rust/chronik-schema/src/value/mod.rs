@@ -1,11 +1,15 @@
 //! The content of a record in any format, and JSON documents whose keys keep their order.
 
 mod json;
+pub(crate) mod number;
 pub(crate) mod text;
 
+use serde::ser::Error as _;
 use serde::{Serialize, Serializer};
+use serde_json::value::RawValue;
 
-use crate::error::{SchemaError, quoted};
+use crate::error::{SchemaError, quoted, truncated};
+use crate::limits::MAX_QUOTED_CHARS;
 
 /// A decoded record, a record to encode, or a JSON document.
 ///
@@ -18,11 +22,15 @@ pub enum Value {
     Int(i64),
     /// An integer above `i64::MAX`. Encoders also accept smaller ones.
     UInt(u64),
+    /// The digits of an integer that needs more than 64 bits, after a `-` if it is negative.
+    BigInt(String),
     Float(f64),
     String(String),
     Bytes(Vec<u8>),
     List(Vec<Value>),
     Object(Vec<(String, Value)>),
+    /// A map with integer or boolean keys, which only Protobuf has.
+    Map(Vec<(Value, Value)>),
     /// Days since 1970-01-01.
     Date(i32),
     /// Microseconds since midnight.
@@ -36,10 +44,30 @@ pub enum Value {
     Uuid([u8; 16]),
 }
 
+/// Where a value to encode comes from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Source {
+    /// JSON text, in which bytes are base64 and all numbers are of one type.
+    Json,
+    /// A program, which has a type for each kind of value.
+    Program,
+}
+
 impl Value {
     /// Parses JSON text. Keys keep their order; a repeated key has its first position and its last value.
+    /// An integer of more than 64 bits becomes a float. The stored texts of schemas depend on that.
     pub fn from_json(text: &str) -> Result<Self, SchemaError> {
-        json::parse(text)
+        json::parse(text, false)
+    }
+
+    /// Like [`Self::from_json`], but integers stay exact.
+    pub(crate) fn from_json_record(text: &str) -> Result<Self, SchemaError> {
+        json::parse(text, true)
+    }
+
+    /// The key of a [`Self::Map`] as JSON writes it.
+    pub fn key_text(&self) -> String {
+        self.as_str().map_or_else(|| self.to_json(), str::to_owned)
     }
 
     /// JSON text without whitespace, in the form that [`Serialize`] gives.
@@ -101,11 +129,13 @@ impl Value {
             Self::Bool(value) => value.to_string(),
             Self::Int(value) => format!("the integer {value}"),
             Self::UInt(value) => format!("the integer {value}"),
+            Self::BigInt(digits) => format!("the integer {}", truncated(digits, MAX_QUOTED_CHARS)),
             Self::Float(value) => format!("the number {value:?}"),
             Self::String(value) => format!("the string {}", quoted(value)),
             Self::Bytes(value) => format!("{} bytes", value.len()),
             Self::List(_) => "a list".to_owned(),
             Self::Object(_) => "an object".to_owned(),
+            Self::Map(_) => "a map whose keys are not all strings".to_owned(),
             Self::Date(_) => format!("the date {}", self.to_json()),
             Self::Time(_) => format!("the time {}", self.to_json()),
             Self::Timestamp(_) | Self::LocalTimestamp(_) => format!("the timestamp {}", self.to_json()),
@@ -125,6 +155,9 @@ impl Serialize for Value {
             Self::Bool(value) => serializer.serialize_bool(*value),
             Self::Int(value) => serializer.serialize_i64(*value),
             Self::UInt(value) => serializer.serialize_u64(*value),
+            Self::BigInt(digits) => {
+                RawValue::from_string(digits.clone()).map_err(S::Error::custom)?.serialize(serializer)
+            }
             Self::Float(value) if value.is_finite() => serializer.serialize_f64(*value),
             Self::Float(value) if value.is_nan() => serializer.serialize_str("NaN"),
             Self::Float(value) => {
@@ -136,6 +169,9 @@ impl Serialize for Value {
             }
             Self::List(items) => serializer.collect_seq(items),
             Self::Object(members) => serializer.collect_map(members.iter().map(|(key, value)| (key, value))),
+            Self::Map(entries) => {
+                serializer.collect_map(entries.iter().map(|(key, value)| (key.key_text(), value)))
+            }
             logical => logical.logical_text().serialize(serializer),
         }
     }

@@ -3,6 +3,7 @@
 use serde_json::json;
 
 use super::*;
+use crate::value::Source;
 use crate::value::Value;
 
 #[test]
@@ -50,8 +51,8 @@ fn errors_name_the_field() {
 fn records_keep_their_order_and_their_numbers() {
     let schema = parse(&json!({"properties": {"day": {"type": "string"}}}));
     let text = br#"{"z":18446744073709551615,"a":[0.1,-1,null],"day":"1970-01-02"}"#;
-    assert_eq!(schema.encode(&schema.decode(text).unwrap()).unwrap(), text);
-    let with_day = |day| schema.encode(&Value::Object(vec![("day".to_owned(), day)]));
+    assert_eq!(schema.encode(&schema.decode(text).unwrap(), Source::Json).unwrap(), text);
+    let with_day = |day| schema.encode(&Value::Object(vec![("day".to_owned(), day)]), Source::Json);
     assert_eq!(with_day(Value::Date(1)).unwrap(), br#"{"day":"1970-01-02"}"#);
     assert_eq!(with_day(Value::Int(1)).unwrap_err().path, "day");
 }

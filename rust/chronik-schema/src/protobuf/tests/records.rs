@@ -1,6 +1,7 @@
 use super::{LEGACY, ORDER, from_base64, parse, recorded};
 use crate::Value;
 use crate::limits::MAX_RECORD_DEPTH;
+use crate::value::Source;
 
 #[test]
 fn records_of_the_python_package_are_decoded_and_encoded_to_the_same_bytes() {
@@ -15,7 +16,10 @@ fn records_of_the_python_package_are_decoded_and_encoded_to_the_same_bytes() {
             (schema.decode(&[index], &payload).unwrap(), Value::from_json(json).unwrap());
         assert_eq!(decoded.to_json(), expected.to_json());
         for value in [decoded, expected] {
-            assert_eq!(schema.encode(Some(name), &value).unwrap(), (vec![index], payload.clone()));
+            assert_eq!(
+                schema.encode(Some(name), &value, Source::Json).unwrap(),
+                (vec![index], payload.clone())
+            );
         }
     }
 }
@@ -26,14 +30,14 @@ fn indexes_count_the_entry_types_of_maps() {
     assert_eq!(schema.record_name(&[]).unwrap(), "shop.Order");
     assert_eq!(schema.record_name(&[0, 1]).unwrap(), "shop.Order.Item");
     assert_eq!(
-        schema.encode(Some("shop.Order.Item"), &Value::Object(Vec::new())).unwrap(),
+        schema.encode(Some("shop.Order.Item"), &Value::Object(Vec::new()), Source::Json).unwrap(),
         (vec![0, 1], Vec::new())
     );
     for indexes in [&[2][..], &[-1], &[0, 3], &[0, 1, 0]] {
         assert_eq!(schema.record_name(indexes), None);
         assert!(schema.validate(indexes, &[]).is_err());
     }
-    let error = schema.encode(Some("shop.common.Address"), &Value::Null).unwrap_err();
+    let error = schema.encode(Some("shop.common.Address"), &Value::Null, Source::Json).unwrap_err();
     assert!(error.message.ends_with(r#"its top-level messages are "shop.Order, shop.Tree""#), "{error}");
 }
 
@@ -88,9 +92,15 @@ fn encoding_names_the_field() {
         (r#"{"counts":[]}"#, "field counts: expected an object, found a list"),
         (r#"{"at":"noon"}"#, r#"field at: expected google.protobuf.Timestamp, found the string "noon""#),
     ] {
-        assert_eq!(schema.encode(None, &Value::from_json(json).unwrap()).unwrap_err().to_string(), expected);
+        assert_eq!(
+            schema.encode(None, &Value::from_json(json).unwrap(), Source::Json).unwrap_err().to_string(),
+            expected
+        );
     }
-    assert_eq!(parse(LEGACY).encode(Some("Search"), &Value::Object(Vec::new())).unwrap_err().path, "query");
+    assert_eq!(
+        parse(LEGACY).encode(Some("Search"), &Value::Object(Vec::new()), Source::Json).unwrap_err().path,
+        "query"
+    );
 }
 
 #[test]
@@ -98,10 +108,14 @@ fn the_depth_of_a_record_is_bounded() {
     let schema = parse(ORDER);
     let parent = |child| Value::Object(vec![("children".to_owned(), Value::List(child))]);
     let deepest = (1..MAX_RECORD_DEPTH).fold(parent(Vec::new()), |child, _| parent(vec![child]));
-    let (indexes, payload) = schema.encode(Some("Tree"), &deepest).unwrap();
+    let (indexes, payload) = schema.encode(Some("Tree"), &deepest, Source::Json).unwrap();
     assert_eq!(schema.decode(&indexes, &payload).unwrap(), deepest);
     assert!(
-        schema.encode(Some("Tree"), &parent(vec![deepest])).unwrap_err().message.contains("nested more than")
+        schema
+            .encode(Some("Tree"), &parent(vec![deepest]), Source::Json)
+            .unwrap_err()
+            .message
+            .contains("nested more than")
     );
     let mut deeper = Vec::new();
     prost::encoding::bytes::encode(1, &payload, &mut deeper);
