@@ -12,6 +12,7 @@ from confluent_kafka import Message, Producer
 import chronik
 from chronik.testing import Connection, History, encode_batch, wait_for
 from tests.support.backups import serve, transactional_producer, values
+from tests.support.registry import Registry
 from tests.support.servers import single_server
 from tests.support.tiers import slow, with_slow
 from tests.tools.stored_data import (
@@ -191,6 +192,12 @@ def test_stored_schemas_are_restored_and_their_ids_are_not_reused(release, tmp_p
     with chronik.Cluster(1, data_dir=tmp_path / "data", schema_registry=True) as opened:
         assert read_schemas(opened) == expected
         assert call(opened, "POST", "/subjects/new/versions", {"schema": '"bytes"'})["id"] == HIGHEST_ID + 1
+
+
+def test_a_registry_setting_that_release_0_5_lacks_needs_level_6(tmp_path):
+    unpack(DATA_DIR / "release-0.5" / "registry" / "cluster.tar.xz", tmp_path)
+    with chronik.Cluster(1, data_dir=tmp_path / "data", schema_registry=True) as opened:
+        assert "needs cluster level 6" in Registry.of(opened).error("PUT", "/config/new", validateNewSchemas=False)
 
 
 @pytest.mark.parametrize("release", releases_since("release-0.4"))
