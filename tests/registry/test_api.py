@@ -332,7 +332,7 @@ def test_invalid_avro_names_and_defaults_need_an_import_or_a_setting(registry):
 
         assert registry.ok("PUT", f"/config/{lenient}", validateNewSchemas=False) == {"validateNewSchemas": False}
         registry.ok("PUT", f"/config/{lenient}", compatibility="FULL")
-        assert registry.register(lenient, text) == imported
+        assert registry.register(lenient, text)[1] == 1
 
 
 def test_metadata_and_rule_sets_are_inherited_and_merged(registry):

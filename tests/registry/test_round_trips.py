@@ -144,8 +144,8 @@ def test_values_of_other_types_are_rejected_or_come_back_equal(format):
     values = ["test", "", b"abc", True, 1.5, math.inf, *numbers, *(integers(70)(random) for _ in range(20))]
     values += [[value] for value in values] + [{7: 1}, {True: 1}, {"a": 1}, {1: 1, "1": 2}]
     for source, _ in schemas(format):
-        # These take an integer as a count of days or microseconds.
-        if any(name in source for name in ('"date"', '"time')) or "timestamp-" in source:
+        # A logical type also takes the integer or the bytes that are stored for it.
+        if "logicalType" in source:
             continue
         schema = _chronik.Schema(format, source, [])
         for value in values:

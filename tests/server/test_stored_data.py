@@ -197,7 +197,9 @@ def test_stored_schemas_are_restored_and_their_ids_are_not_reused(release, tmp_p
 def test_a_registry_setting_that_release_0_5_lacks_needs_level_6(tmp_path):
     unpack(DATA_DIR / "release-0.5" / "registry" / "cluster.tar.xz", tmp_path)
     with chronik.Cluster(1, data_dir=tmp_path / "data", schema_registry=True) as opened:
-        assert "needs cluster level 6" in Registry.of(opened).error("PUT", "/config/new", validateNewSchemas=False)
+        registry = Registry.of(opened)
+        registry.ok("PUT", "/config/new", normalize=True)
+        assert "needs cluster level 6" in registry.send("PUT", "/config/new", validateNewSchemas=False)[1]["message"]
 
 
 @pytest.mark.parametrize("release", releases_since("release-0.4"))
