@@ -141,13 +141,16 @@ def test_the_partition_of_an_evicted_member_moves_to_another_member(chronik_clus
         update(groups, message)
 
     monkeypatch.setattr(Groups, "update", record_assignment)
-    inject("evict@Fetch:wide/0#1")
+    monkeypatch.setattr(limits, "DELAY_SECONDS", 3600)
+    conductor = inject("evict@Fetch:wide/0#1")
     servers = chronik_cluster.bootstrap_servers
     with member(library, servers, "billing", "wide") as first, member(library, servers, "billing", "wide") as second:
         wait_for(lambda: list(dict(assigned).values()) == [1, 1], SECONDS)
         members, before = set(dict(assigned)), len(assigned)
         chronik_cluster.produce("wide", "a", partition=0)
         wait_for(lambda: first.records or second.records, SECONDS)
+        assert "lost" not in (first if first.records else second).events
+        conductor.close()
     (owner, count), *_ = assigned[before:]
     assert (owner in members, count) == (True, 2)
 

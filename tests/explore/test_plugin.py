@@ -115,11 +115,16 @@ def test_late(chronik_cluster):
 def test_without_traffic():
     pass
 
+@pytest.mark.xfail
+@pytest.mark.chronik(faults="{LOST}")
+def test_expected_to_fail_under_its_fault():
+    assert False
+
 def test_after(chronik_cluster):
     assert publish(chronik_cluster) == ["a"]
 """
     result = run(pytester, tests, "-W", "error::chronik.ChronikWarning")
-    result.assert_outcomes(passed=3, failed=2)
+    result.assert_outcomes(passed=3, failed=3)
     result.stdout.fnmatch_lines(
         [
             "point not reached: lose_response@Produce:orders/0#2; the run ended after #1; explore the test again*",
@@ -171,6 +176,24 @@ def test_dying(chronik_cluster):
         "test_dying": "it fails without faults",
     }
     result.stdout.fnmatch_lines(["E * assert [[]'a'] == [[]]", "the test's process exited with status 3", "*not today"])
+
+
+def test_the_exception_of_a_thread_is_a_crash_even_among_many_warnings(pytester):
+    tests = """
+import threading, warnings
+
+def test_thread(chronik_cluster):
+    for number in range(200):
+        warnings.warn(f"deprecated {number}")
+    sent = []
+    connection = Connection(chronik_cluster.bootstrap_servers)
+    thread = threading.Thread(target=lambda: sent.append(connection.produce("orders", [b"a"])))
+    thread.start()
+    thread.join()
+    assert sent
+"""
+    result = run(pytester, tests, "--chronik-explore", "--chronik-explore-runs=1", "--disable-warnings")
+    result.stdout.fnmatch_lines(["  Crash: a thread ended with AddressError: *", "*chronik exception in a thread*"])
 
 
 @needs_fork
@@ -228,11 +251,28 @@ def test_the_cluster_of_chronik_listen_is_explored_on_its_fixed_port(pytester):
 pytestmark = pytest.mark.chronik_explore(without=["slow"])
 SERVERS = os.environ["BROKERS"]
 
+def announce_forever():
+    while True:
+        try:
+            with Connection(SERVERS) as connection:
+                connection.api_versions()
+                connection.produce("processes", [b"%d" % os.getpid()])
+        except chronik.ChronikError:
+            pass
+        time.sleep(0.01)
+
+import threading
+threading.Thread(target=announce_forever, daemon=True).start()
+
 def test_scoped(chronik_scoped_cluster):
     send(SERVERS, "orders", b"a")
+    # The exploring process has imported this module too, but its client must not reach the run's cluster.
+    records = chronik_scoped_cluster.wait_for_records("processes", 20, timeout=60)
+    assert {record.text for record in records} == {str(os.getpid())}
     assert len(chronik_scoped_cluster.records("orders")) >= 1
 """
     options = [f"--chronik-listen={free_ports(1)[0]}", "--chronik-env=BROKERS", "--chronik-topic=orders"]
+    options.append("--chronik-topic=processes")
     result = run(pytester, tests, "--chronik-explore", "--chronik-explore-runs=1", *options)
     result.assert_outcomes(passed=1)
     assert summary(result)["test_scoped"].startswith("1 schedule passed;")

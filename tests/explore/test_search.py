@@ -9,6 +9,7 @@ import pytest
 
 from chronik._explore import report
 from chronik._explore.catalogue import Trait
+from chronik._explore.defects import find_defect
 from chronik._explore.diagnosis import diagnose
 from chronik._explore.differences import Baseline
 from chronik._explore.search import Search, Settings
@@ -191,7 +192,9 @@ def check(actual, expected):
         ({}, "abc", Failure("error", "", "KeyError: 1"), "crash", "KeyError: 1", False),
         ({}, "abab" + "c", WRONG_TOTAL, "duplicates", "'bills' has 5 records; without the fault it has 3", True),
         ({}, "aab", WRONG_TOTAL, "duplicates", "'bills' repeats a record", True),
-        ({"repeats": 2}, "abc", check(120, 60), "duplicates", "the result is 120; the test expects 60", True),
+        ({"repeats": 2}, "abc", check(120, 60), "duplicates", "the result is 120; the test expects 60", False),
+        ({"repeats": 2}, "abcc", check(4, 3), "duplicates", "'bills' has 4 records", True),
+        ({}, "abc", TIMEOUT._replace(is_group_behind=True), "stall", "timed out", False),
         ({"repeats": 2}, "abc", check(["a"], ["a", "a"]), "duplicates", "repeats items", True),
         ({"repeats": 2}, "abc", WRONG_TOTAL, "duplicates", "received records twice", False),
         ({}, "abc", WRONG_TOTAL, "other", "the same as without the fault", False),
@@ -208,3 +211,22 @@ def test_records_that_differ_between_the_recordings_are_only_counted():
     first, second = (Outcome(billing_trace(), 1, None, bills(values)) for values in ("abc", "def"))
     same, fewer = (Outcome(billing_trace(), 1, WRONG_TOTAL, bills(values)) for values in ("ghi", "gh"))
     assert [diagnose(Baseline(first, second), run).kind for run in (same, fewer)] == ["other", "loss"]
+
+
+@pytest.mark.parametrize(
+    ("changes", "kind", "is_defect"),
+    [
+        ({}, "lose_response", True),
+        ({}, "kill_after", False),
+        ({"library": "librdkafka 2.17.0"}, "lose_response", False),
+        ({"traits": Trait.REPLICAS}, "lose_response", False),
+        ({"sequence": b"\xff" * 14}, "lose_response", False),
+    ],
+)
+def test_a_batch_that_librdkafka_never_retries_is_its_defect_only_on_one_node(changes, kind, is_defect):
+    # A race in the client decides whether this happens, so no test can make a real client show it.
+    fields = {"library": "librdkafka 2.16.0", "sequence": bytes(14), "is_lost": True} | changes
+    step = Step(0, "Produce", "bills", 0, "writer", **fields)
+    (fault,) = parse_token("", f"{kind}@Produce:bills/0#1")
+    outcome = Outcome(Trace([step], [Fired(fault, step, 0, None)]), 1, TIMEOUT)
+    assert (find_defect(outcome, "stall") is not None) == is_defect

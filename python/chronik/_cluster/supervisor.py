@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import os
 import shlex
 import subprocess
@@ -83,9 +82,8 @@ class Supervisor:
 
     def owns_port(self, port: int) -> bool:
         """Whether the process or one of its descendants has a TCP connection from this port."""
-        with self._lock, contextlib.suppress(OSError):
+        with self._lock:
             return self._group is not None and port in self._group.local_ports()
-        return False
 
     def kill(self) -> None:
         """Kills the process, and waits until it has been restarted or the application has ended."""

@@ -6,6 +6,7 @@ import re
 from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple
 
+from .catalogue import Trait
 from .trace import Outcome, Step
 
 
@@ -55,6 +56,15 @@ def _stops_after_last_commit(steps: Sequence[Step]) -> bool:
     return last is not None and last.api == "OffsetCommit" and (last.is_lost or last.error == "NOT_COORDINATOR")
 
 
+def _stops_after_only_broker_disconnects(steps: Sequence[Step]) -> bool:
+    """Whether an idempotent producer, which must retry, sent nothing after it lost its connection to the only node."""
+    last = next((step for step in reversed(steps) if step.api in ("Produce", "EndTxn")), None)
+    if last is None or last.api != "Produce" or Trait.REPLICAS in last.traits:
+        return False
+    return last.is_lost and not last.sequence.startswith(_NO_PRODUCER_ID)
+
+
+_NO_PRODUCER_ID: Final = b"\xff" * 8
 _LIBRDKAFKA: Final = r"(librdkafka |.*rdkafka-)v?2\.16\..*"
 
 DEFECTS: Final = (
@@ -77,11 +87,21 @@ DEFECTS: Final = (
         _stops_after_last_commit,
         "aiokafka 0.14 and 0.15 never return from stop() if the last automatic commit loses its coordinator",
     ),
+    Defect(
+        _LIBRDKAFKA,
+        ("stall", "loss"),
+        _stops_after_only_broker_disconnects,
+        "librdkafka 2.16 may never retry a batch after it has lost its connection to the only broker and has "
+        "bootstrapped again; use three nodes, or set metadata.recovery.strategy=none",
+    ),
 )
 
 
 def find_defect(outcome: Outcome, kind: str) -> Defect | None:
     """Returns the defect that explains a failed run with this diagnosis."""
+    # A killed client also stops in the middle of its work.
+    if any(fired.fault.kind.startswith("kill_") for fired in outcome.trace.fired):
+        return None
     for defect in DEFECTS:
         steps = [step for step in outcome.trace.steps if re.fullmatch(defect.library, step.library)]
         if kind in defect.kinds and defect.shows(steps):

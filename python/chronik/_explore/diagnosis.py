@@ -32,7 +32,8 @@ def diagnose(baseline: Baseline, outcome: Outcome) -> Diagnosis:
     if outcome.crashes or failure.kind == "error":
         return Diagnosis("crash", outcome.crashes[0] if outcome.crashes else failure.summary)
     is_redelivered = baseline.has_more_redelivery(trace)
-    results = [*baseline.topic_differences(outcome), *_operand_differences(failure, is_redelivered=is_redelivered)]
+    topics = list(baseline.topic_differences(outcome))
+    results = [*topics, *_operand_differences(failure)]
     inputs = list(baseline.delivery_differences(trace))
     by_shape = {difference.shape: difference.text for difference in reversed(results)}
     if skipped := next((text for shape, text in inputs if shape == "gap"), by_shape.get("gap")):
@@ -45,13 +46,18 @@ def diagnose(baseline: Baseline, outcome: Outcome) -> Diagnosis:
             return Diagnosis("stall", f"{result}, and {behind}" if result else behind)
         if result is not None and failure.kind != "hang":
             return Diagnosis("loss", result)
-        if baseline.has_commits() and failure.kind != "hang":
+        if baseline.has_commits() and failure.kind != "hang" and not failure.is_group_behind:
             return Diagnosis("loss", "the group has committed its whole input, but the test still waited for a result")
         return Diagnosis("stall", failure.summary)
     if "order" in by_shape:
         return Diagnosis("reordering", by_shape["order"])
     if "repeats" in by_shape:
-        return Diagnosis("duplicates", by_shape["repeats"], has_only_repeats="more" not in by_shape)
+        # A count of a topic's records fails because of the repeats.
+        is_count = failure.operands is not None and not isinstance(failure.operands[0], list)
+        shapes = [difference.shape for difference in (topics if is_count else results)]
+        return Diagnosis(
+            "duplicates", by_shape["repeats"], has_only_repeats=all(shape == "repeats" for shape in shapes)
+        )
     if outcome.application_errors:
         return Diagnosis("crash", outcome.application_errors[-1])
     if is_redelivered:
@@ -59,7 +65,7 @@ def diagnose(baseline: Baseline, outcome: Outcome) -> Diagnosis:
     return Diagnosis("other", by_shape.get("more", "the records and offsets are the same as without the fault"))
 
 
-def _operand_differences(failure: Failure, *, is_redelivered: bool) -> list[Difference]:
+def _operand_differences(failure: Failure) -> list[Difference]:
     """Reads the failed comparison, the only evidence about results outside Kafka. The result is on its left."""
     if failure.operands is None:
         return []
@@ -77,7 +83,7 @@ def _operand_differences(failure: Failure, *, is_redelivered: bool) -> list[Diff
         }
         return [] if shape is None else [Difference(shape, texts[shape])]
     assert not isinstance(actual, list) and not isinstance(expected, list)  # noqa: PT018
-    text = f"the result is {actual:,}; the test expects {expected:,}"
-    if actual < expected:
-        return [Difference("short", text)]
-    return [Difference("repeats" if is_redelivered and expected > 0 else "more", text)]
+    # A number cannot show that nothing is missing, so it is never accepted as repeats.
+    return [
+        Difference("short" if actual < expected else "more", f"the result is {actual:,}; the test expects {expected:,}")
+    ]

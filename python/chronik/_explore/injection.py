@@ -90,6 +90,10 @@ class Injector:
     def on_time(self, now: float) -> list[Action]:
         """Ends what has expired."""
         self._now = now
+        for pause in self._pauses:
+            # The partitions have moved, and their former owner has noticed. The new owner now gets time to read them.
+            if pause.survivors and pause.partitions and pause.releases and not pause.awaited:
+                pause.partitions, pause.until = frozenset(), now + limits.DELAY_SECONDS
         due: list[Action] = [release for pause in self._pauses if pause.until <= now for release in pause.releases]
         due += [release for at, release in self._empty_fetches if at <= now]
         self._pauses = [pause for pause in self._pauses if pause.until > now]
@@ -309,7 +313,8 @@ class Injector:
                 continue
             if pause.group == message.subject:
                 pause.awaited -= message.assignment or frozenset()
-                if not pause.awaited or (message.leaves and len(self._groups.members_of(message.subject)) <= 1):
+                has_left = message.leaves and len(self._groups.members_of(message.subject)) <= 1
+                if has_left or not (pause.awaited or pause.survivors):
                     pause.until = self._now
             elif pause.application is not None and pause.application == message.application:
                 pause.until = self._now if message.api in ("Produce", "Fetch") else pause.until

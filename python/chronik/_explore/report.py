@@ -98,7 +98,10 @@ def describe_faults(trace: Trace) -> list[str]:
         for step in steps
         if step.error and not step.is_lost
     )
-    consequences = [*list(errors)[:_LISTED_MAX], *_describe_redelivery(steps)[:_LISTED_MAX]]
+    redelivered = _describe_redelivery(steps)
+    more = len(redelivered) - _LISTED_MAX
+    others = [f"so were records of {format_count(more, 'more partition')}"] if more > 0 else []
+    consequences = [*list(errors)[:_LISTED_MAX], *redelivered[:_LISTED_MAX], *others]
     if consequences:
         text = ", ".join(consequences[:-1]) + (", and " if len(consequences) > 1 else "") + consequences[-1]
         lines.append(f"Then {text}.")
@@ -166,7 +169,7 @@ def _describe_redelivery(steps: Sequence[Step]) -> list[str]:
         f"{name} offset {span.start} was delivered again"
         if len(span) == 1
         else f"{name} offsets {span.start} to {span[-1]} were delivered again"
-        for name, span in spans.items()
+        for name, span in sorted(spans.items(), key=lambda entry: -len(entry[1]))
     ]
 
 

@@ -187,6 +187,8 @@ class Search:
         if outcome.trace.unreached(schedule):
             self.result.is_flaky |= outcome.failure is not None and not outcome.trace.fired
             return "not reached"
+        if outcome.failure is None and outcome.obstacle is not None:
+            return "not reached"
         if outcome.failure is None:
             self._passed[schedule] = outcome.trace
             return "passed"

@@ -150,12 +150,14 @@ class Failure(NamedTuple):
         signature: The exception's type and line, or the exit status. Failures with the same signature are the same.
         summary: One line for the report.
         operands: The two sides of the comparison that failed: numbers, or the items of collections as text.
+        is_group_behind: Whether the test timed out waiting for a group, which may have caught up since.
     """
 
     kind: Literal["check", "timeout", "error", "hang"]
     signature: str
     summary: str
     operands: tuple[float, float] | tuple[list[str], list[str]] | None = None
+    is_group_behind: bool = False
 
 
 @dataclass

@@ -54,13 +54,13 @@ class ProcessGroup:
 
     def local_ports(self) -> set[int]:
         """Returns the local ports of the TCP sockets of all processes."""
-        if sys.platform == "linux":
-            return _ports_of_sockets(_sockets_of_group(self._id))
-        command = ["lsof", "-nP", "-a", "-g", str(self._id), "-iTCP", "-Fn"]
-        with contextlib.suppress(subprocess.TimeoutExpired):
-            listed = subprocess.run(command, capture_output=True, timeout=limits.PORT_LOOKUP_SECONDS, check=False)
-            return {int(port) for port in re.findall(rb":(\d+)->", listed.stdout)}
-        return set()
+        if sys.platform != "linux":
+            return _ports_from_lsof("-g", self._id)
+        members = []
+        for pid in map(int, filter(str.isdecimal, os.listdir("/proc"))):
+            with contextlib.suppress(OSError):
+                members += [pid] if os.getpgid(pid) == self._id else []
+        return _ports_from_proc(members)
 
     def _signal(self, number: signal.Signals) -> None:
         # macOS reports a group of nothing but zombies as a missing permission.
@@ -90,21 +90,30 @@ def spawn_group(
     return process, ProcessGroup(process.pid)
 
 
-def _sockets_of_group(group: int) -> set[str]:
-    """Returns the inodes of the sockets. Processes and their descriptors may disappear at any moment."""
-    inodes = set()
-    for pid in filter(str.isdecimal, os.listdir("/proc")):
+def local_ports(pid: int) -> set[int]:
+    """Returns the local ports of the TCP sockets of one process."""
+    return _ports_from_proc([pid]) if sys.platform == "linux" else _ports_from_lsof("-p", pid)
+
+
+def _ports_from_proc(pids: Sequence[int]) -> set[int]:
+    """Processes and their descriptors may disappear at any moment."""
+    targets = set()
+    for pid in pids:
         with contextlib.suppress(OSError):
-            for descriptor in os.listdir(f"/proc/{pid}/fd") if os.getpgid(int(pid)) == group else ():
+            for descriptor in os.listdir(f"/proc/{pid}/fd"):
                 with contextlib.suppress(OSError):
-                    inodes.add(os.readlink(f"/proc/{pid}/fd/{descriptor}").removeprefix("socket:[").removesuffix("]"))
-    return inodes
-
-
-def _ports_of_sockets(inodes: set[str]) -> set[int]:
+                    targets.add(os.readlink(f"/proc/{pid}/fd/{descriptor}"))
     ports = set()
     for table in (Path("/proc/net/tcp"), Path("/proc/net/tcp6")):
         with contextlib.suppress(FileNotFoundError):
             rows = (line.split() for line in table.read_text().splitlines()[1:])
-            ports |= {int(row[1].rpartition(":")[2], 16) for row in rows if row[9] in inodes}
+            ports |= {int(row[1].rpartition(":")[2], 16) for row in rows if f"socket:[{row[9]}]" in targets}
     return ports
+
+
+def _ports_from_lsof(selector: str, id: int) -> set[int]:
+    command = ["lsof", "-nP", "-a", selector, str(id), "-iTCP", "-Fn"]
+    with contextlib.suppress(OSError, subprocess.TimeoutExpired):
+        listed = subprocess.run(command, capture_output=True, timeout=limits.PORT_LOOKUP_SECONDS, check=False)
+        return {int(port) for port in re.findall(rb":(\d+)->", listed.stdout)}
+    return set()

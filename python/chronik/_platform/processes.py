@@ -3,8 +3,8 @@
 import sys
 
 if sys.platform == "win32":
-    from .windows_processes import ProcessGroup, spawn_group
+    from .windows_processes import ProcessGroup, local_ports, spawn_group
 else:
-    from .posix_processes import ProcessGroup, spawn_group
+    from .posix_processes import ProcessGroup, local_ports, spawn_group
 
-__all__ = ["ProcessGroup", "spawn_group"]
+__all__ = ["ProcessGroup", "local_ports", "spawn_group"]

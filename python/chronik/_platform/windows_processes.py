@@ -51,12 +51,7 @@ class ProcessGroup:
 
     def local_ports(self) -> set[int]:
         """Returns the local ports of the TCP sockets of all processes."""
-        with contextlib.suppress(subprocess.TimeoutExpired):
-            listed = subprocess.run(
-                ["netstat", "-ano"], capture_output=True, timeout=limits.PORT_LOOKUP_SECONDS, check=False
-            )
-            return {int(port) for port, pid in _NETSTAT_ROW.findall(listed.stdout) if self._contains(int(pid))}
-        return set()
+        return {port for port, pid in _list_sockets() if self._contains(pid)}
 
     def _contains(self, pid: int) -> bool:
         is_member = wintypes.BOOL()
@@ -79,6 +74,20 @@ def spawn_group(
         creationflags=subprocess.CREATE_NEW_PROCESS_GROUP,
     )
     return process, ProcessGroup(process.pid)
+
+
+def local_ports(pid: int) -> set[int]:
+    """Returns the local ports of the TCP sockets of one process."""
+    return {port for port, owner in _list_sockets() if owner == pid}
+
+
+def _list_sockets() -> list[tuple[int, int]]:
+    """Returns the local port and the process of every TCP socket."""
+    command = ["netstat", "-ano"]
+    with contextlib.suppress(OSError, subprocess.TimeoutExpired):
+        listed = subprocess.run(command, capture_output=True, timeout=limits.PORT_LOOKUP_SECONDS, check=False)
+        return [(int(port), int(pid)) for port, pid in _NETSTAT_ROW.findall(listed.stdout)]
+    return []
 
 
 @contextlib.contextmanager

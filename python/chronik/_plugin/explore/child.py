@@ -5,6 +5,7 @@ Clients that hang cannot be stopped, and neither can all fixtures be reset, so n
 
 from __future__ import annotations
 
+import faulthandler
 import json
 import os
 import pickle
@@ -33,6 +34,7 @@ from .replay import ReplayPlugin
 
 JOB_VARIABLE: Final = "PYTEST_CHRONIK_RUN"
 _WARNINGS_MAX: Final = 100
+_CRASHES_MAX: Final = 10
 
 
 class Job(NamedTuple):
@@ -44,6 +46,7 @@ class Job(NamedTuple):
         schedule: The faults.
         seconds: When the run counts as hanging.
         directory: An empty directory for the run's files.
+        excluded_process: The exploring process, if clients that its imports have started can reach the run's cluster.
     """
 
     nodeid: str
@@ -51,6 +54,7 @@ class Job(NamedTuple):
     schedule: Schedule
     seconds: float
     directory: Path
+    excluded_process: int | None
 
     @property
     def outcome_file(self) -> Path:
@@ -131,6 +135,8 @@ def run_forked(item: pytest.Item, job: Job, replay: ReplayPlugin) -> NoReturn:
         output = os.open(job.output_file, os.O_WRONLY | os.O_CREAT | os.O_APPEND)
         os.dup2(output, 1)
         os.dup2(output, 2)
+        if faulthandler.is_enabled():
+            faulthandler.enable(output)
         if capture is not None:
             capture.start_global_capturing()
             capture.suspend_global_capture()
@@ -164,7 +170,7 @@ class _Run:
     def __init__(self, item: pytest.Item, job: Job, replay: ReplayPlugin) -> None:
         self._item, self._job = item, job
         self._details = Details(job.directory)
-        self._conductor = Conductor(job.schedule, lambda: _write_atomically(job.trace_file, self._conductor.trace))
+        self._conductor = Conductor(job.schedule, self._save_trace, job.excluded_process)
         self._began = clock.monotonic()
         self._outcome: Outcome | None = None
         self._operands: failures.Operands = None
@@ -210,12 +216,26 @@ class _Run:
 
     def pytest_warning_recorded(self, warning_message: warnings.WarningMessage) -> None:
         category, text = warning_message.category.__name__, str(warning_message.message)
-        if len(self._details.warnings) >= _WARNINGS_MAX:
-            return
-        self._details.warnings.append((category, text, warning_message.filename, warning_message.lineno))
-        if category == "PytestUnhandledThreadExceptionWarning":
-            self._details.sections.append(("chronik exception in a thread", text.strip()))
-            self._crashes.append(f"a thread ended with {failures.summarize(_exception_line(text))}")
+        if len(self._details.warnings) < _WARNINGS_MAX:
+            self._details.warnings.append((category, text, warning_message.filename, warning_message.lineno))
+
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_runtest_call(self) -> None:
+        """Observes the exceptions of threads. Older versions of pytest replace the hook at the start of each phase."""
+        earlier = threading.excepthook
+
+        def on_exception(raised: threading.ExceptHookArgs) -> None:
+            if raised.exc_type is not SystemExit and len(self._crashes) < _CRASHES_MAX:
+                summary = failures.summarize(f"{raised.exc_type.__name__}: {raised.exc_value}")
+                self._crashes.append(f"a thread ended with {summary}")
+                text = "".join(traceback.format_exception(raised.exc_type, raised.exc_value, raised.exc_traceback))
+                self._details.sections.append(("chronik exception in a thread", text))
+            earlier(raised)
+
+        threading.excepthook = on_exception
+
+    def _save_trace(self) -> None:
+        _write_atomically(self._job.trace_file, self._conductor.trace)
 
     def _end_if_hanging(self) -> None:
         clock.sleep(self._job.seconds)
@@ -245,12 +265,6 @@ class _Run:
         for stream in (sys.stdout, sys.stderr):
             stream.flush()
         os._exit(0)
-
-
-def _exception_line(warning: str) -> str:
-    """Returns the line that follows the last traceback in pytest's warning about a thread."""
-    lines = warning.rpartition("Traceback (most recent call last):")[2].splitlines()
-    return next((line for line in lines if line[:1].strip()), "an exception")
 
 
 def failure_of_lost_process(status: int | None) -> Failure:

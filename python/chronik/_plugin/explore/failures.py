@@ -13,6 +13,7 @@ from typing import Final
 
 import pytest
 
+from ..._cluster import group_waits
 from ..._explore import limits
 from ..._explore.trace import Failure
 
@@ -29,9 +30,11 @@ def describe_exception(item: pytest.Item, excinfo: pytest.ExceptionInfo[BaseExce
         error = error.exceptions[0]  # type: ignore[attr-defined]
     name = type(error).__name__
     summary = summarize(f"{name}: {error}")
-    signature = f"{name} at {_location(item, list(traceback.walk_tb(excinfo.tb)))}"
+    frames = list(traceback.walk_tb(excinfo.tb))
+    signature = f"{name} at {_location(item, frames)}"
     if "Timeout" in name or name == "Empty" or isinstance(error, TimeoutError) or str(error).startswith("Timeout"):
-        return Failure("timeout", signature, summary)
+        is_group_behind = any(frame.f_globals is vars(group_waits) for frame, _ in frames)
+        return Failure("timeout", signature, summary, is_group_behind=is_group_behind)
     if isinstance(error, (AssertionError, pytest.fail.Exception)):
         return Failure("check", signature, summary, operands)
     return Failure("error", signature, summary)

@@ -89,8 +89,12 @@ class ReplayPlugin:
         outcome = yield
         if not is_over or conductor is None or conductor is self.run or outcome.excinfo is not None:
             return
-        if (result := outcome.get_result()).failed:
-            unreached = report.describe_unreached(conductor.trace, conductor.schedule)
+        result, unreached = outcome.get_result(), report.describe_unreached(conductor.trace, conductor.schedule)
+        if unreached and call.when == "call" and hasattr(result, "wasxfail"):
+            # The test was expected to fail under its faults, not without them.
+            del result.wasxfail
+            result.outcome = "failed"
+        if result.failed:
             lines = [*report.describe_faults(conductor.trace), *([unreached] if unreached else [])]
             result.sections.insert(0, ("chronik faults", "\n".join(lines)))
 

@@ -10,7 +10,7 @@ import shutil
 import sys
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 import pytest
 
@@ -32,6 +32,20 @@ _OUTPUT_BYTES_MAX: Final = 1 << 16
 def can_fork() -> bool:
     """Whether a fork is a complete copy of this process. Only the calling thread exists in the child."""
     return sys.platform == "linux" and len(os.listdir("/proc/self/task")) == 1
+
+
+class Launch(NamedTuple):
+    """How runs start.
+
+    Attributes:
+        jobs: How many run concurrently.
+        forked_replay: If it is set, the runs are forks of this process. Otherwise each is a new pytest.
+        shares_ports: Whether their clusters have the addresses that clients in this process know.
+    """
+
+    jobs: int
+    forked_replay: ReplayPlugin | None
+    shares_ports: bool
 
 
 class _Process:
@@ -68,9 +82,9 @@ class _Process:
 class ProcessRunner:
     """Runs one test. Only the directories of failed runs are kept."""
 
-    def __init__(self, item: pytest.Item, directory: Path, jobs: int, forked_replay: ReplayPlugin | None) -> None:
-        """With ``forked_replay``, the runs are forks of this process. Otherwise each is a new pytest."""
-        self._item, self._directory, self._jobs, self._forked_replay = item, directory, jobs, forked_replay
+    def __init__(self, item: pytest.Item, directory: Path, launch: Launch) -> None:
+        """The runs get their directories inside ``directory``."""
+        self._item, self._directory, self._launch = item, directory, launch
         self._numbers = itertools.count(1)
 
     def run_all(self, schedules: Iterable[Schedule], seconds: float) -> Iterator[tuple[Schedule, Outcome]]:
@@ -78,7 +92,7 @@ class ProcessRunner:
         waiting, running = iter(schedules), list[_Process]()
         try:
             while True:
-                for schedule in itertools.islice(waiting, self._jobs - len(running)):
+                for schedule in itertools.islice(waiting, self._launch.jobs - len(running)):
                     running.append(self._start(schedule, seconds))
                 if not running:
                     return
@@ -97,9 +111,11 @@ class ProcessRunner:
     def _start(self, schedule: Schedule, seconds: float) -> _Process:
         directory = self._directory / f"run-{next(self._numbers)}"
         directory.mkdir(parents=True)
-        job = Job(self._item.nodeid, child.path_of(self._item), schedule, seconds, directory)
+        excluded = os.getpid() if self._launch.shares_ports else None
+        job = Job(self._item.nodeid, child.path_of(self._item), schedule, seconds, directory, excluded)
         job.output_file.touch()
-        return self._spawn(job) if self._forked_replay is None else self._fork(job, self._forked_replay)
+        replay = self._launch.forked_replay
+        return self._spawn(job) if replay is None else self._fork(job, replay)
 
     def _spawn(self, job: Job) -> _Process:
         job_file = job.directory / "job"

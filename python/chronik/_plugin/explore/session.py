@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import itertools
 import json
 import warnings
 from collections.abc import Iterator
@@ -28,19 +27,30 @@ _CACHED_TOKENS_MAX: Final = 10
 
 
 class _Observer(report.ProgressLine):
-    """Also notes when each schedule first failed."""
+    """Shows the progress in pytest's terminal, and notes when each schedule first failed."""
 
-    def __init__(self, item: pytest.Item) -> None:
-        self._terminal = item.config.pluginmanager.getplugin("terminalreporter")
+    def __init__(self, item: pytest.Item, *, is_quiet: bool) -> None:
+        """``is_quiet`` discards all other output, because clients in this process log every failed connection."""
+        plugins = item.config.pluginmanager
+        self._terminal = plugins.getplugin("terminalreporter")
         self._writer = None if self._terminal is None else item.config.get_terminal_writer()
-        verbosity = item.config.getoption("verbose")
-        super().__init__(self._show, title_of(item), is_verbose=verbosity > 0)
+        self._capture = plugins.getplugin("capturemanager") if is_quiet else None
+        super().__init__(self._show, title_of(item), is_verbose=item.config.getoption("verbose") > 0)
         self.began = clock.monotonic()
         self.failed_after: dict[Schedule, float] = {}
+        if self._capture is not None:
+            self._capture.resume_global_capture()
+
+    def close(self) -> None:
+        super().close()
+        if self._capture is not None:
+            self._capture.suspend_global_capture()
+            self._capture.read_global_capture()
 
     def begin_phase(self, phase: Phase, runs: int | None) -> None:
         if phase == "faults" and self._terminal is not None and self._writer is not None:
-            self._terminal.ensure_newline()
+            with self._uncaptured():
+                self._terminal.ensure_newline()
             # With -q, pytest does not know that its letters have left a line open.
             self._show("\n" if self._writer.width_of_current_line else "")
         super().begin_phase(phase, runs)
@@ -52,7 +62,11 @@ class _Observer(report.ProgressLine):
 
     def _show(self, text: str) -> None:
         if self._terminal is not None:
-            self._terminal.write(text, flush=True)
+            with self._uncaptured():
+                self._terminal.write(text, flush=True)
+
+    def _uncaptured(self) -> contextlib.AbstractContextManager[object]:
+        return contextlib.nullcontext() if self._capture is None else self._capture.global_and_fixture_disabled()
 
 
 class ExplorePlugin:
@@ -63,7 +77,6 @@ class ExplorePlugin:
         self._config, self._options, self._replay = config, options, replay
         self._lines: list[str] = []
         self._defects: set[str] = set()
-        self._numbers = itertools.count(1)
         self._report_file = None if options.report is None else config.invocation_params.dir / options.report
 
     @pytest.hookimpl(tryfirst=True)
@@ -78,12 +91,10 @@ class ExplorePlugin:
         # The threads of a cluster that an import or `chronik_listen` has started would be missing in a fork.
         is_forking = runner.can_fork() and not any(cluster.is_running for cluster in hooks.started)
         directory = timelines.temporary_directory(self._config) / "chronik-explore"
-        with self._releasing_ports():
-            for item in session.items:
-                runs = directory / str(next(self._numbers))
-                self._explore(
-                    item, runner.ProcessRunner(item, runs, self._options.jobs, self._replay if is_forking else None)
-                )
+        with self._releasing_ports() as shares_ports:
+            launch = runner.Launch(self._options.jobs, self._replay if is_forking else None, shares_ports)
+            for number, item in enumerate(session.items, start=1):
+                self._explore(item, runner.ProcessRunner(item, directory / str(number), launch), is_quiet=shares_ports)
                 if session.shouldfail:
                     raise session.Failed(session.shouldfail)
                 if session.shouldstop:
@@ -98,8 +109,11 @@ class ExplorePlugin:
             terminalreporter.line(line)
 
     @contextlib.contextmanager
-    def _releasing_ports(self) -> Iterator[None]:
-        """Stops the clusters whose fixed ports the runs need. ``atexit`` handlers may need them again afterwards."""
+    def _releasing_ports(self) -> Iterator[bool]:
+        """Stops the clusters whose fixed ports the runs need, and yields whether there are any.
+
+        They start again afterwards, because ``atexit`` handlers may flush their clients.
+        """
         clusters = [c for c in hooks.started if c.is_running and any(runtime_of(c).options.ports or ())]
         if clusters and self._options.jobs > 1:
             raise pytest.UsageError(
@@ -109,14 +123,14 @@ class ExplorePlugin:
         for cluster in clusters:
             cluster.stop()
         try:
-            yield
+            yield bool(clusters)
         finally:
             for cluster in clusters:
                 with contextlib.suppress(ChronikError):
                     cluster.start()
 
-    def _explore(self, item: pytest.Item, processes: runner.ProcessRunner) -> None:
-        observer = _Observer(item)
+    def _explore(self, item: pytest.Item, processes: runner.ProcessRunner, *, is_quiet: bool) -> None:
+        observer = _Observer(item, is_quiet=is_quiet)
         search = Search(processes, observer, read_settings(item, self._options))
         obstacle = "it replays the faults of its marker" if schedule_of_marker(item) else None
         try:
