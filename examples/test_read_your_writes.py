@@ -3,9 +3,11 @@
 Run it with ``pytest examples/test_read_your_writes.py``; the fixtures come with the package.
 """
 
+import pytest
 from kafka import KafkaConsumer, KafkaProducer, TopicPartition
 
 
+@pytest.mark.chronik_explore(without=["move_leader"])  # the test needs the follower to stay a follower
 def test_each_write_is_read_back_from_a_follower(chronik_cluster, chronik_topic):
     chronik_cluster.create_topic(chronik_topic, partitions=1, replication_factor=3)
     leader, follower = chronik_cluster.leader(chronik_topic), chronik_cluster.followers(chronik_topic)[0]
