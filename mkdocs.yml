@@ -42,6 +42,8 @@ nav:
       - testing/schemas.md
       - testing/client-faults.md
       - testing/node-faults.md
+      - testing/explore.md
+      - testing/applications.md
       - testing/cluster-control.md
       - testing/snapshots.md
       - testing/security.md

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Callable
 
 import pytest
@@ -63,7 +64,9 @@ def test_producer_ids_are_not_reused_after_reset_or_restore(cluster: chronik.Clu
     old = create_producer(cluster, **{"enable.idempotence": "true"})
     send(old, b"before")
     cluster.reset() if rollback == "reset" else cluster.restore(empty_snapshot)
-    cluster.create_topic("t")
+    # The old producer's metadata request may have created the topic again already.
+    with contextlib.suppress(chronik.TopicExistsError):
+        cluster.create_topic("t")
     new = create_producer(cluster, **{"enable.idempotence": "true"})
     for sender, value in ((new, b"a"), (old, b"b"), (new, b"c"), (old, b"d")):
         send(sender, value)

@@ -16,12 +16,16 @@ from chronik._explore.conductor import Conductor
 from chronik._explore.defects import DEFECTS, find_defect
 from chronik._explore.groups import Groups
 from chronik._explore.tokens import parse_token
+from chronik._explore.trace import Failure
 from chronik.testing import Connection, encode_batch, wait_for
-from tests.support.applications import GROUP_CLIENTS, SECONDS, member, produce
+from tests.support.applications import GROUP_CLIENTS, SECONDS, member
 from tests.support.tiers import slow, with_slow
 
 FAST_HEARTBEATS = {"group.consumer.heartbeat.interval.ms": 100, "group.consumer.min.heartbeat.interval.ms": 100}
 pytestmark = pytest.mark.chronik(topics={"orders": 1, "wide": 2}, config=FAST_HEARTBEATS)
+# Avoids the known defect in which librdkafka never retries a batch.
+NO_REBOOTSTRAP = {"metadata.recovery.strategy": "none"}
+TIMEOUT = Failure("timeout", "", "")
 CLIENTS = with_slow(GROUP_CLIENTS, ["kafka-python", "aiokafka"], "repeats the case with another client")
 
 
@@ -75,8 +79,11 @@ def test_a_fault_falls_at_the_request_that_has_its_record(chronik_cluster, injec
 
 def test_a_lost_response_makes_a_producer_without_idempotence_write_twice(chronik_cluster, inject):
     conductor = inject("lose_response@Produce:orders/0[app]#2")
-    produce("confluent-kafka", chronik_cluster.bootstrap_servers, "orders", [(None, b"other")], client_id="other")
-    produce("confluent-kafka", chronik_cluster.bootstrap_servers, "orders", [(None, b"a"), (None, b"b")], "app")
+    for client_id, value in (("other", "other"), ("app", "a"), ("app", "b")):
+        settings = {"bootstrap.servers": chronik_cluster.bootstrap_servers, "client.id": client_id, **NO_REBOOTSTRAP}
+        producer = confluent_kafka.Producer(settings)
+        producer.produce("orders", value)
+        assert producer.flush(SECONDS) == 0
     assert values(chronik_cluster) == ["other", "a", "b", "b"]
     assert "rdkafka" in conductor.trace.fired[0].step.library
 
@@ -94,6 +101,17 @@ def test_lag_ends_a_batch_at_its_record_and_stops_the_clock_of_waits(chronik_clu
         conductor.close()
         assert b"c" in fetch(lagging, 2)
         assert clock.wait_time() > paused_at
+
+
+@pytest.mark.chronik(nodes=1, inherit=True)
+def test_a_point_can_count_the_records_of_all_partitions(chronik_cluster, inject):
+    for partition in (0, 0, 1, 1):
+        chronik_cluster.produce("wide", "a", partition=partition)
+    conductor = inject("lag@Fetch:wide/*#4")
+    with member("confluent-kafka", chronik_cluster.bootstrap_servers, "billing", "wide") as consumer:
+        wait_for(lambda: len(consumer.records) >= 3, SECONDS)
+        wait_for(lambda: conductor.trace.fired, SECONDS)
+    assert conductor.trace.fired[0].offset == 1
 
 
 def test_slow_holds_the_request_before_it_is_served(chronik_cluster, inject, monkeypatch):
@@ -204,7 +222,7 @@ def test_the_coordinator_moves_before_a_commit(chronik_cluster, inject):
 @pytest.mark.chronik(topics=["orders"], security="SASL_SSL", users={"app": "secret"}, inherit=False)
 def test_faults_reach_a_secured_cluster(chronik_cluster, inject):
     inject("lose_response@Produce:orders/0#1")
-    producer = confluent_kafka.Producer(chronik_cluster.client_config("app", "confluent-kafka"))
+    producer = confluent_kafka.Producer(chronik_cluster.client_config("app", "confluent-kafka") | NO_REBOOTSTRAP)
     producer.produce("orders", "a")
     assert producer.flush(SECONDS) == 0
     assert values(chronik_cluster) == ["a", "a"]
@@ -229,13 +247,13 @@ def test_librdkafka_stops_after_not_coordinator_on_offset_fetch(chronik_cluster,
     with committing_consumer(chronik_cluster) as consumer:
         wait_for(lambda: consumer.poll(0.05) or errors(conductor), SECONDS)
         assert consumer.poll(2) is None
-        assert find_defect(conductor.finish(None), "stall") is DEFECTS[0]
+        assert find_defect(conductor.finish(TIMEOUT), "stall") is DEFECTS[0]
 
 
 @pytest.mark.parametrize("kind", ["timeout_after_append", "lose_response"])
 def test_librdkafka_reuses_a_sequence_number_after_an_abort(chronik_cluster, inject, kind):
     conductor = inject(f"{kind}@Produce:orders/0#2")
-    settings = {"transactional.id": "billing", "retry.backoff.ms": 1000, "reconnect.backoff.ms": 10}
+    settings = {"transactional.id": "billing", "retry.backoff.ms": 1000, **NO_REBOOTSTRAP}
     producer = confluent_kafka.Producer({"bootstrap.servers": chronik_cluster.bootstrap_servers, **settings})
     producer.list_topics("orders", SECONDS)
     producer.init_transactions(SECONDS)
@@ -249,7 +267,7 @@ def test_librdkafka_reuses_a_sequence_number_after_an_abort(chronik_cluster, inj
             producer.commit_transaction(SECONDS)
     # On a busy machine, the retry can come before the abort. The defect must then not be reported.
     is_lost = values(chronik_cluster) == ["first"]
-    assert find_defect(conductor.finish(None), "loss") is (DEFECTS[1] if is_lost else None)
+    assert find_defect(conductor.finish(TIMEOUT), "loss") is (DEFECTS[1] if is_lost else None)
 
 
 @slow("waits to see that stop() does not return")
@@ -265,7 +283,7 @@ def test_aiokafka_does_not_stop_after_its_last_commit_loses_the_coordinator(chro
         stopping = asyncio.ensure_future(consumer.stop())
         await chronik_cluster.as_async().wait_for(lambda: errors(conductor), SECONDS)
         done, _ = await asyncio.wait([stopping], timeout=1)
-        outcome = conductor.finish(None)
+        outcome = conductor.finish(TIMEOUT)
         stopping.cancel()
         await consumer._client.close()
         return done, outcome

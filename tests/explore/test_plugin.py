@@ -182,7 +182,10 @@ def test_the_exception_of_a_thread_is_a_crash_even_among_many_warnings(pytester)
     tests = """
 import threading, warnings
 
+STREAM_AT_IMPORT = sys.stderr
+
 def test_thread(chronik_cluster):
+    print("logged", file=STREAM_AT_IMPORT, flush=True)
     for number in range(200):
         warnings.warn(f"deprecated {number}")
     sent = []
@@ -193,7 +196,9 @@ def test_thread(chronik_cluster):
     assert sent
 """
     result = run(pytester, tests, "--chronik-explore", "--chronik-explore-runs=1", "--disable-warnings")
-    result.stdout.fnmatch_lines(["  Crash: a thread ended with AddressError: *", "*chronik exception in a thread*"])
+    result.stdout.fnmatch_lines(
+        ["  Crash: a thread ended with AddressError: *", "*chronik exception in a thread*", "logged"]
+    )
 
 
 @needs_fork

@@ -8,13 +8,14 @@ import itertools
 import pytest
 
 from chronik._explore import report
-from chronik._explore.catalogue import Trait
+from chronik._explore.candidates import Selection, single_faults
+from chronik._explore.catalogue import KINDS, Trait
 from chronik._explore.defects import find_defect
 from chronik._explore.diagnosis import diagnose
 from chronik._explore.differences import Baseline
 from chronik._explore.search import Search, Settings
 from chronik._explore.tokens import format_token, parse_token
-from chronik._explore.trace import Failure, Fired, Outcome, Step, Trace
+from chronik._explore.trace import Failure, Fired, Outcome, StableNames, Step, Trace
 
 MEMBER = Trait.MEMBER | Trait.RESPONSE
 WRONG_TOTAL = Failure("check", "AssertionError at line 9", "wrong total")
@@ -109,6 +110,15 @@ def test_a_name_that_may_differ_between_runs_becomes_its_position(topics):
     assert "slow@Produce:bills/0#2" in model.runs
 
 
+def test_records_that_change_their_partition_are_counted_per_topic():
+    first, second = billing_trace(), billing_trace()
+    second.steps[0].partition = 2
+    selection = Selection([KINDS["lag"], KINDS["slow"]], None)
+    schedules = single_faults(first, StableNames(first, second), selection)
+    assert list(map(format_token, schedules[:2])) == ["lag@Fetch:orders/*#2", "slow@Produce:bills/0#2"]
+    assert parse_token("", "lag@Fetch:orders/*#2") == schedules[0]
+
+
 def test_findings_are_grouped_confirmed_and_the_search_goes_on():
     model = Model(lambda token: WRONG_TOTAL if token.startswith("evict") else TIMEOUT if "lag" in token else None)
     result = model.explore()
@@ -197,6 +207,7 @@ def check(actual, expected):
         ({}, "abc", TIMEOUT._replace(is_group_behind=True), "stall", "timed out", False),
         ({"repeats": 2}, "abc", check(["a"], ["a", "a"]), "duplicates", "repeats items", True),
         ({"repeats": 2}, "abc", WRONG_TOTAL, "duplicates", "received records twice", False),
+        ({"committed": 0}, "abc", WRONG_TOTAL, "stall", "committed 0 offsets", False),
         ({}, "abc", WRONG_TOTAL, "other", "the same as without the fault", False),
     ],
 )
@@ -219,14 +230,14 @@ def test_records_that_differ_between_the_recordings_are_only_counted():
         ({}, "lose_response", True),
         ({}, "kill_after", False),
         ({"library": "librdkafka 2.17.0"}, "lose_response", False),
-        ({"traits": Trait.REPLICAS}, "lose_response", False),
+        ({"is_lost": False}, "lose_response", False),
         ({"sequence": b"\xff" * 14}, "lose_response", False),
     ],
 )
-def test_a_batch_that_librdkafka_never_retries_is_its_defect_only_on_one_node(changes, kind, is_defect):
+def test_a_batch_that_librdkafka_never_retries_is_its_defect(changes, kind, is_defect):
     # A race in the client decides whether this happens, so no test can make a real client show it.
     fields = {"library": "librdkafka 2.16.0", "sequence": bytes(14), "is_lost": True} | changes
     step = Step(0, "Produce", "bills", 0, "writer", **fields)
     (fault,) = parse_token("", f"{kind}@Produce:bills/0#1")
-    outcome = Outcome(Trace([step], [Fired(fault, step, 0, None)]), 1, TIMEOUT)
+    outcome = Outcome(Trace([step], [Fired(fault, step, 0, None)]), 1, WRONG_TOTAL)
     assert (find_defect(outcome, "stall") is not None) == is_defect

@@ -94,12 +94,13 @@ def _subjects(trace: Trace, names: StableNames, selection: Selection) -> list[_S
     steps = [step for step in trace.steps if step.points]
     clients: dict[tuple[str, str, int | None], set[str]] = {}
     for step in steps:
-        clients.setdefault((step.api, step.name, step.partition), set()).add(step.client)
+        clients.setdefault((step.api, step.name, names.partition_of(trace, step)), set()).add(step.client)
     subjects: dict[Point, _Subject] = {}
     for step in (step for step in steps if selection.includes(step.client)):
-        is_shared = len(clients[step.api, step.name, step.partition]) > 1
+        partition = names.partition_of(trace, step)
+        is_shared = len(clients[step.api, step.name, partition]) > 1
         client = names.of(trace, "client", step.client) if is_shared else None
-        point = Point(step.api, names.of(trace, namespace_of(step.api), step.name), step.partition, client, 0)
+        point = Point(step.api, names.of(trace, namespace_of(step.api), step.name), partition, client, 0)
         subject = subjects.setdefault(point, _Subject(point))
         subject.steps.append((subject.count, step))
         subject.count += step.points

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import itertools
 from collections import Counter
 from typing import TypeAlias
 
 from . import limits
 from .catalogue import KINDS
-from .tokens import Fault, Schedule
+from .tokens import ANY_PARTITION, Fault, Schedule
 from .trace import Fired, Step, Trace, namespace_of
 
 # The API, the name, the partition, and the client or None for all clients.
@@ -23,12 +24,16 @@ class Progress:
         self._pending = list(schedule)
         self._counts: Counter[_Subject] = Counter()
 
-    def due(self, step: Step, points: int) -> list[tuple[int, Fault]]:
-        """Returns the faults that fall at the next ``points`` points of a step's subject, each after its index."""
+    def due(self, step: Step, points: int, uncounted: int = 0) -> list[tuple[int, Fault]]:
+        """Returns the faults that fall at the next ``points`` points of a step's subject, each after its index.
+
+        ``uncounted`` is the number of points in other partitions of the topic that come first, but were not added yet.
+        """
         due = []
         for fault in self.pending_at(step):
             client = None if fault.point.client is None else step.client
-            index = fault.point.number - 1 - self._counts[step.api, step.name, step.partition, client]
+            index = fault.point.number - 1 - self._counts[step.api, step.name, fault.point.partition, client]
+            index -= uncounted if fault.point.partition == ANY_PARTITION else 0
             if 0 <= index < points and KINDS[fault.kind].needs in step.traits:
                 due.append((index, fault))
         return sorted(due, key=lambda entry: entry[0])
@@ -38,7 +43,8 @@ class Progress:
         return [
             fault
             for fault in self._pending
-            if (fault.point.api, fault.point.partition) == (step.api, step.partition)
+            if fault.point.api == step.api
+            and fault.point.covers(step.partition)
             and self.trace.is_named(namespace_of(step.api), step.name, fault.point.name)
             and (fault.point.client is None or self.trace.is_named("client", step.client, fault.point.client))
         ]
@@ -57,7 +63,7 @@ class Progress:
 
     def add(self, step: Step) -> None:
         """Counts the points of a step, and appends it to the trace."""
-        for client in (None, step.client):
-            self._counts[step.api, step.name, step.partition, client] += step.points
+        for client, partition in itertools.product((None, step.client), (step.partition, ANY_PARTITION)):
+            self._counts[step.api, step.name, partition, client] += step.points
         if len(self.trace.steps) < limits.TRACE_STEPS_MAX:
             self.trace.steps.append(step)

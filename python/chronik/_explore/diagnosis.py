@@ -38,9 +38,10 @@ def diagnose(baseline: Baseline, outcome: Outcome) -> Diagnosis:
     by_shape = {difference.shape: difference.text for difference in reversed(results)}
     if skipped := next((text for shape, text in inputs if shape == "gap"), by_shape.get("gap")):
         return Diagnosis("loss", skipped)
+    behind = inputs[0].text if inputs else baseline.commit_lag(trace)
     if "short" in by_shape or failure.kind in ("timeout", "hang"):
         result = by_shape.get("short")
-        if behind := (inputs[0].text if inputs else baseline.commit_lag(trace)):
+        if behind:
             if outcome.application_errors:
                 return Diagnosis("crash", outcome.application_errors[-1])
             return Diagnosis("stall", f"{result}, and {behind}" if result else behind)
@@ -62,6 +63,8 @@ def diagnose(baseline: Baseline, outcome: Outcome) -> Diagnosis:
         return Diagnosis("crash", outcome.application_errors[-1])
     if is_redelivered:
         return Diagnosis("duplicates", by_shape.get("more", "the consumer received records twice"))
+    if behind:
+        return Diagnosis("stall", behind)
     return Diagnosis("other", by_shape.get("more", "the records and offsets are the same as without the fault"))
 
 

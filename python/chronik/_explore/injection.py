@@ -8,6 +8,7 @@ records are therefore withheld until it has rejoined.
 from __future__ import annotations
 
 import dataclasses
+from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Final
@@ -215,10 +216,13 @@ class Injector:
             fetched[partition] = step, member, offsets
             if self._is_withheld(message, partition) and partition in message.partitions:
                 release.fetch_ends[partition] = 0
+        earlier = Counter[str]()
         for partition, (step, member, offsets) in fetched.items():
             if partition in release.fetch_ends or release.drops_response:
                 continue
-            for index, fault in self._progress.due(step, len(offsets))[:1]:
+            due = self._progress.due(step, len(offsets), earlier[step.name])
+            earlier[step.name] += len(offsets)
+            for index, fault in due[:1]:
                 fired = self._progress.fire(fault, step, offsets[index])
                 result.append(Inject(fired, self._change(fault, step, message, member)))
                 if fault.kind == "lose_response":

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 from .._cluster.summaries import format_count, printable
 from .catalogue import COMMITS, KINDS
 from .search import Finding, Phase, Result, Verdict
-from .tokens import Fault, Schedule, format_token
+from .tokens import ANY_PARTITION, Fault, Schedule, format_token
 from .trace import Fired, Step, Trace, namespace_of
 
 _LISTED_MAX: Final = 4
@@ -146,7 +146,8 @@ def _describe_event(fired: Fired) -> str:
     if step.api == "Fetch":
         return f"the fetch of {step.name}/{step.partition} offset {fired.offset}"
     if step.api == "Produce":
-        return f"the write of record {number} to {step.name}/{step.partition}"
+        partition = "" if fired.fault.point.partition == ANY_PARTITION else f"/{step.partition}"
+        return f"the write of record {number} to {step.name}{partition}"
     if step.api in COMMITS:
         offsets = _join_some(f"{topic}/{number} offset {offset}" for (topic, number), offset in step.commits.items())
         return f"the {'transactional ' if step.api == 'TxnOffsetCommit' else ''}commit of {offsets}"
@@ -182,7 +183,7 @@ def _why_unreached(trace: Trace, fault: Fault) -> str:
         step
         for step in steps
         if trace.is_named(namespace_of(point.api), step.name, point.name)
-        and step.partition == point.partition
+        and point.covers(step.partition)
         and (point.client is None or trace.is_named("client", step.client, point.client))
     ]
     remedy = "explore the test again for a current token"

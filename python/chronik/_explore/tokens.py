@@ -14,9 +14,12 @@ from .catalogue import KINDS, PARTITION_APIS
 Name: TypeAlias = str | int
 """A name, or for one that differs between runs its position in the order of first use, written ``$1``."""
 
+ANY_PARTITION: Final = -1
+"""Counts the records of all partitions of a topic, written ``*``."""
+
 _NAME: Final = r"\$[1-9]\d{0,8}|(?:[\w.~-]|%[0-9A-Fa-f]{2})*"
 _FAULT: Final = re.compile(
-    rf"(?P<kind>\w+)@(?P<api>\w+):(?P<name>{_NAME})(?:/(?P<partition>\d{{1,9}}))?"
+    rf"(?P<kind>\w+)@(?P<api>\w+):(?P<name>{_NAME})(?:/(?P<partition>\d{{1,9}}|\*))?"
     rf"(?:\[(?P<client>{_NAME})\])?#(?P<number>[1-9]\d{{0,17}})",
     re.ASCII,
 )
@@ -29,7 +32,7 @@ class Point(NamedTuple):
     Attributes:
         api: The API of the request.
         name: The topic, the group or the transactional ID.
-        partition: The partition, if ``name`` is a topic.
+        partition: The partition or ``ANY_PARTITION``, if ``name`` is a topic.
         client: The only client ID that counts, or None for all.
         number: Counts from 1: records for Produce and Fetch, and requests otherwise.
     """
@@ -40,8 +43,12 @@ class Point(NamedTuple):
     client: Name | None
     number: int
 
+    def covers(self, partition: int | None) -> bool:
+        """Whether the point counts what happens in a partition."""
+        return self.partition in (partition, ANY_PARTITION)
+
     def __str__(self) -> str:
-        partition = "" if self.partition is None else f"/{self.partition}"
+        partition = "" if self.partition is None else "/*" if self.partition == ANY_PARTITION else f"/{self.partition}"
         client = "" if self.client is None else f"[{_format_name(self.client)}]"
         return f"{self.api}:{_format_name(self.name)}{partition}{client}#{self.number}"
 
@@ -101,7 +108,7 @@ def _parse_fault(origin: str, text: str) -> Fault:
     if (match["partition"] is not None) != (api in PARTITION_APIS):
         subject = "TOPIC/PARTITION" if api in PARTITION_APIS else "a name without a partition"
         raise InvalidValueError(f"{origin}: {shown} has the wrong subject for {api}; expected {subject}")
-    partition = None if match["partition"] is None else int(match["partition"])
+    partition = None if match["partition"] is None else int(match["partition"].replace("*", str(ANY_PARTITION)))
     client = None if match["client"] is None else _parse_name(match["client"])
     return Fault(kind, Point(api, _parse_name(match["name"]), partition, client, int(match["number"])))
 

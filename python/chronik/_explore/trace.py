@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from typing import Final, Literal, NamedTuple, TypeAlias
 
 from .catalogue import PARTITION_APIS, Trait
-from .tokens import Fault, Name, Schedule
+from .tokens import ANY_PARTITION, Fault, Name, Schedule
 
 Partition: TypeAlias = tuple[str, int]
 Namespace: TypeAlias = Literal["topic", "group", "producer", "client"]
@@ -129,17 +129,35 @@ class StableNames:
     """Translates the names of any run into names that mean the same in every run."""
 
     def __init__(self, first: Trace, second: Trace) -> None:
-        """Keeps the names that two recordings share."""
+        """Keeps the names and the partitions that two recordings share."""
         self._stable = {
             (namespace, name)
             for namespace, names in first.names.items()
             for name in names
             if name in second.names.get(namespace, {}) and not _GENERATED.search(name)
         }
+        used, again = self._partitions_with_records(first), self._partitions_with_records(second)
+        # A producer picks a random partition for records without a key, so two recordings can also agree by chance.
+        self._spread = {
+            subject
+            for subject, partitions in used.items()
+            if partitions != again.get(subject) or (len(partitions) == 1 and 0 not in partitions)
+        }
+
+    def partition_of(self, trace: Trace, step: Step) -> int | None:
+        """Returns the step's partition, or ``ANY_PARTITION`` if its topic's records may be elsewhere in another run."""
+        return ANY_PARTITION if (step.api, self.of(trace, "topic", step.name)) in self._spread else step.partition
 
     def of(self, trace: Trace, namespace: Namespace, name: str) -> Name:
         """Returns the name itself if it is stable, and otherwise its position in ``trace``."""
         return name if (namespace, name) in self._stable else trace.names.get(namespace, {}).get(name, name)
+
+    def _partitions_with_records(self, trace: Trace) -> dict[tuple[str, Name], set[int | None]]:
+        used: dict[tuple[str, Name], set[int | None]] = {}
+        for step in trace.steps:
+            if step.api in ("Produce", "Fetch") and step.points:
+                used.setdefault((step.api, self.of(trace, "topic", step.name)), set()).add(step.partition)
+        return used
 
 
 class Failure(NamedTuple):
@@ -151,6 +169,7 @@ class Failure(NamedTuple):
         summary: One line for the report.
         operands: The two sides of the comparison that failed: numbers, or the items of collections as text.
         is_group_behind: Whether the test timed out waiting for a group, which may have caught up since.
+        stacks: Where the threads and tasks of a run were when it hung.
     """
 
     kind: Literal["check", "timeout", "error", "hang"]
@@ -158,6 +177,7 @@ class Failure(NamedTuple):
     summary: str
     operands: tuple[float, float] | tuple[list[str], list[str]] | None = None
     is_group_behind: bool = False
+    stacks: str = ""
 
 
 @dataclass

@@ -10,6 +10,7 @@ import json
 import os
 import pickle
 import sys
+import tempfile
 import threading
 import traceback
 import warnings
@@ -127,23 +128,30 @@ class SpawnedRun:
 def run_forked(item: pytest.Item, job: Job, replay: ReplayPlugin) -> NoReturn:
     """Runs the test in the child of a fork, and exits."""
     try:
-        # The files that capture the output are shared with the parent and with all other runs.
-        capture = item.config.pluginmanager.getplugin("capturemanager")
-        if capture is not None:
-            capture.stop_global_capturing()
-        os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
-        output = os.open(job.output_file, os.O_WRONLY | os.O_CREAT | os.O_APPEND)
-        os.dup2(output, 1)
-        os.dup2(output, 2)
-        if faulthandler.is_enabled():
-            faulthandler.enable(output)
-        if capture is not None:
-            capture.start_global_capturing()
-            capture.suspend_global_capture()
+        _redirect_output(item.config, job.output_file)
         _use_directory(item.config, job.directory)
         _Run(item, job, replay).run_and_exit()
     except BaseException:
         _exit_with_error(traceback.format_exc())
+
+
+def _redirect_output(config: pytest.Config, path: Path) -> None:
+    """Detaches a fork from the terminal, and from the files of pytest's capture, which all forks would share.
+
+    The descriptors are replaced under the existing file objects, because log handlers keep those from their import.
+    """
+    os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
+    output = os.open(path, os.O_WRONLY | os.O_APPEND)
+    os.dup2(output, 1)
+    os.dup2(output, 2)
+    if faulthandler.is_enabled():
+        faulthandler.enable(output)
+    captures = getattr(config.pluginmanager.getplugin("capturemanager"), "_global_capturing", None)
+    for capture in (getattr(captures, name, None) for name in ("out", "err")):
+        if capture is not None and hasattr(capture, "targetfd_save"):
+            os.dup2(output, capture.targetfd_save)
+            with tempfile.TemporaryFile() as own:
+                os.dup2(own.fileno(), capture.tmpfile.fileno())
 
 
 def _use_directory(config: pytest.Config, directory: Path) -> None:
@@ -240,8 +248,8 @@ class _Run:
     def _end_if_hanging(self) -> None:
         clock.sleep(self._job.seconds)
         with self._exit_lock:
-            self._details.sections.append(("chronik threads and tasks", failures.dump_stacks()))
             hang = failures.describe_hang(self._item, self._job.seconds)
+            self._details.sections.append(("chronik threads and tasks", hang.stacks))
             # A test that hangs in its teardown may have failed before.
             outcome = self._outcome or self._conductor.finish(None)
             outcome.failure = outcome.failure or hang

@@ -44,7 +44,8 @@ def describe_hang(item: pytest.Item, seconds: float) -> Failure:
     """Called on another thread than the test's."""
     frame = sys._current_frames().get(threading.main_thread().ident or 0)  # noqa: SLF001
     location = _location(item, list(traceback.walk_stack(frame))[::-1])
-    return Failure("hang", f"hang at {location}", f"the test hung at {location}, and was ended after {seconds:.0f} s")
+    summary = f"the test hung at {location}, and was ended after {seconds:.0f} s"
+    return Failure("hang", f"hang at {location}", summary, stacks=_dump_stacks())
 
 
 def summarize(text: str) -> str:
@@ -61,7 +62,7 @@ def reduce_operands(left: object, right: object) -> Operands:
     return None if first is None or second is None else (first, second)
 
 
-def dump_stacks() -> str:
+def _dump_stacks() -> str:
     """Returns where each thread and each asyncio task is."""
     out = io.StringIO()
     frames = sys._current_frames()  # noqa: SLF001

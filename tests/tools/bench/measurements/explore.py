@@ -23,7 +23,7 @@ FALSE_FINDINGS, SAME_REPLAYS = "Findings in the corrected version", "Replays tha
 FOUND_PERCENT_MIN, SAME_REPLAYS_PERCENT_MIN, SECONDS_MAX = 80, 99, 10
 
 # A run is mostly idle, so more pytest processes than cores can work concurrently.
-PYTEST_PROCESSES_MAX = 4
+PYTEST_PROCESSES_MAX = 8
 # The search of a corrected version is not timed, so it need not be serial.
 CORRECTED_JOBS = 2
 REPLAYS = 8
