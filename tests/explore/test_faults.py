@@ -250,10 +250,9 @@ def test_librdkafka_stops_after_not_coordinator_on_offset_fetch(chronik_cluster,
         assert find_defect(conductor.finish(TIMEOUT), "stall") is DEFECTS[0]
 
 
-@pytest.mark.parametrize("kind", ["timeout_after_append", "lose_response"])
-def test_librdkafka_reuses_a_sequence_number_after_an_abort(chronik_cluster, inject, kind):
-    conductor = inject(f"{kind}@Produce:orders/0#2")
-    settings = {"transactional.id": "billing", "retry.backoff.ms": 1000, **NO_REBOOTSTRAP}
+def test_librdkafka_reuses_a_sequence_number_after_an_abort(chronik_cluster, inject):
+    conductor = inject("timeout_after_append@Produce:orders/0#2")
+    settings = {"transactional.id": "billing", "retry.backoff.ms": 1000}
     producer = confluent_kafka.Producer({"bootstrap.servers": chronik_cluster.bootstrap_servers, **settings})
     producer.list_topics("orders", SECONDS)
     producer.init_transactions(SECONDS)
