@@ -16,6 +16,8 @@
 - ``auth``: users, certificates, and the settings with which clients authenticate;
 - ``client_files``: temporary files for client settings that must be paths;
 - ``client_faults`` and ``kafka_names``: faults between clients and brokers;
+- ``holding``: a thread that receives the requests that the brokers hold;
+- ``applications``, ``supervisor`` and ``process_members``: processes, their restarts, and their group members;
 - ``internal_client``: the Kafka client that the methods of ``Cluster`` use to reach the brokers;
 - ``records`` and ``async_records``: the base classes for writing and reading records and offsets;
 - ``scope``, ``scoped_faults`` and ``lasting_faults``: the views of ``Cluster.scope``, and the end of their faults;

@@ -8,7 +8,7 @@ These modules do no I/O:
 - ``catalogue``: the kinds of faults;
 - ``tokens``: points, faults and their text form;
 - ``trace``: what a run recorded, and how it ended;
-- ``counting``, ``groups`` and ``injection``: decide, request by request, where a fault falls and what it does;
+- ``counting``, ``groups``, ``injection`` and ``actions``: decide for each request where a fault falls and what it does;
 - ``candidates`` and ``search``: choose the schedules, shrink failures and confirm them;
 - ``differences``, ``diagnosis`` and ``defects``: classify a failure;
 - ``report``: the texts.

@@ -22,7 +22,7 @@ from ..errors import ChronikError, ClusterStateError
 from . import actions, contents, limits, report
 from .counting import Progress
 from .groups import Groups, Member
-from .injection import Injector
+from .injection import Injector, drop_oldest_if_full
 from .messages import HELD_AFTER, HELD_BEFORE, read_message
 from .tokens import Schedule
 from .trace import Failure, Outcome, Partition, Trace
@@ -151,8 +151,7 @@ class _ConductedCluster:
                 # A client begins with ApiVersions, so it gets no further.
                 held.release(drops_response=True)
                 return
-            if len(self._senders) >= limits.TRACKED_CONNECTIONS_MAX:
-                del self._senders[next(iter(self._senders))]
+            drop_oldest_if_full(self._senders)
             application = self._application_of(held.client_port)
             self._senders[held.connection] = message.library or _guess_library(held.client_id), application
         message.library, message.application = self._senders[held.connection]

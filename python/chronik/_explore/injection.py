@@ -11,7 +11,7 @@ import dataclasses
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
-from typing import Final
+from typing import Any, Final
 
 from . import actions, limits
 from .actions import Action, Inject, Release
@@ -115,9 +115,8 @@ class Injector:
         trace.note_names("topic", {topic for topic, _ in partitions})
         if message.api not in PARTITION_APIS:
             trace.note_names(namespace_of(message.api), [message.subject or message.client])
-        for table in (self._in_flight, self._positions):
-            if len(table) > limits.TRACKED_CONNECTIONS_MAX:
-                del table[next(iter(table))]  # type: ignore[arg-type]
+        drop_oldest_if_full(self._in_flight)
+        drop_oldest_if_full(self._positions)
         if not message.is_served:
             return self._on_arrival(message)
         self._end_pauses(message)
@@ -191,7 +190,7 @@ class Injector:
             step.is_served, step.is_lost = True, served.drops_response
             step.error = message.errors.get(partition) or message.errors.get(None)
             if step.api == "Produce" and Trait.RESPONSE in step.traits:
-                step.offsets = _span(message.partitions[_partition_of(step)])
+                step.offsets = _span(message.partitions.get(_partition_of(step), ()))
         if message.api in COMMITS and not message.errors:
             self._committed.update({(message.subject, key): offset for key, offset in message.offsets.items()})
         self._groups.update(message)
@@ -325,6 +324,12 @@ class Injector:
 
     def _is_withheld(self, message: Message, partition: Partition) -> bool:
         return any(partition in pause.partitions and message.client in pause.clients for pause in self._pauses)
+
+
+def drop_oldest_if_full(table: dict[Any, Any]) -> None:
+    """Bounds a table that has an entry per connection or per request in flight."""
+    if len(table) >= limits.TRACKED_CONNECTIONS_MAX:
+        del table[next(iter(table))]
 
 
 def _delays_join(pause: _Pause, message: Message) -> bool:

@@ -1,4 +1,4 @@
-"""The durations and bounds of an exploration. docs/reference/limits.md lists those that users can reach."""
+"""The durations and bounds of an exploration. docs/testing/explore.md lists those that users can reach."""
 
 from typing import Final
 

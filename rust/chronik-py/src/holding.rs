@@ -1,4 +1,4 @@
-//! The Python bindings for held requests, on which `chronik._faults` and `Cluster.application` are built.
+//! The Python bindings for held requests, on which `chronik._explore` and `Cluster.application` are built.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
