@@ -101,3 +101,5 @@ def test_highest_ids_need_a_permission_on_the_cluster(users):
     assert writer.register("orders-key", '"int"', id=2**30) == (2**30, 1)
     assert admin.register("other", '"long"') == (2**30 + 1, 1)
     assert admin.register("orders-key", '"float"', id=2**30 + 5) == (2**30 + 5, 2)
+    # An id that the context has already reached uses nothing up.
+    assert writer.register("orders-key", '"double"', id=2**30 + 2) == (2**30 + 2, 3)

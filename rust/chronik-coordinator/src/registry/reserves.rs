@@ -17,8 +17,10 @@ impl RegistryState {
         let check_space_of = |scope| names::topic_of(scope).map_or(Ok(()), |topic| self.check_space(topic));
         match command {
             Command::Register(registration) => {
-                check_imported_id(registration.id)?;
-                self.check_context(names::context_of(&registration.subject))?;
+                let context = names::context_of(&registration.subject);
+                // An id that the context has already reached uses nothing up.
+                check_imported_id(registration.id.filter(|id| *id > self.max_id(context)))?;
+                self.check_context(context)?;
                 check_space_of(&registration.subject)
             }
             Command::UpdateConfig { scope, .. } => check_space_of(scope),
