@@ -394,3 +394,19 @@ def test_a_cluster_has_its_schemas_after_the_start_and_after_a_reset(tmp_path):
 @pytest.mark.chronik(nodes=1, schemas="../data/schema-exports/format-1.json")
 def test_the_path_in_the_marker_is_relative_to_the_test(chronik_cluster):
     assert Registry.of(chronik_cluster).get("/schemas/ids/40/subjects") == ["orders-value"]
+
+
+def test_dry_run_finds_what_the_registry_would_reject(schemas, registry):
+    versions = [entry("x" * 2000, 1, 1), entry("a\nb", 1, 1), entry("t", 1, 2, metadata={"properties": 5})]
+    configs = {"typo": {"compatibilityLevl": "NONE"}, "type": {"normalize": "yes"}}
+    file = document(entry("s", 1, 1), *versions, settings=[{"scope": s, "config": c} for s, c in configs.items()])
+    assert "5 conflicts" in schemas("import --dry-run", file, code=1)
+    schemas("import --skip-conflicts", file)
+    assert registry.get("/subjects") == ["s"]
+
+
+def test_export_of_an_alias_has_its_target(schemas, registry):
+    registry.register("target", V1)
+    registry.register("other", V1)
+    registry.ok("PUT", "/config/short", alias="target")
+    assert [found["subject"] for found in json.loads(schemas("export - --subject short"))["versions"]] == ["target"]

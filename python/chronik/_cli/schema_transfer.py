@@ -16,9 +16,9 @@ from .._common import clock
 from .._platform import system
 from .._schemas import export_file, exporting, importing
 from .._schemas.import_plan import Plan, count_versions, move_to_context, plan_import
-from .._schemas.registry import Registry
+from .._schemas.registry import AccessDeniedError, Registry
 from .._schemas.workers import Workers
-from ..errors import ChronikError, SystemRefusedError
+from ..errors import ChronikError, InvalidValueError, SystemRefusedError
 from . import limits
 from .terminal import Progress, can_redraw, format_count, print_notice, print_result
 
@@ -59,8 +59,10 @@ def import_(registry: Registry, options: Namespace) -> None:
         try:
             with _interrupted_by_stop_signal():
                 warnings += importing.apply(registry, workers, plan)
-        except (ChronikError, KeyboardInterrupt):
-            print_notice("chronik: the import is incomplete; repeat it to continue where it stopped")
+        except (ChronikError, KeyboardInterrupt) as error:
+            is_rejected = isinstance(error, InvalidValueError | AccessDeniedError)
+            remedy = "correct the following error, and then repeat it" if is_rejected else "repeat it"
+            print_notice(f"chronik: the import is incomplete; {remedy} to continue where it stopped")
             raise
     _warn(warnings)
     fields = {

@@ -195,6 +195,14 @@ def export(reader: Reader, patterns: Sequence[str], *, with_settings: bool) -> E
         if pattern not in settings and not any(_matches(found, pattern) for found in selected):
             raise NotFoundError(f"no subject matches {pattern!r}; list the subjects with `chronik schemas`")
 
+    targets = {
+        in_context_of(scope, str(found.config["alias"])) for scope, found in settings.items() if "alias" in found.config
+    }
+    # An alias is useless without its target.
+    if missing := (targets & listed) - selected:
+        selected |= missing
+        settings = _own_settings(reader, {*missing, *map(context_of, missing)}, missing) | settings
+
     # A request for the versions of an alias would return those of its target.
     aliases = {scope for scope, found in settings.items() if "alias" in found.config}
     reader.warnings += [f"subject {name!r} is an alias, which hides its own versions" for name in aliases & listed]

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from typing import Any, Literal, TypeAlias
 
 from ..errors import InvalidValueError
-from . import limits
+from . import import_rules, limits
 from .export_file import (
     ALL_CONTEXTS,
     DEFAULT_CONTEXT,
@@ -78,7 +78,7 @@ def move_to_context(export: Export, name: str) -> Export:
 
 
 def plan_import(reader: Reader, export: Export, policy: SettingsPolicy, *, validate: bool) -> Plan:
-    """With ``validate``, a schema that chronik's registry would reject is a conflict."""
+    """With ``validate``, a version or a setting that chronik's registry would reject is a conflict."""
     return _Planner(reader, export, validate).plan(policy)
 
 
@@ -148,6 +148,8 @@ class _Planner:
     def _find_conflict(self, key: Key) -> str | None:
         """Returns why the registry cannot have a version, as the rest of a sentence about it."""
         version, existing = self._versions[key], self._existing.get(key)
+        if self._validate and existing is None and (problem := import_rules.check_version(version)):
+            return problem
         if alias := self._alias_of(version.subject):
             return f"belongs to a subject that is an alias of {alias!r} in the registry"
         if existing is not None:
@@ -273,6 +275,9 @@ class _Planner:
         if settings.mode in ("IMPORT", "FORWARD"):
             self._plan.warnings.append(f"the mode {settings.mode} of {name} is not copied")
             settings = settings._replace(mode=None)
+        if self._validate and (problem := import_rules.check_settings(scope, settings.config)):
+            self._plan.conflicts.append(f"{name} {problem}")
+            return
         if self._settings[scope] is None:
             self._plan.conflicts.append(f"the settings of {name} cannot be read by the user")
             return

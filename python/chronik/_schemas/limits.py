@@ -14,6 +14,8 @@ EXPORT_BYTES_MAX = 256 << 20
 EXPORT_CHUNK_BYTES = 1 << 20
 # The maximum size of a registration, in the registries of chronik and Confluent.
 REQUEST_BYTES_MAX = 1 << 20
+# The maximum size of a subject with its context, and of the name of a reference, in chronik's registry.
+NAME_BYTES_MAX = 1_024
 # A list with at least this many entries may be one page of several.
 PAGE_ITEMS = 100
 # The maximum number of subjects of a registry, and of versions of a subject.
