@@ -7,7 +7,7 @@ import itertools
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Protocol
 
-from .errors import ClusterStateError, DecodeError, InvalidValueError
+from .errors import ClusterStateError, DecodeError, InvalidTypeError, InvalidValueError
 
 _SHOWN_BYTES_MAX = 60
 # The first byte of data that starts with a schema's id or guid.
@@ -91,7 +91,7 @@ class Record(_RecordBase):
         except ValueError as error:
             raise self._decode_error("JSON", error) from None
 
-    def decode(self, *, key: bool = False) -> Any:
+    def decode(self, *, key: bool = False, context: str | None = None) -> Any:
         """Decodes the value with its Avro, Protobuf or JSON schema from the cluster's Schema Registry.
 
         The schema's id or guid is read from the prefix or the header that Confluent's serializers write. The cluster
@@ -99,6 +99,8 @@ class Record(_RecordBase):
 
         Args:
             key: Whether to decode the key instead.
+            context: The registry's context that the id belongs to, such as ``"team"``, or ``"."`` for the default. If
+                None, it is the one whose subject ``TOPIC-value`` or ``TOPIC-key`` has the id, preferably the default.
 
         Returns:
             The decoded value, usually a dict, or None for a tombstone. Logical types become ``date``, ``time``,
@@ -119,8 +121,10 @@ class Record(_RecordBase):
                 "this record was not returned by a cluster with a Schema Registry; create the cluster with "
                 "schema_registry=True"
             )
+        if not isinstance(context, str | None):
+            raise InvalidTypeError(f"context={context!r} is invalid; expected a str")
         try:
-            return None if data is None else decode(self, part, data)
+            return None if data is None else decode(self, part, data, context=context)
         except DecodeError as error:
             position = f"offset {self.offset} of {self.topic}/{self.partition}"
             raise InvalidValueError(f"cannot decode the {part} at {position}: {error}") from None
@@ -154,7 +158,9 @@ class Record(_RecordBase):
 class DecodeFunction(Protocol):
     """Decodes the bytes of a record's ``"key"`` or ``"value"``."""
 
-    def __call__(self, record: Record, part: str, data: bytes, *, retry: bool = True) -> Any:
+    def __call__(
+        self, record: Record, part: str, data: bytes, *, retry: bool = True, context: str | None = None
+    ) -> Any:
         """Without ``retry``, it fails as soon as the Schema Registry is unavailable."""
 
 

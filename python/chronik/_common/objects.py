@@ -10,6 +10,8 @@ from datetime import date, time
 from enum import Enum
 from typing import Any
 
+from .named import Named, with_name
+
 
 def for_json(value: Any) -> Any:
     """Returns what ``json`` can encode, if possible. A UUID, a decimal, a date or a time becomes a string."""
@@ -31,23 +33,45 @@ def for_json(value: Any) -> Any:
 def for_schema(value: Any, *, is_in_model: bool = False) -> Any:
     """Returns what the encoders of schemas accept, if possible. Their logical types need UUIDs and dates unchanged."""
     if _is_instance(value, "pydantic.main", "BaseModel") and hasattr(value, "model_dump"):
-        return for_schema(value.model_dump(by_alias=True), is_in_model=True)
-    value = _expand(value)
+        return for_schema(_with_class_names(value, value.model_dump(by_alias=True)), is_in_model=True)
+    if (fields := _expand(value)) is not value:
+        value = with_name(type(value).__name__, fields)
     if isinstance(value, Mapping):
-        return {
+        members = {
             _key_for_schema(name, is_in_model=is_in_model): for_schema(member, is_in_model=is_in_model)
             for name, member in value.items()
         }
+        return with_name(value.type_name, members) if isinstance(value, Named) else members
     if isinstance(value, list | tuple):
         return [for_schema(item, is_in_model=is_in_model) for item in value]
     is_supported = isinstance(value, str | int | float | bytes | date | time | Enum | None) or _is_uuid_or_decimal(
         value
     )
-    if is_in_model and not is_supported:
+    # pydantic would write a secret as asterisks. It stays as it is, so that the encoder rejects it.
+    if is_in_model and not is_supported and not hasattr(value, "get_secret_value"):
         # For example a URL, a path or a set.
         with contextlib.suppress(ValueError):
             return sys.modules["pydantic_core"].to_jsonable_python(value)
     return value
+
+
+def _with_class_names(original: Any, dumped: Any) -> Any:
+    """Gives the dicts in a model's dump the names of the classes that they were made from."""
+    if isinstance(original, list | tuple) and isinstance(dumped, list | tuple) and len(original) == len(dumped):
+        return list(map(_with_class_names, original, dumped))
+    if not isinstance(dumped, dict) or original is None:
+        return dumped
+    if _is_instance(original, "pydantic.main", "BaseModel"):
+        if getattr(original, "__pydantic_root_model__", False):
+            return _with_class_names(original.root, dumped)
+        fields = type(original).model_fields.items()
+        members = {field.serialization_alias or name: getattr(original, name, None) for name, field in fields}
+    elif not isinstance(members := _expand(original), Mapping):
+        return dumped
+    named = {key: _with_class_names(members.get(key), member) for key, member in dumped.items()}
+    if isinstance(original, Named):
+        return with_name(original.type_name, named)
+    return named if members is original else with_name(type(original).__name__, named)
 
 
 def _key_for_schema(key: object, *, is_in_model: bool) -> object:

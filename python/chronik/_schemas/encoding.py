@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import contextlib
+import warnings
 from collections.abc import Iterable
 from typing import Any, NamedTuple, TypeAlias
 
 from .._common import objects
-from ..errors import InvalidTypeError, InvalidValueError, NotFoundError
+from ..errors import ChronikWarning, InvalidTypeError, InvalidValueError, NotFoundError
 from ..schema import Schema, SchemaLike
-from .registry import Definition, Registry
+from .registry import AccessDeniedError, Definition, Registry, in_context_of
 from .sources import read_definition, to_schema
 
 Encoded: TypeAlias = tuple[list[int], bytes] | None
@@ -37,12 +38,38 @@ class EncodedColumn:
         self._id, self._definition = self._resolve(schema)
         self._parsed = registry.parse(self._definition, self._subject)
         self._argument, self._message = argument, schema.message
-        self._encoded = [None if item is None else self._encode(item, index) for index, item in enumerate(items)]
+        self._default_subject, self._items = default_subject, list(items)
+        self._encoded = self._encode_all()
 
     def framed(self) -> list[bytes | None]:
         """Registers the schema if necessary, and returns each item with the schema's id. None stays None."""
         id = self._registry.register(self._subject, self._definition) if self._id is None else self._id
+        # The id may be that of an equal schema in which a map, which counts as a nested message, is somewhere else.
+        if self._id is None and self._message and any(item and len(item[0]) > 1 for item in self._encoded):
+            self._parsed = self._registry.parse(self._fetch(id, self._subject), self._subject)
+            self._encoded = self._encode_all()
+        self._warn_if_hidden(id)
         return [None if item is None else self._parsed.prefix(id, item[0]) + item[1] for item in self._encoded]
+
+    def _fetch(self, id: int, subject: str) -> Definition:
+        found: Definition = self._registry.request("GET", "schemas", "ids", id, subject=subject)
+        return found
+
+    def _warn_if_hidden(self, id: int) -> None:
+        """A record does not name its context, so a reader may find another schema for its id."""
+        if not (context := in_context_of(self._subject, "")):
+            return
+        with contextlib.suppress(NotFoundError, AccessDeniedError):
+            if self._fetch(id, self._default_subject)["schema"] != self._fetch(id, self._subject)["schema"]:
+                warnings.warn(
+                    f"the id {id} of subject {self._subject!r} means another schema for {self._default_subject!r}; "
+                    f"read these records with decode(context={context[2:-1]!r})",
+                    ChronikWarning,
+                    stacklevel=4,
+                )
+
+    def _encode_all(self) -> list[Encoded]:
+        return [None if item is None else self._encode(item, index) for index, item in enumerate(self._items)]
 
     def _encode(self, item: Any, index: int) -> Encoded:
         is_json = isinstance(item, FromJson)
@@ -62,7 +89,7 @@ class EncodedColumn:
         """Returns the id, if the schema is known to be registered, and the definition."""
         registry, subject = self._registry, self._subject
         if isinstance(schema.source, int):
-            return schema.source, registry.request("GET", "schemas", "ids", schema.source, subject=subject)
+            return schema.source, self._fetch(schema.source, subject)
         if schema.source is None:
             try:
                 found = registry.version(subject, schema.version)

@@ -1,7 +1,7 @@
 //! `Schema`, which encodes and decodes keys and values, and the schema id that frames them.
 
 use chronik_schema::framing::{Frame, SchemaId};
-use chronik_schema::{Dependency, Format, RecordError, Value};
+use chronik_schema::{Dependency, Format, RecordError, Source, Value};
 use pyo3::prelude::*;
 
 use crate::error::BindingError;
@@ -41,13 +41,13 @@ impl Schema {
         header: Option<&[u8]>,
         data: &[u8],
     ) -> PyResult<Bound<'py, PyAny>> {
-        let value = run_inline(py, || self.decode_value(header, data))?;
+        let value = run_inline(py, || self.decode_value(Source::Program, header, data))?;
         Converter::get(py)?.python_object(py, &value)
     }
 
     /// Like `decode`, but returns JSON text.
     fn decode_as_json(&self, py: Python<'_>, header: Option<&[u8]>, data: &[u8]) -> PyResult<String> {
-        run_inline(py, || self.decode_value(header, data).map(|value| value.to_json()))
+        run_inline(py, || self.decode_value(Source::Json, header, data).map(|value| value.to_json()))
     }
 
     /// Returns the Protobuf message indexes and the payload. They are framed separately, so that a value can be
@@ -59,7 +59,7 @@ impl Schema {
         message: Option<&str>,
         is_json: bool,
     ) -> PyResult<(Vec<i32>, Vec<u8>)> {
-        let value = Converter::get(py)?.value(value)?;
+        let value = Converter::get(py)?.value(value, self.0.format() == Format::Avro)?;
         run_inline(py, || {
             let encoded =
                 if is_json { self.0.encode(message, &value) } else { self.0.encode_exactly(message, &value) };
@@ -74,9 +74,14 @@ impl Schema {
 }
 
 impl Schema {
-    fn decode_value(&self, header: Option<&[u8]>, data: &[u8]) -> Result<Value, RecordError> {
+    fn decode_value(
+        &self,
+        destination: Source,
+        header: Option<&[u8]>,
+        data: &[u8],
+    ) -> Result<Value, RecordError> {
         let (message, payload) = Frame::read(header, data)?.body(self.0.format())?;
-        self.0.decode(&message, payload)
+        self.0.decode_for(destination, &message, payload)
     }
 }
 

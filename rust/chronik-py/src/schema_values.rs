@@ -39,7 +39,7 @@ impl Failure {
     }
 }
 
-/// The classes and constants of Python's standard library that the conversions need.
+/// The classes and constants that the conversions need.
 pub(crate) struct Converter {
     date: Py<PyAny>,
     time: Py<PyAny>,
@@ -49,6 +49,8 @@ pub(crate) struct Converter {
     uuid: Py<PyAny>,
     enumeration: Py<PyAny>,
     mapping: Py<PyAny>,
+    named: Py<PyAny>,
+    with_name: Py<PyAny>,
     utc_epoch: Py<PyAny>,
     local_epoch: Py<PyAny>,
 }
@@ -68,6 +70,8 @@ impl Converter {
                 uuid: import("uuid", "UUID")?,
                 enumeration: import("enum", "Enum")?,
                 mapping: import("collections.abc", "Mapping")?,
+                named: import("chronik._common.named", "Named")?,
+                with_name: import("chronik._common.named", "with_name")?,
                 utc_epoch: datetime.call1(py, (1970, 1, 1, 0, 0, 0, 0, utc))?,
                 local_epoch: datetime.call1(py, (1970, 1, 1))?,
                 datetime,
@@ -106,6 +110,10 @@ impl Converter {
                 }
                 Ok(dict.into_any())
             }
+            Value::Named(name, value) => {
+                self.with_name.bind(py).call1((&**name, self.python_object(py, value)?))
+            }
+            Value::Member(_, value) => self.python_object(py, value),
             Value::Date(days) => {
                 self.date.bind(py).call_method1("fromordinal", (i64::from(*days) + EPOCH_ORDINAL,))
             }
@@ -117,15 +125,36 @@ impl Converter {
         }
     }
 
-    /// Converts an object to encode. An error names the field whose object is not supported.
-    pub(crate) fn value(&self, object: &Bound<'_, PyAny>) -> Result<Value, BindingError> {
-        self.nested_value(object, 0).map_err(|failure| match failure {
+    /// Converts an object to encode. An error names the field whose object is not supported. `has_names` tells
+    /// whether the format selects types by name.
+    pub(crate) fn value(&self, object: &Bound<'_, PyAny>, has_names: bool) -> Result<Value, BindingError> {
+        self.nested_value(object, 0, has_names).map_err(|failure| match failure {
             Failure::Unsupported(error) => BindingError::RequestType(error.to_string()),
             Failure::Python(error) => BindingError::Python(error),
         })
     }
 
-    fn nested_value(&self, object: &Bound<'_, PyAny>, depth: usize) -> Result<Value, Failure> {
+    fn nested_value(
+        &self,
+        object: &Bound<'_, PyAny>,
+        depth: usize,
+        has_names: bool,
+    ) -> Result<Value, Failure> {
+        let value = self.unnamed_value(object, depth, has_names)?;
+        let may_be_named =
+            has_names && matches!(value, Value::Object(_) | Value::String(_) | Value::Bytes(_));
+        if may_be_named && object.get_type().is_subclass(self.named.bind(object.py()))? {
+            return Ok(Value::Named(text(&object.getattr("type_name")?)?.into(), Box::new(value)));
+        }
+        Ok(value)
+    }
+
+    fn unnamed_value(
+        &self,
+        object: &Bound<'_, PyAny>,
+        depth: usize,
+        has_names: bool,
+    ) -> Result<Value, Failure> {
         let py = object.py();
         if depth > MAX_RECORD_DEPTH {
             let message =
@@ -151,12 +180,12 @@ impl Converter {
             Value::Bytes(bytes.cast::<PyBytes>().map_err(PyErr::from)?.as_bytes().to_vec())
         } else if object.is_instance_of::<PyList>() || object.is_instance_of::<PyTuple>() {
             let items = object.try_iter()?.enumerate().map(|(index, item)| {
-                self.nested_value(&item?, depth + 1)
+                self.nested_value(&item?, depth + 1, has_names)
                     .map_err(|failure| failure.within(|error| error.in_item(index)))
             });
             Value::List(items.collect::<Result<_, Failure>>()?)
         } else if object.is_instance(self.mapping.bind(py))? {
-            let members = object.try_iter()?.map(|key| self.member(object, &key?, depth + 1));
+            let members = object.try_iter()?.map(|key| self.member(object, &key?, depth + 1, has_names));
             let members: Vec<_> = members.collect::<Result<_, Failure>>()?;
             if members.iter().all(|(key, _)| key.as_str().is_some()) {
                 Value::Object(members.into_iter().map(|(key, value)| (key.key_text(), value)).collect())
@@ -164,7 +193,12 @@ impl Converter {
                 Value::Map(members)
             }
         } else if object.is_instance(self.enumeration.bind(py))? {
-            Value::String(text(&object.getattr("name")?)?)
+            let name = text(&object.getattr("name")?)?;
+            match self.nested_value(&object.getattr("value")?, depth + 1, false) {
+                Ok(value) => Value::Member(name.into(), Box::new(value)),
+                Err(Failure::Unsupported(_)) => Value::String(name),
+                Err(failure) => return Err(failure),
+            }
         } else if let Some(value) = self.logical_value(object)? {
             value
         } else {
@@ -180,15 +214,17 @@ impl Converter {
         mapping: &Bound<'_, PyAny>,
         key: &Bound<'_, PyAny>,
         depth: usize,
+        has_names: bool,
     ) -> Result<(Value, Value), Failure> {
         // A Protobuf map may have integer or boolean keys.
-        let name = match self.nested_value(key, depth)? {
+        let name = match self.nested_value(key, depth, false)? {
+            Value::Member(name, value) => Value::String(value.as_str().unwrap_or(&name).to_owned()),
             key @ (Value::String(_) | Value::Int(_) | Value::UInt(_) | Value::Bool(_)) => key,
             key => {
                 return Err(Failure::unsupported(format!("{} cannot be a key; use a str", key.describe())));
             }
         };
-        let value = self.nested_value(&mapping.get_item(key)?, depth);
+        let value = self.nested_value(&mapping.get_item(key)?, depth, has_names);
         let value = value.map_err(|failure| failure.within(|error| error.in_field(&name.key_text())))?;
         Ok((name, value))
     }

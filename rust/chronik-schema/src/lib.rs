@@ -23,4 +23,4 @@ pub use error::{Incompatibility, Position, RecordError, SchemaError};
 pub use format::{Dependency, Format};
 pub use import_cache::ImportCache;
 pub use schema::Schema;
-pub use value::Value;
+pub use value::{Source, Value};

@@ -98,6 +98,7 @@ impl Schema {
 
     /// Whether the schemas differ only in how a client has printed them. With `normalize`, the order of Protobuf fields
     /// and of the keys in a JSON Schema is ignored too. Only Avro compares the types in the dependencies.
+    /// `other` is the stored schema, which matters where printing loses something.
     pub fn is_equivalent(&self, other: &Self, normalize: bool) -> bool {
         match (&self.0, &other.0) {
             (Parsed::Avro(own), Parsed::Avro(other)) => own.is_equivalent(other),
@@ -153,6 +154,20 @@ impl Schema {
             Parsed::Avro(schema) => schema.decode(payload),
             Parsed::Protobuf(schema) => schema.decode(message, payload),
             Parsed::Json(schema) => schema.decode(payload),
+        }
+    }
+
+    /// Like [`Self::decode`], but a value of an Avro union is [`Value::Named`] if it would otherwise be encoded into
+    /// another branch when it comes back from `destination`.
+    pub fn decode_for(
+        &self,
+        destination: Source,
+        message: &[i32],
+        payload: &[u8],
+    ) -> Result<Value, RecordError> {
+        match &self.0 {
+            Parsed::Avro(schema) => schema.decode_for(destination, payload),
+            Parsed::Protobuf(_) | Parsed::Json(_) => self.decode(message, payload),
         }
     }
 

@@ -151,12 +151,15 @@ impl RegistryState {
     }
 
     /// Returns a version that uses the schema with this id, in the context of `subject`. For a subject of the default
-    /// context, the subjects with that name in the other contexts are searched next.
+    /// context that does not use the id, a subject with that name in another context comes first: clients name the
+    /// subject of their topic, and every context has an id 1.
     pub fn find_by_id(&self, id: i32, subject: &str) -> Option<&Arc<Version>> {
         let (context, name) = names::split(subject);
         let elsewhere = || self.by_id.all(id).find(|version| names::split(&version.subject).1 == name);
         let may_be_elsewhere = context == DEFAULT_CONTEXT && !name.is_empty();
-        self.versions_with_id(context, id).next().or_else(|| may_be_elsewhere.then(elsewhere)?)
+        let is_own = self.subject_versions_with_id(subject, id).next().is_some();
+        let found = (may_be_elsewhere && !is_own).then(elsewhere).flatten();
+        found.or_else(|| self.versions_with_id(context, id).next())
     }
 
     /// Returns the versions that use a schema, including soft-deleted ones.

@@ -1,5 +1,6 @@
 //! Reads Avro's binary encoding.
 
+use super::encode::Encoder;
 use super::logical::Logical;
 use super::model::{Body, Model, Primitive, Type};
 use crate::budget::Budget;
@@ -8,14 +9,21 @@ use crate::limits::{
     AVRO_TEXT_BYTES_PER_VALUE, MAX_AVRO_EXTRA_VALUES, MAX_AVRO_VALUES_PER_BYTE, MAX_RECORD_DEPTH,
     MAX_RECORD_VALUES,
 };
-use crate::value::Value;
+use crate::value::{Source, Value};
 use crate::varint;
 
 type Result<T> = std::result::Result<T, RecordError>;
 
 /// Reads a whole payload. Without `BUILD` this only validates: it allocates nothing, and the value has no meaning.
-pub(super) fn read<const BUILD: bool>(model: &Model, root: &Type, payload: &[u8]) -> Result<Value> {
+/// With a `destination`, the values of unions are named where that is necessary to encode them again.
+pub(super) fn read<const BUILD: bool>(
+    model: &Model,
+    root: &Type,
+    payload: &[u8],
+    destination: Option<Source>,
+) -> Result<Value> {
     let mut decoder = Decoder::<BUILD>::new(model, payload);
+    decoder.encoder = destination.map(|source| Encoder::new(model, source));
     let value = match root {
         // Confluent's serializers write top-level bytes without their length.
         Type::Primitive(Primitive::Bytes, logical) => decoder.read_bytes(payload.len(), *logical)?,
@@ -39,12 +47,14 @@ pub(super) struct Decoder<'a, const BUILD: bool> {
     work: Budget,
     /// Bounds the size of the result.
     memory: Budget,
+    /// Tells which values of unions need the name of their branch.
+    encoder: Option<Encoder<'a>>,
 }
 
 impl<'a, const BUILD: bool> Decoder<'a, BUILD> {
     pub(super) fn new(model: &'a Model, input: &'a [u8]) -> Self {
         let work = Budget::new(MAX_AVRO_EXTRA_VALUES + MAX_AVRO_VALUES_PER_BYTE * input.len() as u64);
-        Self { model, input, work, memory: Budget::new(MAX_RECORD_VALUES) }
+        Self { model, input, work, memory: Budget::new(MAX_RECORD_VALUES), encoder: None }
     }
 
     pub(super) fn is_at_end(&self) -> bool {
@@ -71,10 +81,21 @@ impl<'a, const BUILD: bool> Decoder<'a, BUILD> {
                 "the record is nested more than {MAX_RECORD_DEPTH} levels deep"
             )));
         }
-        let ty = match ty {
-            Type::Union(branches) => &branches[self.read_index(branches.len(), "union")?],
-            other => other,
-        };
+        let Type::Union(branches) = ty else { return self.read_branch(ty, depth) };
+        let index = self.read_index(branches.len(), "union")?;
+        let value = self.read_branch(&branches[index], depth)?;
+        if BUILD && self.encoder.as_mut().is_some_and(|encoder| encoder.needs_name(branches, index, &value)) {
+            let model = self.model;
+            return Ok(Value::Named(
+                self.copy_name(model.name_of(&branches[index]))?.into(),
+                Box::new(value),
+            ));
+        }
+        Ok(value)
+    }
+
+    /// Reads a type that is not a union.
+    fn read_branch(&mut self, ty: &Type, depth: usize) -> Result<Value> {
         self.reserve(1)?;
         match ty {
             Type::Primitive(primitive, logical) => self.read_primitive(*primitive, *logical),

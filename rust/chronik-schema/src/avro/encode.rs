@@ -2,7 +2,7 @@
 //!
 //! Besides the values that the decoder produces, the encoder accepts their JSON forms: ISO 8601 text for dates and
 //! times, base64 for bytes if the value comes from JSON, and so on.
-//! A value does not name its branch of a union, so the encoder tries the branches
+//! Unless a value names its branch of a union, the encoder tries the branches
 //! in the order of their [`Fit`] and keeps the first that succeeds.
 
 use std::borrow::Cow;
@@ -10,9 +10,9 @@ use std::borrow::Cow;
 use base64::Engine as _;
 use indexmap::IndexMap;
 
-use super::decimal;
 use super::logical::{Logical, Unit};
 use super::model::{Body, Field, Model, Primitive, Type, abbreviated};
+use super::{decimal, names};
 use crate::budget::Budget;
 use crate::error::{RecordError, quoted};
 use crate::limits::{AVRO_TEXT_BYTES_PER_VALUE, MAX_RECORD_DEPTH, MAX_RECORD_VALUES};
@@ -22,19 +22,17 @@ use crate::varint;
 type Result<T> = std::result::Result<T, RecordError>;
 
 pub(super) fn write(model: &Model, root: &Type, value: &Value, source: Source) -> Result<Vec<u8>> {
-    let mut encoder = Encoder {
-        model,
-        source,
-        output: Vec::new(),
-        budget: Budget::new(MAX_RECORD_VALUES),
-        in_default: false,
-    };
+    let mut encoder = Encoder::new(model, source);
     match root {
         // Confluent's serializers write top-level bytes without their length.
-        Type::Primitive(Primitive::Bytes, logical) => encoder
-            .bytes_of(value, *logical, None)
-            .map(Cow::into_owned)
-            .ok_or_else(|| encoder.mismatch(root, value)),
+        Type::Primitive(Primitive::Bytes, logical) => {
+            let value =
+                if let Value::Named(_, inner) | Value::Member(_, inner) = value { inner } else { value };
+            encoder
+                .bytes_of(value, *logical, None)
+                .map(Cow::into_owned)
+                .ok_or_else(|| encoder.mismatch(root, value))
+        }
         _ => encoder.write_value(root, value, 0).map(|()| encoder.output),
     }
 }
@@ -52,7 +50,10 @@ enum Fit {
     LastResort,
 }
 
-struct Encoder<'a> {
+/// The index of a branch, with the value to write into it.
+type Candidate<'v> = (Fit, usize, &'v Value);
+
+pub(super) struct Encoder<'a> {
     model: &'a Model,
     source: Source,
     output: Vec<u8>,
@@ -60,9 +61,52 @@ struct Encoder<'a> {
     budget: Budget,
     /// Whether the value is a default from the schema, in which bytes are strings of code points up to 255.
     in_default: bool,
+    /// The number of floats and times in the output that have lost precision.
+    roundings: usize,
 }
 
-impl Encoder<'_> {
+impl<'a> Encoder<'a> {
+    pub(super) fn new(model: &'a Model, source: Source) -> Self {
+        let budget = Budget::new(MAX_RECORD_VALUES);
+        Self { model, source, output: Vec::new(), budget, in_default: false, roundings: 0 }
+    }
+
+    /// Whether a decoded value of the branch `index` would be written into another one. Two plain types of number count
+    /// as the same branch. All calls share one budget, after which every value that has a choice needs its name.
+    pub(super) fn needs_name(&mut self, branches: &[Type], index: usize, value: &Value) -> bool {
+        use Primitive::{Double, Float, Int, Long, Null};
+
+        let is_null = |ty: &Type| matches!(ty, Type::Primitive(Null, _));
+        if *value == Value::Null
+            || (branches.len() <= 2 && (branches.len() == 1 || branches.iter().any(is_null)))
+        {
+            return false;
+        }
+        let is_number =
+            |index: usize| matches!(branches[index], Type::Primitive(Int | Long | Float | Double, None));
+        let chosen = self.branch_of(branches, value);
+        !chosen.is_some_and(|chosen| chosen == index || (is_number(chosen) && is_number(index)))
+    }
+
+    fn branch_of(&mut self, branches: &[Type], value: &Value) -> Option<usize> {
+        self.spend(branches.len()).ok()?;
+        self.output.clear();
+        let reread;
+        let value = if self.source == Source::Json {
+            let text = value.to_json();
+            self.spend(text.len() / AVRO_TEXT_BYTES_PER_VALUE).ok()?;
+            reread = Value::from_json_record(&text).ok()?;
+            &reread
+        } else {
+            value
+        };
+        let candidates = self.candidates(branches, value).ok()?;
+        if let [(_, only, _)] = candidates[..] {
+            return Some(only);
+        }
+        self.write_best(branches, candidates, 0).ok().flatten()
+    }
+
     fn spend(&mut self, steps: usize) -> Result<()> {
         (self.budget.spend(steps as u64)).map_err(|_| {
             RecordError::new(format!("the record is too large to encode: over {MAX_RECORD_VALUES} values"))
@@ -105,8 +149,13 @@ impl Encoder<'_> {
             )));
         }
         let written = match (ty, value) {
-            (Type::Primitive(primitive, logical), _) => self.write_primitive(*primitive, *logical, value),
+            (_, Value::Member(name, inner)) => return self.write_member(ty, name, inner, depth),
             (Type::Union(branches), _) => return self.write_union(ty, branches, value, depth),
+            (_, Value::Named(_, inner)) => return self.write_value(ty, inner, depth),
+            (Type::Primitive(primitive, logical), _) => {
+                self.roundings += usize::from(is_rounded(*primitive, *logical, value));
+                self.write_primitive(*primitive, *logical, value)
+            }
             (Type::Array(ty), Value::List(items)) => {
                 return self.write_block(items, |encoder, index, item| {
                     encoder.write_value(ty, item, depth + 1).map_err(|error| error.in_item(index))
@@ -270,7 +319,35 @@ impl Encoder<'_> {
         written
     }
 
+    /// Writes the name if it is a symbol of the type, or else the value, or else the name in place of a value that is
+    /// not text.
+    fn write_member(&mut self, ty: &Type, name: &str, value: &Value, depth: usize) -> Result<()> {
+        let is_symbol = ty.branches().iter().any(|branch| {
+            matches!(branch, Type::Named(index)
+                if matches!(&self.model.definition(*index).body, Body::Enum { symbols, .. } if symbols.contains(name)))
+        });
+        if !is_symbol {
+            let start = self.output.len();
+            let written = self.write_value(ty, value, depth);
+            if written.is_ok() || value.as_str().is_some() {
+                return written;
+            }
+            self.output.truncate(start);
+        }
+        self.write_value(ty, &Value::String(name.to_owned()), depth)
+    }
+
     fn write_union(&mut self, union: &Type, branches: &[Type], value: &Value, depth: usize) -> Result<()> {
+        let candidates = self.candidates(branches, value)?;
+        self.write_best(branches, candidates, depth)?.map(drop).ok_or_else(|| self.mismatch(union, value))
+    }
+
+    /// The branches to try, best first.
+    fn candidates<'v>(&mut self, branches: &[Type], value: &'v Value) -> Result<Vec<Candidate<'v>>> {
+        if let Value::Named(name, inner) = value {
+            let named = self.branches_named(branches, name, inner);
+            return if named.is_empty() { self.candidates(branches, inner) } else { Ok(named) };
+        }
         let mut candidates = Vec::new();
         for (index, branch) in branches.iter().enumerate() {
             candidates.extend(self.fit(branch, value)?.map(|fit| (fit, index, value)));
@@ -286,16 +363,54 @@ impl Encoder<'_> {
         if !self.in_default {
             candidates.sort_by_key(|(fit, ..)| *fit);
         }
-        let start = self.output.len();
-        let mut best_error = None;
-        for (_, index, value) in candidates {
-            varint::write(&mut self.output, index as i64);
-            let Err(error) = self.write_value(&branches[index], value, depth) else { return Ok(()) };
-            self.output.truncate(start);
-            self.spend(1)?;
-            best_error.get_or_insert(error);
+        // fastavro selects a named type with a pair: `("Cancelled", {"id": 1})`.
+        if let (Source::Program, Value::List(items)) = (self.source, value)
+            && let [Value::String(name), inner] = &items[..]
+        {
+            let named = self.branches_named(branches, name, inner).into_iter();
+            let named = named.filter(|(_, index, _)| matches!(branches[*index], Type::Named(_)));
+            candidates.extend(named.map(|(_, index, inner)| (Fit::LastResort, index, inner)));
         }
-        Err(best_error.unwrap_or_else(|| self.mismatch(union, value)))
+        Ok(candidates)
+    }
+
+    /// The branch with this full name, or else those with this name in any namespace.
+    fn branches_named<'v>(&self, branches: &[Type], name: &str, value: &'v Value) -> Vec<Candidate<'v>> {
+        let all = || branches.iter().map(|branch| self.model.name_of(branch)).enumerate();
+        let is_full = all().any(|(_, own)| own == name);
+        let named = all().filter(|(_, own)| name == if is_full { *own } else { names::split(own).1 });
+        named.map(|(index, _)| (Fit::Exact, index, value)).collect()
+    }
+
+    /// Writes the first candidate that succeeds, unless it loses precision and one with the same fit does not. Returns
+    /// its branch, or `None` if there are no candidates.
+    fn write_best(
+        &mut self,
+        branches: &[Type],
+        candidates: Vec<Candidate<'_>>,
+        depth: usize,
+    ) -> Result<Option<usize>> {
+        let (start, roundings) = (self.output.len(), self.roundings);
+        let mut best_error = None;
+        let mut rounded: Option<(Fit, usize, Vec<u8>)> = None;
+        for (fit, index, value) in candidates {
+            if rounded.as_ref().is_some_and(|(best, ..)| *best != fit) {
+                break;
+            }
+            varint::write(&mut self.output, index as i64);
+            match self.write_value(&branches[index], value, depth) {
+                Ok(()) if self.roundings == roundings || self.in_default => return Ok(Some(index)),
+                Ok(()) => rounded = rounded.or_else(|| Some((fit, index, self.output[start..].to_vec()))),
+                Err(error) => best_error = best_error.or(Some(error)),
+            }
+            self.output.truncate(start);
+            self.roundings = roundings;
+            self.spend(1)?;
+        }
+        let Some((_, index, bytes)) = rounded else { return best_error.map_or(Ok(None), Err) };
+        self.output.extend(bytes);
+        self.roundings += 1;
+        Ok(Some(index))
     }
 
     /// Rates a branch by the kind of the value, without checking its content. `None` if it cannot succeed.
@@ -320,6 +435,23 @@ impl Encoder<'_> {
             },
             _ => None,
         })
+    }
+}
+
+fn is_rounded(primitive: Primitive, logical: Option<Logical>, value: &Value) -> bool {
+    match (logical, value) {
+        (_, Value::Float(number)) => {
+            primitive == Primitive::Float && number.is_finite() && f64::from(*number as f32) != *number
+        }
+        (
+            Some(
+                Logical::Time(Unit::Millis)
+                | Logical::Timestamp(Unit::Millis)
+                | Logical::LocalTimestamp(Unit::Millis),
+            ),
+            Value::Time(micros) | Value::Timestamp(micros) | Value::LocalTimestamp(micros),
+        ) => micros % 1000 != 0,
+        _ => false,
     }
 }
 

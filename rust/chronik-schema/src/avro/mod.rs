@@ -79,6 +79,8 @@ impl AvroSchema {
 
     pub(crate) fn is_equivalent(&self, other: &Self) -> bool {
         self.canonical == other.canonical && self.model.canonical_texts() == other.model.canonical_texts()
+            // Java prints the alias `.A` as `A`, so `A` must find `.A`. The reverse would lose the alias.
+            && self.model.null_namespace_aliases().is_subset(&other.model.null_namespace_aliases())
     }
 
     pub(crate) fn may_be_equivalent(&self, text: &str) -> bool {
@@ -101,11 +103,15 @@ impl AvroSchema {
     }
 
     pub(crate) fn validate(&self, payload: &[u8]) -> Result<(), RecordError> {
-        decode::read::<false>(&self.model, &self.root, payload).map(drop)
+        decode::read::<false>(&self.model, &self.root, payload, None).map(drop)
     }
 
     pub(crate) fn decode(&self, payload: &[u8]) -> Result<Value, RecordError> {
-        decode::read::<true>(&self.model, &self.root, payload)
+        decode::read::<true>(&self.model, &self.root, payload, None)
+    }
+
+    pub(crate) fn decode_for(&self, destination: Source, payload: &[u8]) -> Result<Value, RecordError> {
+        decode::read::<true>(&self.model, &self.root, payload, Some(destination))
     }
 
     pub(crate) fn encode(&self, value: &Value, source: Source) -> Result<Vec<u8>, RecordError> {

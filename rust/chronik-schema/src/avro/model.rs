@@ -212,6 +212,15 @@ impl Model {
         texts.collect()
     }
 
+    /// The aliases such as `.A` of the types that have a namespace, each after the type's full name.
+    pub(super) fn null_namespace_aliases(&self) -> BTreeSet<(&str, &str)> {
+        let types = self.types.iter().filter(|(name, _)| name.contains('.'));
+        let aliases = types.flat_map(|(name, found)| {
+            found.iter().flat_map(|found| &found.aliases).map(move |alias| (name.as_str(), alias.as_str()))
+        });
+        aliases.filter(|(_, alias)| alias.starts_with('.')).collect()
+    }
+
     pub(super) fn full_name(&self, index: usize) -> &str {
         self.types.get_index(index).expect("the index comes from this model").0
     }

@@ -18,12 +18,11 @@ mod tests;
 mod types;
 mod validate;
 
-use self::assertions::to_json;
 use self::graph::Graph;
 use crate::error::{Incompatibility, RecordError, SchemaError};
 use crate::format::Dependency;
 use crate::limits::MAX_JSON_RECORD_BYTES;
-use crate::value::{Source, Value};
+use crate::value::{Source, Value, number};
 
 #[derive(Debug)]
 pub(crate) struct JsonSchema {
@@ -38,7 +37,7 @@ impl JsonSchema {
         Ok(Self {
             graph: parse::parse(text, &root, dependencies)?,
             title: root.get("title").and_then(Value::as_str).map(str::to_owned),
-            text: root.to_json(),
+            text: Value::from_json_record(text)?.to_json(),
         })
     }
 
@@ -52,11 +51,16 @@ impl JsonSchema {
 
     /// The stored text with the keys of all objects sorted.
     pub(crate) fn normalized_text(&self) -> String {
-        to_json(&Value::from_json(&self.text).expect("the stored text is JSON")).to_string()
+        let mut document = Value::from_json_record(&self.text).expect("the stored text is JSON");
+        document.sort_keys();
+        document.to_json()
     }
 
     pub(crate) fn is_equivalent(&self, other: &Self, normalize: bool) -> bool {
-        canonical(&self.text, normalize) == canonical(&other.text, normalize)
+        // Up to release 0.5, an integer of more than 64 bits was stored as a float, and it must still find that version.
+        let stored = Value::from_json_record(&other.text).ok().map(|document| document.canonical(normalize));
+        let exact = Value::from_json_record(&self.text).ok().map(|document| document.canonical(normalize));
+        exact == stored || canonical(&self.text, normalize) == stored
     }
 
     /// Reading JSON is cheap compared with compiling its patterns, and counting its members is cheaper still.
@@ -95,13 +99,33 @@ impl JsonSchema {
 
     /// Validates the text instead of `value`, because values that JSON lacks are written as strings.
     pub(crate) fn encode(&self, value: &Value, source: Source) -> Result<Vec<u8>, RecordError> {
-        if source == Source::Program {
-            check_representable(value)?;
-        }
-        let payload = value.to_json().into_bytes();
-        self.validate(&payload)?;
-        Ok(payload)
+        let write = |value: &Value| {
+            if source == Source::Program {
+                check_representable(value)?;
+            }
+            let payload = value.to_json().into_bytes();
+            self.validate(&payload).map(|()| payload)
+        };
+        write(value).or_else(|error| {
+            let numbers = value.with_leaves(&decimal_as_number);
+            let (names, both) = (value.with_leaves(&member_as_name), numbers.with_leaves(&member_as_name));
+            let mut others = [numbers, names, both].into_iter().filter(|other| other != value);
+            others.find_map(|other| write(&other).ok()).ok_or(error)
+        })
     }
+}
+
+/// `None` unless the value is a decimal that is read back with the same digits.
+fn decimal_as_number(value: &Value) -> Option<Value> {
+    let Value::Decimal(text) = value else { return None };
+    text.parse()
+        .ok()
+        .map(Value::Int)
+        .or_else(|| number::to_float(value, false, Source::Program).map(Value::Float))
+}
+
+fn member_as_name(value: &Value) -> Option<Value> {
+    if let Value::Member(name, _) = value { Some(Value::String(name.to_string())) } else { None }
 }
 
 /// Rejects the values that JSON could hold only as a string with another meaning.
@@ -119,6 +143,7 @@ fn check_representable(value: &Value) -> Result<(), RecordError> {
                 check_representable(member).map_err(|error| error.in_field(name))
             });
         }
+        Value::Member(_, value) => return check_representable(value),
         Value::Bytes(_) => "decode them, or convert them to base64 text",
         Value::Map(_) => "convert the keys to strings",
         Value::Float(number) if !number.is_finite() => "use null or a string",

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::assertions::options;
 use super::linear::LinearPattern;
-use super::pattern_syntax::{check_nesting, escape_hyphens, parts};
+use super::pattern_syntax::{check_nesting, escape_hyphens, parts, rewrite_web_syntax, without_counts};
 use crate::budget::{Budget, Exhausted};
 use crate::error::quoted;
 use crate::limits::{MAX_COMPILED_PATTERNS_BYTES, MAX_PATTERN_BACKTRACKS, MAX_PATTERN_BYTES};
@@ -96,26 +96,18 @@ impl PatternCompiler {
         }
         check_nesting(source).map_err(|problem| format!("the pattern {} {problem}", quoted(source)))?;
         let (escaped, available) = (escape_hyphens(source), MAX_COMPILED_PATTERNS_BYTES - self.bytes);
-        let linear = || {
-            let pattern = LinearPattern::compile(&escaped, available.min(LARGEST_BYTES))?;
-            let bytes =
-                Some(pattern.compiled_bytes.max(SMALLEST_BYTES)).filter(|bytes| *bytes <= available)?;
-            Some((Engine::Linear(pattern), bytes))
-        };
-        // The `jsonschema` crate does not report sizes, so they are measured by the lowest limit that suffices.
-        let measured = || {
-            let limits = (SMALLEST_BYTES.ilog2()..=LARGEST_BYTES.ilog2()).map(|power| 1 << power);
-            let mut attempts = limits.flat_map(|limit| [(limit, false), (limit, true)]);
-            attempts.find_map(|(limit, backtracks)| compile_within(&escaped, limit, backtracks, available))
-        };
-        // The crate comes first, because it matches the most common patterns without any automaton.
-        let compiled =
-            compile_within(&escaped, SMALLEST_BYTES, false, available).or_else(linear).or_else(measured);
+        // Only a pattern that fails is rewritten, because other dialects give `[^]a]` another meaning.
+        let rewritten =
+            Some(rewrite_web_syntax(&escaped)).filter(|new| *new != escaped && check_nesting(new).is_ok());
+        let compiled = compile(&escaped, available).or_else(|| compile(rewritten.as_ref()?, available));
         let (engine, bytes) = compiled.ok_or_else(|| {
+            let (small, source) = (without_counts(rewritten.as_ref().unwrap_or(&escaped)), quoted(source));
+            if compile_within(&small, LARGEST_BYTES, true, usize::MAX).is_none() {
+                return format!("the pattern {source} is not a valid regular expression; correct it");
+            }
             format!(
-                "the pattern {} is not a valid regular expression, or the schema's patterns compile to more than \
-                 {MAX_COMPILED_PATTERNS_BYTES} bytes; correct it, or replace large repetition counts with \"maxLength\"",
-                quoted(source)
+                "with the pattern {source}, the schema's patterns compile to more than {MAX_COMPILED_PATTERNS_BYTES} \
+                 bytes, or one to more than {LARGEST_BYTES}; use fewer, or replace large repetition counts with \"maxLength\""
             )
         })?;
         let pattern = Arc::new(Pattern { source: source.to_owned(), engine, bytes });
@@ -125,10 +117,27 @@ impl PatternCompiler {
     }
 }
 
+/// Compiles with the best engine that stays within `available` bytes. Also returns the size.
+fn compile(escaped: &str, available: usize) -> Option<(Engine, usize)> {
+    let linear = || {
+        let pattern = LinearPattern::compile(escaped, available.min(LARGEST_BYTES))?;
+        let bytes = Some(pattern.compiled_bytes.max(SMALLEST_BYTES)).filter(|bytes| *bytes <= available)?;
+        Some((Engine::Linear(pattern), bytes))
+    };
+    // The `jsonschema` crate does not report sizes, so they are measured by the lowest limit that suffices.
+    let measured = || {
+        let limits = (SMALLEST_BYTES.ilog2()..=LARGEST_BYTES.ilog2()).map(|power| 1 << power);
+        let mut attempts = limits.flat_map(|limit| [(limit, false), (limit, true)]);
+        attempts.find_map(|(limit, backtracks)| compile_within(escaped, limit, backtracks, available))
+    };
+    // The crate comes first, because it matches the most common patterns without any automaton.
+    compile_within(escaped, SMALLEST_BYTES, false, available).or_else(linear).or_else(measured)
+}
+
 /// Compiles with the `jsonschema` crate, if the result stays within `available` bytes. Also returns its size.
 fn compile_within(source: &str, limit: usize, backtracks: bool, available: usize) -> Option<(Engine, usize)> {
-    let bytes =
-        Some(limit * if backtracks { parts(source) } else { 1 }).filter(|bytes| *bytes <= available)?;
+    let bytes = Some(limit.saturating_mul(if backtracks { parts(source) } else { 1 }))
+        .filter(|bytes| *bytes <= available)?;
     let schema = json!({ "pattern": source });
     let engine = if backtracks {
         let engine = PatternOptions::fancy_regex().backtrack_limit(MAX_PATTERN_BACKTRACKS);

@@ -132,3 +132,46 @@ fn find_outside_groups(source: &str, wanted: &str) -> Option<usize> {
     }
     None
 }
+
+/// Rewrites what annex B of ECMA-262 allows and the engines reject: `[^]` for any character, and a literal `{`.
+pub(super) fn rewrite_web_syntax(source: &str) -> String {
+    rewrite(source, |token, rest| match token {
+        "[" if rest.starts_with("^]") => Some((r"[\s\S]", 2)),
+        "{" if repetition_length(rest).is_none() => Some((r"\{", 0)),
+        _ => None,
+    })
+}
+
+/// The pattern with every repetition count set to one, which is valid if the pattern is, but compiles to little.
+pub(super) fn without_counts(source: &str) -> String {
+    rewrite(source, |token, rest| {
+        let length = (token == "{").then(|| repetition_length(rest))??;
+        let counts: Vec<u64> = rest[..length - 1].split(',').filter_map(|count| count.parse().ok()).collect();
+        counts.is_sorted().then_some(("{1}", length))
+    })
+}
+
+/// `replace` gets each token outside a class and the text after it. It may return a replacement, and how many bytes of
+/// that text are replaced too.
+fn rewrite(source: &str, replace: impl Fn(&str, &str) -> Option<(&'static str, usize)>) -> String {
+    let (mut output, mut end, mut replaced_end, mut previous) = (String::new(), 0, 0, "");
+    for (token, is_in_class) in tokens(source) {
+        end += token.len();
+        if end > replaced_end {
+            let is_kept = is_in_class || matches!(previous, r"\u" | r"\x");
+            let (text, length) = replace(token, &source[end..]).filter(|_| !is_kept).unwrap_or((token, 0));
+            output += text;
+            replaced_end = end + length;
+        }
+        previous = token;
+    }
+    output
+}
+
+/// The length of `2,5}` and the like at the start of the text after a `{`.
+fn repetition_length(rest: &str) -> Option<usize> {
+    let (counts, _) = rest.split_once('}')?;
+    let (low, high) = counts.split_once(',').unwrap_or((counts, ""));
+    let is_count = !low.is_empty() && low.bytes().chain(high.bytes()).all(|byte| byte.is_ascii_digit());
+    is_count.then_some(counts.len() + 1)
+}

@@ -86,6 +86,12 @@ fn encode_message(
     if context.depth >= MAX_RECORD_DEPTH {
         return Err(too_deep());
     }
+    if let Value::Member(name, inner) = value {
+        return encode_message(message, inner, context).or_else(|error| match inner.as_str() {
+            Some(_) => Err(error),
+            None => encode_message(message, &Value::String(name.to_string()), context),
+        });
+    }
     let mut storage = Vec::new();
     let members = (well_known::expand(message, value, &mut storage))
         .ok_or_else(|| mismatch(message.full_name(), value))?;
@@ -232,6 +238,17 @@ impl Field {
 
 fn scalar(kind: &Kind, value: &Value, source: Source) -> Option<Vec<u8>> {
     Some(match (kind, value) {
+        (_, Value::Member(name, inner)) => {
+            let by_name = || scalar(kind, &Value::String(name.to_string()), source);
+            match (kind, inner.as_str()) {
+                // The numbers of a program's enumeration need not be those of the schema.
+                (Kind::Enum(_), text) => {
+                    by_name().or_else(|| text.and_then(|_| scalar(kind, inner, source)))?
+                }
+                (_, Some(_)) => scalar(kind, inner, source)?,
+                (_, None) => scalar(kind, inner, source).or_else(by_name)?,
+            }
+        }
         (Kind::Bool, Value::Bool(value)) => vec![u8::from(*value)],
         (Kind::String, Value::String(text)) => text.clone().into_bytes(),
         (Kind::String, _) => value.logical_text()?.into_bytes(),

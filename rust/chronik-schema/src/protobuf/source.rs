@@ -8,7 +8,7 @@ use prost_reflect::{DescriptorPool, DynamicMessage, ReflectMessage as _, Value};
 
 use super::built_in::CONFLUENT_META;
 use crate::error::{Position, SchemaError, quoted};
-use crate::limits::MAX_QUOTED_CHARS;
+use crate::limits::{MAX_PROTOBUF_DEPTH, MAX_QUOTED_CHARS};
 
 const EDITIONS: &str = r#"Protobuf editions are not supported; use syntax = "proto3" or "proto2""#;
 
@@ -41,7 +41,16 @@ impl Source {
         protox_parse::parse("", text).map(Self::from_proto).map_err(|error| {
             let span = error.span().unwrap_or(text.len()..text.len());
             let is_edition = text.get(span.clone()) == Some("edition");
-            let message = if is_edition { EDITIONS.to_owned() } else { shortened(&error) };
+            let message = match shortened(&error) {
+                _ if is_edition => EDITIONS.to_owned(),
+                message if message.contains("recursion limit for nested messages") => {
+                    format!(
+                        "messages are nested more than {} levels deep; reduce the nesting",
+                        MAX_PROTOBUF_DEPTH - 1
+                    )
+                }
+                message => message,
+            };
             SchemaError::new(message).at(Position::of_offset(text, span.start))
         })
     }

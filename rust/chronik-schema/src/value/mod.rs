@@ -31,6 +31,10 @@ pub enum Value {
     Object(Vec<(String, Value)>),
     /// A map with integer or boolean keys, which only Protobuf has.
     Map(Vec<(Value, Value)>),
+    /// A value with the name of its type, which selects the branch of an Avro union. Only Avro has it.
+    Named(Box<str>, Box<Value>),
+    /// The name and the value of a member of a program's enumeration. The schema decides which is written.
+    Member(Box<str>, Box<Value>),
     /// Days since 1970-01-01.
     Date(i32),
     /// Microseconds since midnight.
@@ -44,9 +48,9 @@ pub enum Value {
     Uuid([u8; 16]),
 }
 
-/// Where a value to encode comes from.
+/// Where a value to encode comes from, or where a decoded one goes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Source {
+pub enum Source {
     /// JSON text, in which bytes are base64 and all numbers are of one type.
     Json,
     /// A program, which has a type for each kind of value.
@@ -93,6 +97,7 @@ impl Value {
     /// A JSON document with each whole number as an integer, because some clients print `1.0` as `1`.
     pub(crate) fn canonical(&self, sort_keys: bool) -> Self {
         match self {
+            Self::Float(number) if *number == 0.0 && number.is_sign_negative() => self.clone(),
             Self::Float(number) if number.fract() == 0.0 && number.abs() < i64::MAX as f64 => {
                 Self::Int(*number as i64)
             }
@@ -106,6 +111,29 @@ impl Value {
                 Self::Object(members)
             }
             other => other.clone(),
+        }
+    }
+
+    /// A copy in which `replace` may replace each value that is neither a list nor an object.
+    pub(crate) fn with_leaves(&self, replace: &impl Fn(&Self) -> Option<Self>) -> Self {
+        match self {
+            Self::List(items) => Self::List(items.iter().map(|item| item.with_leaves(replace)).collect()),
+            Self::Object(members) => Self::Object(
+                members.iter().map(|(key, value)| (key.clone(), value.with_leaves(replace))).collect(),
+            ),
+            leaf => replace(leaf).unwrap_or_else(|| leaf.clone()),
+        }
+    }
+
+    /// Sorts the keys of all objects.
+    pub(crate) fn sort_keys(&mut self) {
+        match self {
+            Self::List(items) => items.iter_mut().for_each(Self::sort_keys),
+            Self::Object(members) => {
+                members.sort_unstable_by(|a, b| a.0.cmp(&b.0));
+                members.iter_mut().for_each(|(_, value)| value.sort_keys());
+            }
+            _ => {}
         }
     }
 
@@ -136,6 +164,7 @@ impl Value {
             Self::List(_) => "a list".to_owned(),
             Self::Object(_) => "an object".to_owned(),
             Self::Map(_) => "a map whose keys are not all strings".to_owned(),
+            Self::Named(_, value) | Self::Member(_, value) => value.describe(),
             Self::Date(_) => format!("the date {}", self.to_json()),
             Self::Time(_) => format!("the time {}", self.to_json()),
             Self::Timestamp(_) | Self::LocalTimestamp(_) => format!("the timestamp {}", self.to_json()),
@@ -172,6 +201,8 @@ impl Serialize for Value {
             Self::Map(entries) => {
                 serializer.collect_map(entries.iter().map(|(key, value)| (key.key_text(), value)))
             }
+            Self::Named(name, value) => serializer.collect_map([(name, value)]),
+            Self::Member(_, value) => value.serialize(serializer),
             logical => logical.logical_text().serialize(serializer),
         }
     }

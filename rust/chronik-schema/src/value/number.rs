@@ -20,8 +20,10 @@ pub(crate) fn to_float(value: &Value, is_single: bool, source: Source) -> Option
         _ if source == Source::Json => true,
         Value::Decimal(_) if is_single => digits(&format!("{:e}", number as f32)) == digits(&text),
         Value::Decimal(_) => digits(&format!("{number:e}")) == digits(&text),
-        Value::String(_) => true,
-        _ => format!("{number:.0}") == text,
+        Value::String(_) if !text.chars().all(|c| c.is_ascii_digit() || c == '-' || c == '+') => true,
+        _ => {
+            format!("{number:.0}").trim_start_matches(['-', '0']) == text.trim_start_matches(['-', '+', '0'])
+        }
     };
     is_kept.then_some(number)
 }

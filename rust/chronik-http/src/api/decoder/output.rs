@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 
-use chronik_schema::{Schema, Value as Decoded};
+use chronik_schema::{Schema, Source, Value as Decoded};
 use serde_json::Value;
 
 use crate::limits;
@@ -18,7 +18,7 @@ pub(super) fn decode_payload(schema: &Schema, message: &[i32], payload: &[u8]) -
             limits::DECODED_PAYLOAD_BYTES_MAX
         ));
     }
-    schema.decode(message, payload).map_err(|error| error.to_string())
+    schema.decode_for(Source::Json, message, payload).map_err(|error| error.to_string())
 }
 
 /// Adds either the fields `text` and `truncated`, or the field `problem`.

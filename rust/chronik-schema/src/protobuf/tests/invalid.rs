@@ -53,7 +53,7 @@ fn nesting_and_size_are_bounded() {
                   extend google.protobuf.FileOptions { optional R r = 5000; } option (r)";
     let repeat = |count: usize, item: fn(usize) -> String| (1..=count).map(item).collect::<String>();
     for (text, expected) in [
-        ("message M {".repeat(10_000), "recursion limit"),
+        ("message M {".repeat(10_000), "nested more than 31"),
         (format!("{option} = {{ {} {} }};", "r {".repeat(10_000), "}".repeat(10_000)), "an option is nested"),
         (format!("{option} = {{ {} }};", "r <".repeat(10_000)), "an option is nested"),
         (format!("{option}{} = {{}};", ".r".repeat(10_000)), "an option is nested"),
