@@ -241,3 +241,10 @@ def test_a_batch_that_librdkafka_never_retries_is_its_defect(changes, kind, is_d
     (fault,) = parse_token("", f"{kind}@Produce:bills/0#1")
     outcome = Outcome(Trace([step], [Fired(fault, step, 0, None)]), 1, WRONG_TOTAL)
     assert (find_defect(outcome, "stall") is not None) == is_defect
+
+
+@pytest.mark.parametrize(("later", "is_defect"), [([], True), (["OffsetCommit"], False), (["LeaveGroup"], False)])
+def test_a_commit_that_librdkafka_never_retries_is_its_defect(later, is_defect):
+    failed = Step(0, "OffsetCommit", "g", None, "billing", "librdkafka 2.16.0", "g", error="NOT_COORDINATOR")
+    steps = [failed, *(dataclasses.replace(failed, api=api, error=None) for api in later)]
+    assert (find_defect(Outcome(Trace(steps), 1, TIMEOUT), "stall") is not None) == is_defect

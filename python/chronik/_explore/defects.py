@@ -98,6 +98,12 @@ DEFECTS: Final = (
         "librdkafka 2.16 sometimes never retries a batch if it bootstraps again after losing its connection; set "
         "metadata.recovery.strategy=none to explore that case",
     ),
+    Defect(
+        _LIBRDKAFKA,
+        ("stall",),
+        _stops_after_last_commit,
+        "librdkafka 2.16 sometimes reconnects in a loop after a commit has lost its coordinator, and does not retry it",
+    ),
 )
 
 
