@@ -344,7 +344,9 @@ def test_the_example_prints_what_the_manual_shows(tmp_path):
 
 
 @slow("explores an application in two versions")
-@pytest.mark.parametrize(("name", "kind"), [("resend_after_timeout", "Duplicates"), ("offsets_outside_transaction", "Duplicates")])
+@pytest.mark.parametrize(
+    ("name", "kind"), [("resend_after_timeout", "Duplicates"), ("offsets_outside_transaction", "Duplicates")]
+)
 def test_an_application_of_the_benchmark_has_a_finding_only_before_its_fix(tmp_path, name, kind):
     file = ROOT / f"tests/tools/bench/applications/test_{name}.py"
     output = explore(file, tmp_path, "--chronik-explore-runs=1")
