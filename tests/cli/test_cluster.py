@@ -4,10 +4,16 @@ from __future__ import annotations
 
 import re
 
+import pytest
+
 from chronik._cli import cluster as command
+from chronik._cli.arguments import parse
 from chronik._cli.background_tasks import read_storage
+from chronik._cli.failures import UsageError
+from chronik._cli.run_cluster import start_options
+from chronik._cli.run_setup import Setup
 from chronik.testing import Connection, wait_for
-from tests.support.cli import command_arguments, run, run_in_background, run_json, wait_for_text
+from tests.support.cli import command_arguments, run, run_in_background, run_json, shared_parser, wait_for_text
 from tests.support.platforms import request_stop
 
 
@@ -78,7 +84,41 @@ def test_a_cluster_runs_from_a_saved_snapshot(chronik_cluster, tmp_path):
     saved, output = tmp_path / "orders.chronik", tmp_path / "output"
     run(chronik_cluster, "produce orders", input=b"paid")
     chronik_cluster.snapshot().save(saved)
-    with run_in_background(["cluster", "--open", str(saved)], output):
+    with run_in_background(["cluster", "--open", str(saved), "--topic", "bills:2"], output):
         wait_for_text(output, "Press Ctrl-C")
         (servers,) = re.findall(r"bootstrap servers: (\S+)", output.read_text())
         assert run(servers, "consume orders").lines == ["paid"]
+        assert len(run_json(servers, "topics describe bills")["partitions"]) == 2
+    with Setup(parse(shared_parser(), ["run", "--open", str(saved), "--env", "A", "true"])).create_cluster() as opened:
+        assert (len(opened.nodes), run(opened, "consume orders").lines) == (3, ["paid"])
+
+
+@pytest.mark.parametrize("name", ["cluster", "cluster start", "run"])
+@pytest.mark.parametrize(("port", "setting"), [("--port", "--set"), ("--ports", "--config")])
+def test_start_and_run_take_the_same_options_in_both_spellings(name, port, setting):
+    line = f"{name} {port} 5 --nodes 2 {setting} a=1 --topic t:2 --host ::1 --data-dir d --durability os --http 7"
+    assert start_options(parse(shared_parser(), line.split()), "auto") == {
+        "nodes": 2,
+        "ports": [5, 6],
+        "config": {"a": "1"},
+        "topics": {"t": 2},
+        "host": "::1",
+        "data_dir": "d",
+        "durability": "os",
+        "http": 7,
+        "schema_registry": False,
+        "schemas": None,
+    }
+
+
+@pytest.mark.parametrize(
+    ("words", "message"),
+    [
+        ("--open saved --nodes 2", "the snapshot defines both"),
+        ("--host ::1 --port localhost:5", "give only one"),
+        ("--explore --data-dir data", "a new cluster for each run"),
+    ],
+)
+def test_contradictory_start_options_are_rejected(words, message):
+    with pytest.raises(UsageError, match=message):
+        Setup(parse(shared_parser(), ["run", *words.split(), "--", "true"])).create_cluster()

@@ -417,40 +417,53 @@ def _add_schemas_actions(command: Parser) -> None:
         )
 
 
-def _add_start_options(command: Parser) -> None:
+def _add_start_options(command: Parser, *, port: str, nodes: str, registry_port: str) -> None:
+    """Adds the options that ``cluster start`` and ``run`` share. The other arguments describe their defaults."""
     add = command.add_argument
-    add("--nodes", type=int, help="number of nodes (default: 3)")
+    add(
+        "--port",
+        "--ports",
+        metavar="[HOST:]PORT",
+        help=f"port of the first node, one port per node separated by commas, or auto for free ports (default: {port})",
+    )
+    add("--nodes", type=int_in_range(1, NODES_MAX), metavar="N", help=f"number of nodes (default: {nodes})")
     add("--host", help="address to listen on (default: 127.0.0.1)")
-    add("--ports", help="comma-separated ports, one per node (default: free ports)")
+    add(
+        "--set",
+        "--config",
+        dest="settings",
+        action="append",
+        default=[],
+        metavar="NAME=VALUE",
+        help="broker setting, such as num.partitions=3 or KAFKA_NUM_PARTITIONS=3; repeatable",
+    )
+    add(
+        "--topic",
+        dest="topics",
+        action="append",
+        default=[],
+        metavar="NAME[:PARTITIONS]",
+        help="create this topic at the start; repeatable",
+    )
     add("--data-dir", metavar="DIRECTORY", help="store the data in this directory (default: in memory)")
     add("--durability", choices=("fsync", "os"), help="os acknowledges writes without fsync (default: fsync)")
-    add("--config", action="append", metavar="NAME=VALUE", help="broker setting, also in KAFKA_* spelling; repeatable")
     add("--open", metavar="FILE", help="start from a snapshot file, which is not modified")
-    add(
-        "--http",
-        nargs="?",
-        const=True,
-        type=int_in_range(1, 65_535),
-        metavar="PORT",
-        help="serve the web UI and metrics",
-    )
-    add(
-        "--schema-registry",
-        nargs="?",
-        const=True,
-        type=int_in_range(1, 65_535),
-        metavar="PORT",
-        help="serve the Schema Registry (default port: a free one)",
-    )
+    for flag, text in (
+        ("--http", "serve the web UI and metrics"),
+        ("--schema-registry", f"serve the Schema Registry (default port: {registry_port})"),
+    ):
+        add(flag, nargs="?", const=True, type=int_in_range(1, 65_535), metavar="PORT", help=text)
     add("--schemas", metavar="FILE", help="start the Schema Registry with this file of `chronik schemas export`")
-    add("--control", action="store_true", help="serve the control API on loopback, and print its URL")
+    add("--control", action="store_true", help="serve the control API on loopback")
 
 
 def _add_cluster_options(command: Parser) -> None:
-    _add_start_options(command)
     start = command.add_child("start", "run a cluster until Ctrl-C, as without an action")
     start.set_defaults(command="cluster")
-    _add_start_options(start)
+    for parser in (command, start):
+        _add_start_options(
+            parser, port="auto", nodes="3, or one per port if --port is given", registry_port="a free one"
+        )
 
     description = "move leaders to the preferred replicas, or rebuild partitions"
     add = _add_client_command(command, "elect", elections.elect, description).add_argument
@@ -475,8 +488,10 @@ def _add_cluster_options(command: Parser) -> None:
 
 def _add_run_options(command: Parser) -> None:
     command.usage = "chronik run [options] -- COMMAND [ARGUMENT ...]"
-    command.epilog = """A TEMPLATE may contain {bootstrap_servers} (all nodes, the default), {address},
-{host} and {port} (the first node), and {schema_registry_url}, which starts the Schema
+    command.epilog = f"""--schema-registry sets {REGISTRY_VARIABLE}, and --control sets {CONTROL_VARIABLE}.
+
+A TEMPLATE may contain {{bootstrap_servers}} (all nodes, the default), {{address}},
+{{host}} and {{port}} (the first node), and {{schema_registry_url}}, which starts the Schema
 Registry. Signals are forwarded to COMMAND, and the exit status is that of COMMAND.
 
 examples:
@@ -484,16 +499,15 @@ examples:
   chronik run --env KAFKA_BROKERS -- go test ./...
   chronik run --nodes 3 --control -- mvn verify
   chronik run --explore --nodes 3 -- go test -count=1 -run TestBilling
-  chronik run --env 'BROKER_URL=kafka://{address}' --set num.partitions=3 -- npm test"""
+  chronik run --env 'BROKER_URL=kafka://{{address}}' --set num.partitions=3 -- npm test"""
     add = command.add_argument
     add("words", nargs=REMAINDER, metavar="COMMAND", help="the command to run, with its arguments")
-    add(
-        "--port",
-        metavar="[HOST:]PORT",
-        help="port of the first node, one port per node separated by commas, or auto for free ports "
-        f"(default: {DEFAULT_PORT}, or auto if --env is given)",
+    _add_start_options(
+        command,
+        port=f"{DEFAULT_PORT}, or auto if --env is given",
+        nodes="one per port",
+        registry_port=f"{DEFAULT_REGISTRY_PORT}, or a free one if the Kafka port is auto",
     )
-    add("--nodes", type=int_in_range(1, NODES_MAX), metavar="N", help="number of nodes (default: one per port)")
     add(
         "--env",
         action="append",
@@ -501,41 +515,6 @@ examples:
         metavar="NAME[=TEMPLATE]",
         help=f"set this variable to the cluster's address; repeatable (default: {ADDRESS_VARIABLE})",
     )
-    add(
-        "--set",
-        dest="settings",
-        action="append",
-        default=[],
-        metavar="NAME=VALUE",
-        help="broker setting, such as num.partitions=3 or KAFKA_NUM_PARTITIONS=3; repeatable",
-    )
-    add(
-        "--topic",
-        dest="topics",
-        action="append",
-        default=[],
-        metavar="NAME[:PARTITIONS]",
-        help="create this topic before the command starts; repeatable",
-    )
-    add(
-        "--http",
-        nargs="?",
-        const=True,
-        type=int_in_range(1, 65_535),
-        metavar="PORT",
-        help="serve the web UI and metrics",
-    )
-    add(
-        "--schema-registry",
-        nargs="?",
-        const=True,
-        type=int_in_range(1, 65_535),
-        metavar="PORT",
-        help=f"serve the Schema Registry and set {REGISTRY_VARIABLE} "
-        f"(default port: {DEFAULT_REGISTRY_PORT}, or a free one if the Kafka port is auto)",
-    )
-    add("--schemas", metavar="FILE", help="start the Schema Registry with this file of `chronik schemas export`")
-    add("--control", action="store_true", help=f"serve the control API on loopback, and set {CONTROL_VARIABLE}")
     add(
         "--application",
         dest="applications",

@@ -94,7 +94,12 @@ class Parser(argparse.ArgumentParser):
     def synopsis(self) -> str:
         """Returns the arguments and flags on one line."""
         actions = self._optionals._group_actions  # noqa: SLF001 (argparse has no public equivalent)
-        flags = [action.option_strings[-1] for action in actions if action.dest != "help"]
+        # An option's first long flag is its name. A later one is an older spelling.
+        flags = [
+            next(flag for flag in action.option_strings if flag.startswith("--"))
+            for action in actions
+            if action.dest != "help"
+        ]
         return " ".join([*(str(action.metavar) for action in self.positionals()), *flags])
 
     def error(self, message: str) -> NoReturn:

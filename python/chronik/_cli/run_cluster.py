@@ -1,4 +1,4 @@
-"""``chronik cluster``: runs a cluster in this process until Ctrl-C."""
+"""``chronik cluster start``: runs a cluster in this process until Ctrl-C. ``chronik run`` starts one the same way."""
 
 from __future__ import annotations
 
@@ -11,10 +11,11 @@ from argparse import Namespace
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
+from .. import _chronik
 from .._cluster import launch
 from .._cluster.base import runtime_of
 from .._platform import system
-from ..errors import AddressError, ChronikWarning
+from ..errors import AddressError, ChronikWarning, InvalidValueError
 from .control import CONTROL_VARIABLE, serving_control
 from .failures import UsageError
 from .terminal import print_lines, print_notice
@@ -22,25 +23,17 @@ from .terminal import print_lines, print_notice
 if TYPE_CHECKING:
     from ..cluster import Cluster
 
-# The options that are passed to Cluster. Each is None unless it is given.
-_CLUSTER_OPTIONS = ("nodes", "host", "ports", "data_dir", "durability", "config", "http", "schema_registry", "schemas")
+_DEFAULT_NODES = 3
 
 
 def run_cluster(options: Namespace) -> None:
     """Starts the cluster, prints its addresses and waits."""
-    from ..cluster import Cluster
-
-    kwargs: dict[str, Any] = {name: value for name in _CLUSTER_OPTIONS if (value := getattr(options, name)) is not None}
-    if options.open is not None and kwargs.keys() & {"nodes", "data_dir"}:
-        raise UsageError("--open cannot be combined with --nodes or --data-dir; the snapshot defines both")
-    if "config" in kwargs:
-        kwargs["config"] = dict(map(_parse_setting, options.config))
-    if "ports" in kwargs:
-        kwargs["ports"] = _parse_ports(options.ports) if options.ports else None
+    if not (options.port or options.nodes or options.open):
+        options.nodes = _DEFAULT_NODES
     terminated = threading.Event()
     signal.signal(system.STOP_SIGNAL, lambda *_: terminated.set())
-    cluster = Cluster(**kwargs) if options.open is None else Cluster.open(options.open, **kwargs)
-    with running_cluster(cluster, "--ports"), contextlib.ExitStack() as stack:
+    cluster = create_cluster(options.open, start_options(options, "auto"))
+    with running_cluster(cluster), contextlib.ExitStack() as stack:
         print_lines(f"bootstrap servers: {cluster.bootstrap_servers}")
         for node in cluster.nodes:
             print_lines(
@@ -58,11 +51,44 @@ def run_cluster(options: Namespace) -> None:
             system.wait_interruptibly(terminated)
 
 
+def start_options(options: Namespace, default_port: str) -> dict[str, Any]:
+    """Returns the arguments of ``Cluster`` for the options that ``cluster start`` and ``run`` share."""
+    nodes = options.nodes
+    if options.open is not None:
+        if nodes is not None or options.data_dir is not None:
+            raise UsageError("--open cannot be combined with --nodes or --data-dir; the snapshot defines both")
+        nodes = _chronik.read_snapshot(options.open).node_count
+    try:
+        arguments = {
+            **launch.parse_listen("--port", options.port or default_port, nodes),
+            "config": launch.parse_settings("--set", options.settings),
+            "topics": launch.parse_topics("--topic", options.topics),
+        }
+    except InvalidValueError as error:
+        raise UsageError(str(error)) from None
+    if options.host is not None and arguments.get("host", options.host) != options.host:
+        raise UsageError(f"--host {options.host!r} differs from the host in --port {options.port!r}; give only one")
+    given = {
+        name: value for name in ("host", "data_dir", "durability") if (value := getattr(options, name)) is not None
+    }
+    services = {"http": options.http or False, "schema_registry": options.schema_registry or False}
+    return {**arguments, **given, **services, "schemas": options.schemas}
+
+
+def create_cluster(snapshot_file: str | None, arguments: dict[str, Any]) -> Cluster:
+    """Returns a cluster that has not been started."""
+    from ..cluster import Cluster
+
+    if snapshot_file is None:
+        return Cluster(**arguments)
+    return Cluster.open(snapshot_file, **{name: value for name, value in arguments.items() if name != "nodes"})
+
+
 @contextlib.contextmanager
-def running_cluster(cluster: Cluster, port_option: str, *, shows_warnings: bool = True) -> Iterator[None]:
+def running_cluster(cluster: Cluster, *, shows_warnings: bool = True) -> Iterator[None]:
     """Runs the cluster for a ``with`` block and prints its startup warnings.
 
-    If a port is in use, the error suggests the command-line option ``port_option`` instead of a Python argument.
+    If a port is in use, the error suggests a command-line option instead of a Python argument.
     """
     with contextlib.ExitStack() as stack:
         with warnings.catch_warnings(record=True) as caught:
@@ -71,23 +97,10 @@ def running_cluster(cluster: Cluster, port_option: str, *, shows_warnings: bool 
                 stack.enter_context(cluster)
             except AddressError as error:
                 given = runtime_of(cluster).options
-                fixed_ports = {port_option: True, "--http": given.http, "--schema-registry": given.schema_registry}
+                fixed_ports = {"--port": True, "--http": given.http, "--schema-registry": given.schema_registry}
                 option = " or ".join(name for name, port in fixed_ports.items() if port)
                 remedy = f"stop the process that uses the port, or choose another address with {option}"
                 raise AddressError(f"{launch.without_remedy(error)}; {remedy}") from None
         for warning in caught if shows_warnings else ():
             print_notice(f"chronik: warning: {warning.message}")
         yield
-
-
-def _parse_setting(text: str) -> tuple[str, str]:
-    name, equals, value = text.partition("=")
-    if not equals:
-        raise UsageError(f"--config {text!r} has no value; expected NAME=VALUE")
-    return name, value
-
-
-def _parse_ports(text: str) -> list[int]:
-    if not all(port.strip().isdecimal() for port in text.split(",")):
-        raise UsageError(f"--ports {text!r} is not a list of ports; expected a list such as 9092,9093,9094")
-    return [int(port) for port in text.split(",")]

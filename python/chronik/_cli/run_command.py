@@ -28,7 +28,7 @@ def run_command(options: Namespace) -> int:
         if getattr(options, f"explore_{name}") and replay is None:
             raise UsageError(f"--explore-{name} has no effect without --explore; add it")
     cluster = setup.create_cluster()
-    with system.command_runner() as run, running_cluster(cluster, "--port"), contextlib.ExitStack() as stack:
+    with system.command_runner() as run, running_cluster(cluster), contextlib.ExitStack() as stack:
         if not options.quiet:
             web_ui = f", web UI at {cluster.http_url}" if options.http else ""
             registry = f", Schema Registry at {cluster.schema_registry_url}" if options.schema_registry else ""

@@ -80,7 +80,7 @@ class _CommandRunner:
     def _run(self, schedule: Schedule, seconds: float) -> Outcome:
         self._count += 1
         conductor, cluster = Conductor(schedule), self._setup.create_cluster()
-        with running_cluster(cluster, "--port", shows_warnings=self._count == 1), tempfile.TemporaryFile() as output:
+        with running_cluster(cluster, shows_warnings=self._count == 1), tempfile.TemporaryFile() as output:
             conductor.attach(cluster)
             with self._setup.environment(cluster) as environment:
                 try:
@@ -157,9 +157,11 @@ def _read_settings(options: Namespace) -> Settings:
 
 def _wording(options: Namespace) -> report.Wording:
     kept = [
-        *(("--port", options.port),) * (options.port is not None),
-        *(("--nodes", str(options.nodes)),) * (options.nodes is not None),
-        *(("--schemas", str(options.schemas)),) * (options.schemas is not None),
+        *(
+            (f"--{name}", str(value))
+            for name in ("port", "nodes", "host", "durability", "open", "schemas")
+            if (value := getattr(options, name)) is not None
+        ),
         *(("--env", entry) for entry in options.env),
         *(("--set", entry) for entry in options.settings),
         *(("--topic", entry) for entry in options.topics),

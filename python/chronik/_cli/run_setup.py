@@ -16,6 +16,7 @@ from ..errors import InvalidValueError
 from .control import CONTROL_VARIABLE, serving_control
 from .failures import UsageError
 from .properties import SERVER_VARIABLE
+from .run_cluster import create_cluster, start_options
 from .terminal import print_notice
 
 if TYPE_CHECKING:
@@ -35,6 +36,8 @@ class Setup:
         """Raises ``UsageError`` if an option is invalid."""
         if not options.words:
             raise UsageError("no command to run; put it after --, as in `chronik run -- python -m unittest`")
+        if options.data_dir is not None and options.explore is not None:
+            raise UsageError("--explore needs a new cluster for each run; use --open instead of --data-dir")
         self._options = options
         self._applications = list(map(_split_command, options.applications))
         try:
@@ -47,10 +50,8 @@ class Setup:
 
     def create_cluster(self) -> Cluster:
         """Returns a cluster that has not been started."""
-        from ..cluster import Cluster
-
         try:
-            return Cluster(**cluster_options(self._options))
+            return create_cluster(self._options.open, cluster_options(self._options))
         except InvalidValueError as error:
             raise UsageError(str(error)) from None
 
@@ -71,19 +72,11 @@ class Setup:
 
 def cluster_options(options: Namespace) -> dict[str, Any]:
     """Returns the options of the cluster. With ``--env``, which passes the address on, the port defaults to auto."""
-    port = options.port or ("auto" if options.env else DEFAULT_PORT)
-    listen = launch.parse_listen("--port", port, options.nodes)
+    arguments = start_options(options, "auto" if options.env else DEFAULT_PORT)
     # A suite that expects Kafka on a fixed port expects the registry on its customary one.
-    uses_default_registry_port = options.schema_registry is True and any(listen["ports"])
-    return {
-        **listen,
-        "schema_registry": DEFAULT_REGISTRY_PORT if uses_default_registry_port else options.schema_registry or False,
-        "schemas": options.schemas,
-        "config": launch.parse_settings("--set", options.settings),
-        "topics": launch.parse_topics("--topic", options.topics),
-        "http": options.http or False,
-        "timeline": options.control or options.explore is not None,
-    }
+    if options.schema_registry is True and any(arguments["ports"]):
+        arguments["schema_registry"] = DEFAULT_REGISTRY_PORT
+    return arguments | {"timeline": options.control or options.explore is not None}
 
 
 def describe_applications(cluster: Cluster) -> list[str]:
