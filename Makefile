@@ -133,7 +133,7 @@ upgrade-test: install ## test a rolling upgrade from each earlier release and a 
 	$(BIN)/python -m tests.tools.upgrade $(UPGRADE_ARGS)
 
 .PHONY: compat
-compat: install clients ## test every client library, and run the upstream test suites of three; COMPAT_ARGS="--only rskafka"
+compat: install clients ## test every client library, three upstream test suites, Debezium, Flink and Spark; COMPAT_ARGS="--only flink"
 	$(BIN)/python -m tests.tools.compat $(COMPAT_ARGS)
 
 .PHONY: parity

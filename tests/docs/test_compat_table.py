@@ -8,6 +8,7 @@ from tests.clients.builds import HERE as CLIENTS
 from tests.support.paths import ROOT
 from tests.tools.compat.exceptions import EXCEPTIONS
 from tests.tools.compat.scenarios import clients_of
+from tests.tools.compat.systems.run import SYSTEMS
 
 TABLE = (ROOT / "tests" / "tools" / "compat" / "table.md").read_text()
 # The file that pins a client's version, keyed by the folder of the client's test program.
@@ -32,6 +33,11 @@ def test_table_lists_each_client_with_its_pinned_version(module):
         assert f"| {client.name} | {client.version} |" in TABLE
         pins = PINS[client.recipe.language].read_text() + (ROOT / "Makefile").read_text()
         assert client.version in pins
+
+
+@pytest.mark.parametrize("system", SYSTEMS.values(), ids=list(SYSTEMS))
+def test_table_lists_each_system_with_its_pinned_versions(system):
+    assert f"| {system.name} | {system.versions} | {system.guarantee.value} |" in TABLE
 
 
 @pytest.mark.parametrize(

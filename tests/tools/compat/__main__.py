@@ -1,13 +1,14 @@
 """`python -m tests.tools.compat`: runs all compatibility tests and writes the result to `target/compat.md`.
 
 The exit status is 0 if all tests passed, apart from the listed exceptions, and the result equals `table.md`,
-which the manual also shows. `--only` selects upstream suites, or `clients` for the scenarios, and skips
-that comparison. `--accept` writes the new result to `table.md` and `docs/reference/clients.md`.
+which the manual also shows. `--only` selects systems, upstream suites, or `clients` for the scenarios, and
+skips that comparison. `--accept` writes the new result to `table.md` and `docs/reference/clients.md`.
 """
 
 from __future__ import annotations
 
 import argparse
+import signal
 import sys
 from collections.abc import Iterable
 
@@ -17,6 +18,7 @@ from .exceptions import EXCEPTIONS
 from .report import FAILED, ClientResult, SuiteResult, render_table
 from .scenarios import run_all
 from .suites import FOLDER, SUITES
+from .systems.run import SYSTEMS, run_system
 
 TABLE = ROOT / "target" / "compat.md"
 PAGE = ROOT / "docs" / "reference/clients.md"
@@ -25,21 +27,25 @@ EXPECTED = ROOT / "tests" / "tools" / "compat" / "table.md"
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.tools.compat", description="Every client against chronik.")
-    parser.add_argument("--only", nargs="*", choices=["clients", *SUITES], default=[])
+    parser.add_argument("--only", nargs="*", choices=["clients", *SYSTEMS, *SUITES], default=[])
     parser.add_argument(
         "--accept", action="store_true", help="put the table of this run into docs/reference/clients.md"
     )
     options = parser.parse_args()
     only = options.only
+    # Unwinds the stack, which stops the servers and systems.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
     FOLDER.mkdir(parents=True, exist_ok=True)
     clients = run_all() if "clients" in only or not only else []
+    systems = [run_system(name) for name in SYSTEMS if name in only or not only]
     suites = [run() for name, run in SUITES.items() if name in only or not only]
-    table_text = render_table(clients, suites, EXCEPTIONS)
+    table_text = render_table(clients, systems, suites, EXCEPTIONS)
     TABLE.write_text(table_text)
     print(table_text)
     if options.accept and not only:
         save_as_expected_table(table_text)
     problems = [*client_problems(clients), *suite_problems(suites)]
+    problems += [f"{system.system}: {system.problem}" for system in systems if system.problem is not None]
     if not only and table_text != EXPECTED.read_text():
         problems.append(f"{TABLE} differs from {EXPECTED}; `--accept` puts the new table there and into {PAGE}")
     for problem in problems:

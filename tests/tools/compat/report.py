@@ -68,16 +68,34 @@ class SuiteResult:
         )
 
 
+@dataclass
+class SystemResult:
+    """The outcome of the failover scenario with one system. `problem` is None if it passed."""
+
+    system: str
+    versions: str
+    guarantee: str
+    problem: str | None
+
+    def row(self) -> str:
+        return markdown_row([self.system, self.versions, self.guarantee, "yes" if self.problem is None else "FAILED"])
+
+
 def render_table(
-    clients: Iterable[ClientResult], suites: Iterable[SuiteResult], reasons: dict[str, dict[str, str]]
+    clients: Iterable[ClientResult],
+    systems: Iterable[SystemResult],
+    suites: Iterable[SuiteResult],
+    reasons: dict[str, dict[str, str]],
 ) -> str:
-    """Returns the scenario table, the table of upstream suites, and the list of excluded tests."""
+    """Returns the tables of the scenarios, the systems and the upstream suites, and the list of excluded tests."""
     titles = ["client", "version", *(feature.title for feature in FEATURES)]
     lines = [markdown_row(titles), markdown_row(["---"] * len(titles))]
     lines += [
         markdown_row([result.client, result.version, *(result.cell(feature) for feature in FEATURES)])
         for result in sorted(clients, key=lambda result: (result.client.lower(), result.version))
     ]
+    lines += ["", markdown_row(["system", "version", "delivery", "with killed leaders"]), markdown_row(["---"] * 4)]
+    lines += [system.row() for system in systems]
     lines += ["", markdown_row(["test suite", "version", "passed", "failed", "excluded"]), markdown_row(["---"] * 5)]
     lines += [
         markdown_row(
