@@ -2,8 +2,9 @@
 #
 #   docker build --file packaging/Dockerfile --tag chronik .
 
-# The build stage runs on the builder's architecture and cross-compiles for the target.
-FROM --platform=$BUILDPLATFORM rust:1.95-slim-bookworm AS build
+# The build stage runs on the builder's architecture and cross-compiles for the target. The version of Rust is the one
+# in .github/actions/rust.
+FROM --platform=$BUILDPLATFORM rust:1.95.0-slim-bookworm AS build
 # Debian keeps only the latest version of each package, so versions cannot be pinned.
 # hadolint ignore=DL3008
 RUN apt-get update \

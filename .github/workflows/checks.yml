@@ -21,10 +21,10 @@ jobs:
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v6
+      - uses: ./.github/actions/rust
       - uses: actions/setup-python@v6
         with:
           python-version: "3.10"
-      - run: rustup toolchain install stable --profile minimal --component clippy --component rustfmt
       - run: sudo apt-get update && sudo apt-get install --yes prometheus
       - run: bash .ci/run
 
@@ -49,6 +49,7 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v6
+      - uses: ./.github/actions/rust
       - uses: actions/setup-python@v6
         with:
           python-version: "3.13"
@@ -63,6 +64,7 @@ jobs:
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v6
+      - uses: ./.github/actions/rust
       - uses: actions/setup-python@v6
         with:
           # The last version with a coarse monotonic clock.

@@ -25,6 +25,7 @@ jobs:
           - { name: macos-aarch64, runner: macos-15 }
     steps:
       - uses: actions/checkout@v6
+      - uses: ./.github/actions/rust
       - uses: actions/setup-python@v6
         with:
           python-version: "3.10"
@@ -46,6 +47,7 @@ jobs:
       PYTHON: python
     steps:
       - uses: actions/checkout@v6
+      - uses: ./.github/actions/rust
       - uses: actions/setup-python@v6
         with:
           python-version: "3.10"
@@ -68,6 +70,7 @@ jobs:
           - { name: musllinux-aarch64, runner: ubuntu-24.04-arm }
     steps:
       - uses: actions/checkout@v6
+      - uses: ./.github/actions/rust
       - uses: actions/setup-python@v6
         with:
           python-version: "3.10"
@@ -91,6 +94,7 @@ jobs:
         runner: [ubuntu-24.04, ubuntu-24.04-arm, macos-15, macos-15-intel]
     steps:
       - uses: actions/checkout@v6
+      - uses: ./.github/actions/rust
       - uses: actions/setup-python@v6
         with:
           python-version: |

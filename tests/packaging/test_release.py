@@ -1,0 +1,55 @@
+"""The scripts and workflows that make a release, as far as they can be checked without building one."""
+
+from __future__ import annotations
+
+import re
+import subprocess
+from typing import Any
+
+import pytest
+import yaml
+
+from tests.support.paths import ROOT
+
+RUST_ACTION = "./.github/actions/rust"
+
+
+def jobs(workflow: str) -> dict[str, Any]:
+    return yaml.safe_load((ROOT / ".github" / "workflows" / workflow).read_text())["jobs"]
+
+
+@pytest.mark.parametrize(
+    ("pattern", "files"),
+    [
+        (r"(?:RUST_VERSION: | rust:)([\d.]+)", [f"{RUST_ACTION}/action.yml", "packaging/Dockerfile"]),
+        (r"(?:ZIGLANG_VERSION=|ziglang==)([\d.]+)", [".ci/release", "Makefile", "packaging/Dockerfile"]),
+    ],
+    ids=["rust", "zig"],
+)
+def test_all_builds_pin_the_same_version_of_a_tool(pattern: str, files: list[str]):
+    versions = {file: re.findall(pattern, (ROOT / file).read_text()) for file in files}
+    [version] = versions[files[0]]
+    assert re.fullmatch(r"\d+\.\d+\.\d+", version)
+    assert versions == {file: [version] for file in files}
+
+
+@pytest.mark.parametrize("workflow", ["checks.yml", "release.yml"])
+def test_every_job_that_compiles_installs_the_pinned_toolchain(workflow: str):
+    # Only the jobs that compile need Python.
+    actions = {name: [step.get("uses", "") for step in job.get("steps", [])] for name, job in jobs(workflow).items()}
+    compiling = [name for name in actions if any(action.startswith("actions/setup-python") for action in actions[name])]
+    assert compiling
+    assert [name for name in compiling if RUST_ACTION not in actions[name]] == []
+
+
+@pytest.mark.parametrize(
+    "symbol", ["_ZN15chronik_replica4gate4open17h5d3c1e0f9a7b2468E", "_RNvNtCs6Xq2lB9fTkW_15chronik_replica4gate4open"]
+)
+def test_the_profile_check_finds_symbols_in_both_manglings(symbol: str):
+    [function] = re.findall(r"^symbols\(\) .*", (ROOT / "packaging" / "build-pgo-wheel").read_text(), re.MULTILINE)
+    # The lines have the formats of llvm-profdata and llvm-nm.
+    lines = f"  chronik_replica.1f-cgu.0;{symbol}:\n-------- T {symbol}\n  {symbol.replace('replica', 'history')}:\n"
+    result = subprocess.run(
+        ["bash", "-c", f"{function}; symbols"], input=lines, capture_output=True, text=True, check=True
+    )
+    assert result.stdout.split() == [symbol]
