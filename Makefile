@@ -193,6 +193,13 @@ server: venv ## build the static binary target/server/chronik-server; SERVER_TAR
 	$(BIN)/python -m pip install --quiet cargo-zigbuild==0.24.1 ziglang==0.17.1 || $(NO_PACKAGES)
 	PATH="$(CURDIR)/$(BIN):$$PATH" packaging/build-server $(SERVER_TARGET)
 
+LICENSE_TOOLS := target/license-tools
+
+.PHONY: notices
+notices: ## generate THIRD-PARTY-NOTICES again, after a change to the dependencies in Cargo.lock
+	$(CARGO) install --locked --quiet --debug --root $(LICENSE_TOOLS) cargo-bundle-licenses@5.0.0
+	PATH="$(CURDIR)/$(LICENSE_TOOLS)/bin:$$PATH" $(PYTHON) packaging/third_party_notices.py
+
 .PHONY: install
 install: wheel ## install the release wheel into .venv
 	$(BIN)/python -m pip install --quiet --no-deps --force-reinstall $(WHEELS)/*.whl

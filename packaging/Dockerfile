@@ -20,6 +20,10 @@ RUN packaging/build-server "$TARGETARCH" && mkdir /empty
 FROM scratch
 # CA certificates, needed to download a JWKS over HTTPS.
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/ca-certificates.crt
+COPY --from=build /usr/share/doc/ca-certificates/copyright /usr/share/doc/ca-certificates/copyright
+COPY LICENSE /usr/share/doc/chronik/LICENSE
+COPY NOTICE /usr/share/doc/chronik/NOTICE
+COPY THIRD-PARTY-NOTICES /usr/share/doc/chronik/THIRD-PARTY-NOTICES
 COPY --from=build /src/target/server/chronik-server /usr/bin/chronik-server
 # A new volume inherits its owner from this directory.
 COPY --from=build --chown=65532:65532 /empty /var/lib/chronik

@@ -119,6 +119,7 @@ class Image(NamedTuple):
         """Replays every COPY instruction into `root`, and adds `/proc` and `/etc/hosts` as a container engine would."""
         built = {"/src/target/server/chronik-server": binary, "/empty": None}
         built["/etc/ssl/certs/ca-certificates.crt"] = Path(os.devnull)  # these tests download no JWKS
+        built["/usr/share/doc/ca-certificates/copyright"] = Path(os.devnull)
         for value in (value for name, value in self.instructions if name == "COPY"):
             *options, source, destination = value.split()
             installed = root / destination.lstrip("/")
@@ -135,6 +136,12 @@ class Image(NamedTuple):
 
 
 IMAGE = Image.read(PACKAGING / "Dockerfile")
+
+
+def test_the_image_has_the_licenses_and_its_build_context_has_every_copied_file():
+    copied = {value.split()[-2] for name, value in IMAGE.instructions if name == "COPY" and "--from=" not in value}
+    assert {"LICENSE", "NOTICE", "THIRD-PARTY-NOTICES"} <= copied
+    assert {f"!{name}" for name in copied} <= set((ROOT / ".dockerignore").read_text().splitlines())
 
 
 def copy_libraries(binary: Path, root: Path) -> None:

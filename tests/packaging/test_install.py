@@ -71,7 +71,7 @@ def test_source_archive_contains_every_crate_and_no_build_artifacts(archive):
     crates = {str((crate / "Cargo.toml").relative_to(ROOT)) for crate in rust_crates()}
     assert len(crates) > 10
     assert crates <= names
-    assert {"Cargo.lock", "LICENSE", "NOTICE", "README.md", ".ci/check-tools"} <= names
+    assert {"Cargo.lock", "LICENSE", "NOTICE", "THIRD-PARTY-NOTICES", "README.md", ".ci/check-tools"} <= names
     assert not [name for name in names if name.startswith(("target/", ".venv/")) or name.endswith(".so")]
 
 

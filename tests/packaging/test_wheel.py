@@ -46,6 +46,11 @@ def test_the_wheel_holds_the_package_and_nothing_else(wheel):
     assert rest == {"chronik/py.typed", "chronik/_chronik.pyi", "chronik/_chronik.abi3.so"}
 
 
+def test_the_wheel_has_its_license_and_those_of_the_linked_code(wheel):
+    licenses = {Path(name).name for name in wheel.namelist() if ".dist-info/licenses/" in name}
+    assert licenses == {"LICENSE", "NOTICE", "THIRD-PARTY-NOTICES"}
+
+
 def test_wheel_declares_entry_points_for_the_commands_and_the_plugin(wheel):
     entry_points = next(name for name in wheel.namelist() if name.endswith("entry_points.txt"))
     text = wheel.read(entry_points).decode()
