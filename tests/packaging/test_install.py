@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -73,6 +74,30 @@ def test_source_archive_contains_every_crate_and_no_build_artifacts(archive):
     assert crates <= names
     assert {"Cargo.lock", "LICENSE", "NOTICE", "THIRD-PARTY-NOTICES", "README.md", ".ci/check-tools"} <= names
     assert not [name for name in names if name.startswith(("target/", ".venv/")) or name.endswith(".so")]
+
+
+@pytest.mark.extended(reason="builds the source archive")
+def test_unpacked_source_archive_builds_the_same_archive_without_a_git_checkout(archive, tmp_path):
+    subprocess.run(["tar", "-xf", archive, "--strip-components=1"], cwd=tmp_path, check=True)
+    (tmp_path / "python" / "chronik" / "_chronik.abi3.so").touch()
+    command = [sys.executable, "-c", "import build_backend; build_backend.build_sdist('dist')"]
+    environment = os.environ | {"PYTHONPATH": "packaging", "PATH": f"{BIN}{os.pathsep}{os.environ['PATH']}"}
+    result = subprocess.run(command, env=environment, cwd=tmp_path, capture_output=True, text=True, check=False)
+    assert result.returncode == 0, result.stderr
+    with tarfile.open(archive) as first, tarfile.open(tmp_path / "dist" / archive.name) as second:
+        assert sorted(second.getnames()) == sorted(first.getnames())
+    assert not (tmp_path / ".git").exists()
+
+
+def test_uv_watches_every_source_of_the_wheel_and_no_build_output():
+    patterns = re.findall(r'{ file = "(.+)" }', (ROOT / "pyproject.toml").read_text())
+    watched = {path for pattern in patterns for path in ROOT.glob(pattern)}
+    package = {
+        path for path in (ROOT / "python").rglob("[!.]*") if path.is_file() and path.parent.name != "__pycache__"
+    }
+    assert watched & package == {path for path in package if path.suffix not in (".pyd", ".so")}
+    manifests = {crate / "Cargo.toml" for crate in rust_crates() if not crate.is_relative_to(ROOT / "rust" / "dev")}
+    assert manifests | {ROOT / "Cargo.toml", ROOT / "Cargo.lock", ROOT / "pyproject.toml"} <= watched
 
 
 @pytest.mark.timeout(BUILD_TIMEOUT_SECONDS)
