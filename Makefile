@@ -185,8 +185,21 @@ wheel: venv crates ## build the optimized wheel into target/wheels, as pip would
 	  $(WITHOUT_WARNING)
 
 .PHONY: release
-release: ## build the source archive and the wheels that this machine supports into dist/; RELEASE="sdist manylinux-x86_64"
+release: ## build the source archive, wheels and static servers that this machine supports into dist/; RELEASE="sdist manylinux-x86_64"
 	@PYTHON="$(PYTHON)" bash .ci/release $(RELEASE)
+
+UV_VENV := target/uv-venv
+
+.PHONY: check-install
+check-install: $(UV_VENV)/.ready $(if $(PACKAGES),,wheel) ## run the README's tests from the wheel and from a git URL, with pip and with uv; PACKAGES="dist/*.whl"
+	for package in $(or $(PACKAGES),$(WHEELS)/*.whl "git+file://$(CURDIR)"); do \
+	  PATH="$$PATH:$(CURDIR)/$(UV_VENV)/bin" INSTALLERS="pip uv" bash .ci/check-package "$$package" $(PYTHON) || exit; \
+	done
+
+$(UV_VENV)/.ready:
+	$(PYTHON) -m venv $(UV_VENV)
+	$(UV_VENV)/bin/python -m pip install --quiet uv==0.12.21 || $(NO_PACKAGES)
+	touch $@
 
 .PHONY: server
 server: venv ## build the static binary target/server/chronik-server; SERVER_TARGET=aarch64

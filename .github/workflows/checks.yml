@@ -6,6 +6,8 @@ on:
     branches: [main]
   pull_request:
   workflow_dispatch:
+  # release.yml publishes only after these checks.
+  workflow_call:
 
 permissions:
   contents: read

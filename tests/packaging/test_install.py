@@ -55,13 +55,15 @@ def build_variables(tmp_path: Path) -> Iterator[dict[str, str]]:
 
 
 def check_package(source: str, variables: dict[str, str]) -> str:
-    """Installs `source` and runs the demo with `.ci/check-package`, and returns the output.
+    """Installs `source`, runs the README's examples and the demo with `.ci/check-package`, and returns the output.
 
     The same script checks every wheel of a release.
     """
     command = ["bash", str(ROOT / ".ci" / "check-package"), source, sys.executable]
-    result = subprocess.run(command, env=os.environ | variables, capture_output=True, text=True, check=False)
+    environment = {name: value for name, value in os.environ.items() if not name.startswith(("CHRONIK_", "PYTEST_"))}
+    result = subprocess.run(command, env=environment | variables, capture_output=True, text=True, check=False)
     assert result.returncode == 0, result.stdout + result.stderr
+    assert "1 passed" in result.stdout
     return result.stdout
 
 

@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 import yaml
 
+import chronik
 from tests.support.paths import ROOT
 
 RUST_ACTION = "./.github/actions/rust"
@@ -23,8 +24,9 @@ def jobs(workflow: str) -> dict[str, Any]:
     [
         (r"(?:RUST_VERSION: | rust:)([\d.]+)", [f"{RUST_ACTION}/action.yml", "packaging/Dockerfile"]),
         (r"(?:ZIGLANG_VERSION=|ziglang==)([\d.]+)", [".ci/release", "Makefile", "packaging/Dockerfile"]),
+        (r"(?:ZIGBUILD_VERSION=|cargo-zigbuild==)([\d.]+)", [".ci/release", "Makefile", "packaging/Dockerfile"]),
     ],
-    ids=["rust", "zig"],
+    ids=["rust", "zig", "cargo-zigbuild"],
 )
 def test_all_builds_pin_the_same_version_of_a_tool(pattern: str, files: list[str]):
     versions = {file: re.findall(pattern, (ROOT / file).read_text()) for file in files}
@@ -40,6 +42,26 @@ def test_every_job_that_compiles_installs_the_pinned_toolchain(workflow: str):
     compiling = [name for name in actions if any(action.startswith("actions/setup-python") for action in actions[name])]
     assert compiling
     assert [name for name in compiling if RUST_ACTION not in actions[name]] == []
+
+
+def release(*arguments: str) -> subprocess.CompletedProcess[str]:
+    return subprocess.run(["bash", ROOT / ".ci" / "release", *arguments], capture_output=True, text=True, check=False)
+
+
+def test_the_workflow_builds_every_artifact_and_publishes_only_after_all_other_jobs():
+    workflow = jobs("release.yml")
+    assert [name for name in release("--list").stdout.split() if name not in str(workflow)] == []
+    assert workflow["checks"]["uses"] == "./.github/workflows/checks.yml"
+    assert workflow["checks"]["needs"] == "version"
+    assert set(workflow["publish"]["needs"]) == set(workflow) - {"version", "publish", "publish-server"}
+    assert workflow["publish-server"]["needs"] == "publish"
+
+
+def test_a_tag_must_match_the_version():
+    assert release("--check-tag", f"v{chronik.__version__}").returncode == 0
+    rejected = release("--check-tag", f"v{chronik.__version__}1")
+    assert rejected.returncode == 1
+    assert rejected.stderr.endswith(f"expected v{chronik.__version__}\n")
 
 
 @pytest.mark.parametrize(
