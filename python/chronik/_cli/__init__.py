@@ -4,5 +4,5 @@
 brokers through the Kafka client in ``_kafka``, which ``properties`` configures, and print through ``terminal``.
 
 This package may import ``_common``, ``_cluster.base``, ``_cluster.launch``, the limits in ``_cluster.options``,
-``_kafka``, ``_formats`` and the public modules. Only ``chronik.cli`` imports it.
+``_compare``, ``_kafka``, ``_formats`` and the public modules. Only ``chronik.cli`` imports it.
 """

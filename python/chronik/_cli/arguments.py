@@ -10,13 +10,15 @@ from .. import _chronik
 from .._cluster.launch import ADDRESS_VARIABLE, REGISTRY_VARIABLE
 from .._cluster.options import NODES_MAX
 from .._common.suggestions import did_you_mean
+from .._compare.inventory import PARTS
 from .._explore.limits import RUNS_DEFAULT, RUNS_MAX
 from .._formats import times
 from .._formats.records import FORMATS
 from .._kafka.client.brokers import Brokers
 from .._schemas.registry import LEVELS, Registry
 from ..schema import FORMATS as SCHEMA_FORMATS
-from . import cluster, configs, elections, groups, limits, parsing, schema_transfer, schemas, topics
+from . import acls, cluster, configs, elections, groups, limits, parsing, schema_transfer, schemas, topics
+from .compare import compare
 from .completion import SCRIPTS
 from .consume import ISOLATION_LEVELS, consume
 from .control import CONTROL_VARIABLE
@@ -45,6 +47,7 @@ def build_parser() -> Parser:
     )
     _add_groups_actions(top.add_child("groups", "show the members and lag of consumer groups, or reset their offsets"))
     _add_configs_actions(top.add_child("configs", "show and change the settings of topics, groups and brokers"))
+    _add_acls_actions(top.add_child("acls", "list ACLs, or copy them to another cluster"))
     _add_schemas_actions(top.add_child("schemas", "list, register, check, delete, export and import schemas"))
     _add_cluster_options(top.add_child("cluster", "run a cluster until Ctrl-C; with -b, describe a running one"))
     _add_run_options(top.add_child("run", "run a command, such as a test suite, against a temporary cluster"))
@@ -341,6 +344,12 @@ def _add_configs_actions(command: Parser) -> None:
         add("--cluster", action="store_true", help="default settings of all brokers")
 
 
+def _add_acls_actions(command: Parser) -> None:
+    _add_list_action(command, acls.list_all, "list ACLs")
+    add = _add_client_command(command, "import", acls.import_, "add the ACLs of a file").add_argument
+    add("file", metavar="FILE", help="the output of `chronik acls --json`; - means standard input")
+
+
 def _add_schemas_actions(command: Parser) -> None:
     number = int_in_range(1)
     command.default_action = action = _add_registry_action(command, "list", schemas.list_all, "list subjects")
@@ -484,6 +493,39 @@ def _add_cluster_options(command: Parser) -> None:
     add("--dry-run", action="store_true", help="print the plan and change nothing")
     add("--exclude", type=parsing.parse_int_list, default=[], metavar="NODES", help="leave no replicas on these nodes")
     add("-y", "--yes", action="store_true", help="do not ask for confirmation")
+
+    description = "list what differs from another cluster, and exit with 1 if anything does"
+    _add_compare_options(_add_client_command(command, "compare", compare, description))
+
+
+def _add_compare_options(command: Parser) -> None:
+    command.epilog = """The common options select the source. Either cluster may be chronik or Apache Kafka.
+In a PATTERN, * stands for any text. Options with a PATTERN or a PART are repeatable."""
+    add = command.add_argument
+    add("--target", metavar="HOST:PORT", help="brokers of the other cluster")
+    add("--target-config", metavar="FILE", help="file of the target's TLS and SASL properties")
+    add(
+        "--target-property",
+        dest="target_properties",
+        action="append",
+        default=[],
+        metavar="NAME=VALUE",
+        help="client property that overrides that file; repeatable",
+    )
+    add("--only", action="append", choices=PARTS, metavar="PART", help=f"compare only this part: {', '.join(PARTS)}")
+    add(
+        "--records",
+        action="store_true",
+        help="also compare the last record of each partition, and count lag in records",
+    )
+    for flag, dest, text in (
+        ("--topic", "topics", "compare only these topics"),
+        ("--exclude-topic", "excluded_topics", "leave out these topics"),
+        ("--group", "groups", "compare only these groups"),
+        ("--exclude-group", "excluded_groups", "leave out these groups"),
+        ("--exclude-setting", "excluded_settings", "leave out these topic and broker settings"),
+    ):
+        add(flag, dest=dest, action="append", default=[], metavar="PATTERN", help=text)
 
 
 def _add_run_options(command: Parser) -> None:

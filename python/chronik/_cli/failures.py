@@ -17,6 +17,7 @@ _REMEDIES = {
     "MESSAGE_TOO_LARGE": "raise max.message.bytes of the topic with `chronik configs set`",
     "NON_EMPTY_GROUP": _HAS_MEMBERS,
     "SASL_AUTHENTICATION_FAILED": "check the credentials and sasl.mechanism",
+    "SECURITY_DISABLED": "set authorizer.class.name on the brokers",
     "TOPIC_ALREADY_EXISTS": "choose another name, or use --if-not-exists",
     "TOPIC_AUTHORIZATION_FAILED": _NOT_AUTHORIZED,
     "UNKNOWN_MEMBER_ID": _HAS_MEMBERS,

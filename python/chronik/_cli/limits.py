@@ -26,6 +26,11 @@ TRANSFER_REQUESTS_MAX = 64
 # The interval between their progress messages if standard error is not a terminal.
 TRANSFER_NOTICE_SECONDS = 5.0
 
+# `chronik cluster compare` prints one line for a setting that differs in the same way in more topics than this.
+COMPARE_TOPICS_NAMED_MAX = 3
+# The size of the largest file that `chronik acls import` reads.
+ACL_FILE_BYTES_MAX = 64 << 20
+
 HTTP_BODY_BYTES_MAX = 1 << 20
 REGISTRY_BODY_BYTES_MAX = 64 << 20
 # How long `consume` reports the same error for a schema that it could not fetch, before it requests the schema again.

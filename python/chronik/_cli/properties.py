@@ -33,13 +33,24 @@ def load_settings(options: argparse.Namespace) -> Settings:
     return Settings(properties, options.timeout, HINTS)
 
 
-def _parse_property(text: str) -> tuple[str, str]:
+def load_target_settings(options: argparse.Namespace) -> Settings:
+    """Returns the client settings for a second cluster, which never receives the credentials of the first."""
+    properties = _read_properties(options.target_config) if options.target_config else []
+    properties += (_parse_property(text, "--target-property") for text in options.target_properties)
+    if options.target is not None:
+        properties.append(("bootstrap.servers", options.target))
+    if not any(name in ("bootstrap.servers", "metadata.broker.list") for name, _ in properties):
+        raise UsageError("the target has no address; pass --target, or a --target-config file with bootstrap.servers")
+    return Settings(properties, options.timeout, HINTS._replace(servers_option="--target"))
+
+
+def _parse_property(text: str, option: str = "-X") -> tuple[str, str]:
     name, equals, value = text.partition("=")
     if name in _CONSOLE_PROPERTIES:
         raise UsageError(f"{name} is a property of Kafka's console scripts; use --key-separator, --json or --verbose")
     if not equals or name not in PROPERTIES:
         (nearest,) = difflib.get_close_matches(name, PROPERTIES, 1, 0)
-        raise UsageError(f"-X expects a known property and a value; did you mean {nearest}=VALUE?")
+        raise UsageError(f"{option} expects a known property and a value; did you mean {nearest}=VALUE?")
     return name, value
 
 

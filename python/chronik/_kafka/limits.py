@@ -16,6 +16,8 @@ METADATA_REFRESH_SECONDS = 5.0
 BATCH_BYTES = 512 << 10
 # How many bytes a producer buffers before it flushes.
 PENDING_BYTES_MAX = 2 << 20
+# The maximum number of ACLs in one CreateAcls request.
+ACLS_PER_REQUEST = 500
 FETCH_WAIT_MS = 500
 FETCH_BYTES = 8 << 20
 FETCH_PARTITION_BYTES = 1 << 20

@@ -92,7 +92,7 @@ class TopicReader(Fetcher):
                 records = batch.records
                 if excluded := earlier.excluded.get(batch.partition):
                     records = [record for record in records if record.offset not in excluded]
-                self.records.setdefault(batch.partition, []).extend(records)
+                self._keep(batch.partition, records)
         return True
 
     def wait_for_more(self, seconds: float) -> None:
@@ -105,6 +105,9 @@ class TopicReader(Fetcher):
             leader: self._request(partitions, 1, round(seconds * 1000)) for leader, partitions in self._leaders.items()
         }
         self._brokers.wait_for_any("Fetch", fetches, seconds + limits.BEST_EFFORT_SECONDS)
+
+    def _keep(self, partition_id: int, records: list[Record]) -> None:
+        self.records.setdefault(partition_id, []).extend(records)
 
     def _list_end_offsets(self) -> dict[int, int]:
         """Returns the end offsets from ListOffsets, or an empty dict if those in Fetch responses can be trusted.

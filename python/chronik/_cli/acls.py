@@ -1,0 +1,68 @@
+"""``chronik acls``: lists the ACLs of a cluster, and adds such a list to another cluster."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import sys
+from argparse import Namespace
+
+from .._kafka.client.acls import NAMES, AclEntry, create_acls, read_acls
+from .._kafka.client.brokers import Brokers
+from ..errors import ChronikError
+from . import limits
+from .terminal import format_count, format_size, format_table, print_result
+
+_EXPECTED = "expected the output of `chronik acls --json`"
+
+
+def list_all(brokers: Brokers, options: Namespace) -> None:
+    """Prints the ACLs whose principal or resource name contains the search text."""
+    rows = [
+        entry._asdict()
+        for entry in read_acls(brokers)
+        if options.search in entry.principal or options.search in entry.resource_name
+    ]
+    columns = ("principal", "permission", "operation", "resource_type", "resource_name", "pattern_type", "host")
+    print_result(options.json, rows, format_table(rows, *columns))
+
+
+def import_(brokers: Brokers, options: Namespace) -> None:
+    """Creates the ACLs of a file that the cluster lacks. The whole file is validated first."""
+    entries = _read_file(options.file)
+    # Denials come first, so that an interrupted import never allows more than the file does.
+    missing = sorted(entries.difference(read_acls(brokers)), key=lambda entry: (entry.permission != "DENY", entry))
+    create_acls(brokers, missing)
+    counts = {"created": len(missing), "existing": len(entries) - len(missing)}
+    print_result(options.json, counts, [f"created {format_count(len(missing), 'ACL')}; {counts['existing']:,} existed"])
+
+
+def _read_file(path: str) -> set[AclEntry]:
+    name = "the input" if path == "-" else path
+    try:
+        with contextlib.nullcontext(sys.stdin.buffer) if path == "-" else open(path, "rb") as file:
+            data = file.read(limits.ACL_FILE_BYTES_MAX + 1)
+    except OSError as error:
+        raise ChronikError(f"cannot read {name}: {error.strerror}; check the path") from None
+    if len(data) > limits.ACL_FILE_BYTES_MAX:
+        raise ChronikError(f"{name} is larger than {format_size(limits.ACL_FILE_BYTES_MAX)}; split it")
+    try:
+        rows = json.loads(data)
+    except (ValueError, RecursionError) as error:
+        raise ChronikError(f"{name} is not valid JSON: {error}; {_EXPECTED}") from None
+    if not isinstance(rows, list):
+        raise ChronikError(f"{name} is not a JSON array; {_EXPECTED}")
+    return {_parse_entry(row, f"{name}, entry {number}") for number, row in enumerate(rows, start=1)}
+
+
+def _parse_entry(row: object, origin: str) -> AclEntry:
+    if not isinstance(row, dict):
+        raise ChronikError(f"{origin} is not a JSON object; {_EXPECTED}")
+    for field in AclEntry._fields:
+        if not isinstance(value := row.get(field), str):
+            raise ChronikError(f"{origin} has no text for {field}; {_EXPECTED}")
+        if field in NAMES and value not in NAMES[field].values():
+            raise ChronikError(
+                f"{origin} has the {field} {value!r}; expected one of {', '.join(NAMES[field].values())}"
+            )
+    return AclEntry(*(row[field] for field in AclEntry._fields))

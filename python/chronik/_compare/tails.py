@@ -1,0 +1,33 @@
+"""Reads the last offsets of partitions, to find their last record and to count the records after an offset."""
+
+from __future__ import annotations
+
+import bisect
+import hashlib
+from collections.abc import Mapping
+
+from .._kafka.client.brokers import Brokers
+from .._kafka.client.reader import TopicReader
+from ..record import Record
+from .inventory import LastRecord
+
+
+class Tails(TopicReader):
+    """Reads a topic from the offsets in ``starts``, and keeps only the offsets of its committed records."""
+
+    def __init__(self, brokers: Brokers, topic: str, starts: Mapping[int, int]) -> None:
+        """``starts`` needs an offset for every partition."""
+        super().__init__(brokers, topic, starts=starts)
+        self.last: dict[int, LastRecord] = {}
+        self._offsets: dict[int, list[int]] = {}
+
+    def count_from(self, partition_id: int, offset: int) -> int:
+        """Returns the number of records at or after an offset, which must not precede the partition's start."""
+        offsets = self._offsets.get(partition_id, [])
+        return len(offsets) - bisect.bisect_left(offsets, offset)
+
+    def _keep(self, partition_id: int, records: list[Record]) -> None:
+        self._offsets.setdefault(partition_id, []).extend(record.offset for record in records)
+        last = records[-1]
+        digest = hashlib.sha256(ascii((last.key, last.value, last.headers)).encode()).hexdigest()
+        self.last[partition_id] = LastRecord(last.timestamp_ms, digest[:12])
