@@ -132,6 +132,10 @@ chaos: install ## inject faults into three server processes, in five two-minute 
 upgrade-test: install ## test a rolling upgrade from each earlier release and a rollback under load; UPGRADE_ARGS="--old PATH" uses a given binary
 	$(BIN)/python -m tests.tools.upgrade $(UPGRADE_ARGS)
 
+.PHONY: migration-test
+migration-test: install ## follow the migration guide from Apache Kafka to chronik and back, with MirrorMaker 2
+	$(BIN)/python -m tests.tools.migration
+
 .PHONY: compat
 compat: install clients ## test every client library, three upstream test suites, Debezium, Flink and Spark; COMPAT_ARGS="--only flink"
 	$(BIN)/python -m tests.tools.compat $(COMPAT_ARGS)

@@ -56,6 +56,7 @@ nav:
       - operating/deploy.md
       - operating/kubernetes.md
       - operating/security.md
+      - operating/migrate-from-kafka.md
       - operating/schema-registry.md
       - operating/monitoring.md
       - operating/slow-parts.md

@@ -10,7 +10,7 @@
   `--check`. Others are compared with their `--help` output, the Makefile, the package extras, the pinned requirements
   or the crate names. For `docker` and `sudo`, only the named files and the flags passed to the server are checked.
 - The single servers of the README and the guides are started on free ports. `test_runbooks.py` runs the procedures
-  that work on a cluster.
+  that work on a cluster, and `make migration-test` runs the migration guide.
 - Guarantees must name existing tests, quoted log lines must occur in the sources, and
   docs/reference/chronik-server.md must list every flag and environment variable.
 """
@@ -31,9 +31,19 @@ from pathlib import Path
 import pytest
 from confluent_kafka.admin import AdminClient
 
+from chronik._cli import arguments
 from chronik.testing import wait_for
+from tests.support.cli import shared_parser
 from tests.support.environments import NESTED_PYTEST
-from tests.support.markdown import Block, code_blocks, framework_blocks, page_name, procedure_blocks, prose
+from tests.support.markdown import (
+    Block,
+    code_blocks,
+    framework_blocks,
+    migration_blocks,
+    page_name,
+    procedure_blocks,
+    prose,
+)
 from tests.support.paths import DOCS, ROOT, rust_crates
 from tests.support.ports import free_ports, is_listening
 from tests.support.tiers import slow
@@ -53,6 +63,7 @@ BLOCKS = [block for page in PAGES for block in code_blocks(page)]
 CHECKED_ELSEWHERE = {
     *framework_blocks(),
     *procedure_blocks(),
+    *migration_blocks(),
     *(block for block in BLOCKS if block.page.parent.name == "python"),
     *(block for block in BLOCKS if block.page.name == "other-languages.md" and block.language in ("java", "go", "js")),
 }
@@ -266,6 +277,15 @@ def test_commands_in_the_text_exist_with_their_flags(page: Path):
     for code in inline_code(prose(page)):
         if code.partition(" ")[0] in CHECKS and " " in code:
             check_command(code)
+
+
+def test_the_commands_of_the_migration_guide_parse():
+    scripts = "".join(block.text for block in migration_blocks() if block.language == "sh").replace("\\\n", "")
+    lines = re.findall(r"^ *(?:until )?(?:chronik |(?=compare ))([^;>\n]+)", scripts, re.MULTILINE)
+    assert len(lines) > 10
+    for line in lines:
+        words = shlex.split(line.replace('"$@"', ""))
+        arguments.parse(shared_parser(), ["cluster", *words] if words[0] == "compare" else words)
 
 
 def check_pytest_configuration(text: str, folder: Path) -> None:

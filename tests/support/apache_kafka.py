@@ -17,6 +17,12 @@ from tests.support.servers import Server, Servers, free_node_ports
 
 VERSION = "4.3.1"
 JARS = ROOT / "target" / "apache-kafka" / VERSION
+MIRROR_MAKER_JARS = JARS.with_name(f"{VERSION}-mirror-maker")
+# The artifacts of `org.apache.kafka` that each folder has, with their dependencies.
+ARTIFACTS = {
+    JARS: ("kafka_2.13", "kafka-tools"),
+    MIRROR_MAKER_JARS: ("kafka_2.13", "kafka-tools", "connect-runtime", "connect-mirror"),
+}
 # Long enough for a download, and for a start after `kill -9`, at which a broker reads all of its unsynced data.
 TIMEOUT_SECONDS = 900.0
 CLUSTER_ID = "MkU3OEVBNTcwNTJENDM2Qk"
@@ -27,11 +33,13 @@ LOG_LEVELS = (
     "-Dorg.slf4j.simpleLogger.log.kafka.server.KafkaRaftServer=info",  # logs READY_TEXT
 )
 READY_TEXT = "Kafka Server started"
-POM = f"""<project xmlns="http://maven.apache.org/POM/4.0.0">
+DEPENDENCY = (
+    "<dependency><groupId>org.apache.kafka</groupId><artifactId>{}</artifactId><version>{}</version></dependency>"
+)
+POM = """<project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion><groupId>chronik</groupId><artifactId>kafka</artifactId><version>1</version>
   <dependencies>
-    <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka_2.13</artifactId><version>{VERSION}</version></dependency>
-    <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-tools</artifactId><version>{VERSION}</version></dependency>
+    {}
     <dependency><groupId>org.slf4j</groupId><artifactId>slf4j-simple</artifactId><version>1.7.36</version></dependency>
   </dependencies>
 </project>
@@ -43,11 +51,11 @@ def missing_tool() -> str | None:
     return next((tool for tool in ("java", "mvn") if shutil.which(tool) is None), None)
 
 
-def java(*arguments: str, heap: str = HEAP) -> list[str]:
+def java(*arguments: str, heap: str = HEAP, jars: Path = JARS) -> list[str]:
     """Returns the command that runs a Java class with Apache Kafka on the class path. Downloads Kafka if necessary."""
-    if not JARS.is_dir():
-        _download_jars()
-    return ["java", f"-Xmx{heap}", "-XX:+UseSerialGC", *LOG_LEVELS, "-cp", f"{JARS}/*", *arguments]
+    if not jars.is_dir():
+        _download_jars(jars)
+    return ["java", f"-Xmx{heap}", "-XX:+UseSerialGC", *LOG_LEVELS, "-cp", f"{jars}/*", *arguments]
 
 
 def single_kafka(data: Path, settings: Mapping[str, object] | None = None) -> Server:
@@ -115,12 +123,12 @@ def _format_node(id: int, data: Path, file: Path, settings: Mapping[str, object]
     )
 
 
-def _download_jars() -> None:
+def _download_jars(jars: Path) -> None:
     # The final rename ensures that an interrupted download is not mistaken for a complete one.
     download = JARS.with_name("download")
     shutil.rmtree(download, ignore_errors=True)
     download.mkdir(parents=True)
-    (download / "pom.xml").write_text(POM)
+    (download / "pom.xml").write_text(POM.format("".join(DEPENDENCY.format(name, VERSION) for name in ARTIFACTS[jars])))
     command = ("mvn", "--quiet", "--batch-mode", "dependency:copy-dependencies", "-DoutputDirectory=jars")
     subprocess.run(command, cwd=download, check=True, timeout=TIMEOUT_SECONDS, stdin=subprocess.DEVNULL)
-    (download / "jars").rename(JARS)
+    (download / "jars").rename(jars)

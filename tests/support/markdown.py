@@ -75,3 +75,8 @@ def procedure_blocks() -> list[Block]:
     guides = ("scaling.md", "restart-and-upgrade.md", "backup.md", "recovery.md")
     start = [block for block in code_blocks(DOCS / "operating/deploy.md") if block.heading == "Three nodes"]
     return start + [block for guide in guides for block in code_blocks(DOCS / "operating" / guide)]
+
+
+def migration_blocks() -> list[Block]:
+    """Returns the blocks of the migration guide, which `make migration-test` runs."""
+    return code_blocks(DOCS / "operating/migrate-from-kafka.md")

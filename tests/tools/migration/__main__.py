@@ -1,0 +1,26 @@
+"""The command line of the migration test."""
+
+from __future__ import annotations
+
+import shutil
+import sys
+import tempfile
+from pathlib import Path
+
+from tests.support import apache_kafka
+
+from .run import run
+
+
+def main() -> None:
+    if tool := apache_kafka.missing_tool():
+        sys.exit(f"missing: {tool}; install a JDK 17 or newer and Maven, with which this test downloads Apache Kafka")
+    folder = Path(tempfile.mkdtemp(prefix="chronik-migration-"))
+    print(f"the logs are in {folder}, which is kept after a failure", flush=True)
+    run(folder)
+    shutil.rmtree(folder)
+    print("passed: no record was lost, and the groups resumed, on chronik and back on Apache Kafka")
+
+
+if __name__ == "__main__":
+    main()
