@@ -59,10 +59,13 @@ fn add_partitions(
     let vacancies: Vec<NodeId> = topic.partitions.iter().take(1).flat_map(Assignment::vacancies).collect();
     let replicas = factor - vacancies.len();
     let mut partitions = match &request.assignments {
-        Some(manual_assignments) => build_manual_assignments(state, added, replicas, manual_assignments)?,
+        Some(manual_assignments) => {
+            let partitions = build_manual_assignments(state, added, replicas, manual_assignments)?;
+            check_partition_limit(state, added)?;
+            partitions
+        }
         None => assign_replicas(state, live, added, replicas)?,
     };
-    check_partition_limit(state, added)?;
     for assignment in &mut partitions {
         vacancies.iter().for_each(|node| assignment.record_displaced_replica(*node, None));
     }
@@ -100,6 +103,8 @@ fn assign_replicas(
     let placement = build_placement(state, live);
     let requested_factor = i16::try_from(replicas).unwrap_or(i16::MAX);
     let replicas = resolve_replication_factor(requested_factor, requested_factor, placement.broker_count())?;
+    // Check before assigning, because a small request can ask for millions of partitions.
+    check_partition_limit(state, added)?;
     let cursors = (0..added).map(|partition| state.cursor.wrapping_add(partition as u64));
     let assign =
         |cursor| Assignment::initial(placement.choose_replicas(cursor, replicas), &state.image.brokers);

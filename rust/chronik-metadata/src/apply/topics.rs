@@ -48,9 +48,10 @@ fn create_topic(
     let partitions = if topic.assignments.is_empty() {
         assign_replicas(state, topic, live, defaults)?
     } else {
-        build_manual_assignments(state, topic)?
+        let partitions = build_manual_assignments(state, topic)?;
+        check_cluster_limits(state, partitions.len())?;
+        partitions
     };
-    check_cluster_limits(state, partitions.len())?;
 
     // A manual assignment also advances the round-robin cursor, which counts all created partitions.
     state.cursor = state.cursor.wrapping_add(partitions.len() as u64);
@@ -169,6 +170,8 @@ fn assign_replicas(
         placement.broker_count(),
     )?;
     let partitions = resolve_partition_count(topic.partitions, defaults.partitions)?;
+    // Check before assigning, because a small request can ask for millions of partitions.
+    check_cluster_limits(state, partitions)?;
     let cursors = (0..partitions).map(|partition| state.cursor.wrapping_add(partition as u64));
     Ok(cursors
         .map(|cursor| Assignment::initial(placement.choose_replicas(cursor, replicas), &state.image.brokers))
