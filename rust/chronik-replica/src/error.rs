@@ -4,6 +4,11 @@
 use chronik_wire::codec::DecodeError;
 use chronik_wire::types::{NodeId, Offset, PartitionKey};
 
+/// Names a leader in a message for clients.
+pub(crate) fn leader_name(leader: &Option<NodeId>) -> String {
+    leader.map_or_else(|| "unknown".to_owned(), |node| format!("node {node}"))
+}
+
 /// An error from creating, inspecting or managing a replica.
 #[derive(Debug, thiserror::Error)]
 pub enum ReplicaError {
@@ -20,7 +25,7 @@ pub enum ReplicaError {
     #[error("partition {key:?} stopped on this node: {reason}; restart the node after checking its disk")]
     Stopped { key: PartitionKey, reason: String },
     /// The operation requires the leader.
-    #[error("this node is not the leader of partition {key:?}; the leader is {leader:?}")]
+    #[error("this node is not the leader of partition {key:?}; the leader is {}", leader_name(.leader))]
     NotLeader { key: PartitionKey, leader: Option<NodeId> },
     /// The target of a leadership transfer is not a voter, or its disk has not been admitted.
     #[error("node {node} is not a voter of partition {key:?}; choose one of its replicas")]
@@ -95,7 +100,7 @@ impl ReplicaError {
 pub enum AppendError {
     /// The batch is definitely not committed: this replica does not lead or is transferring its leadership,
     /// the batch was still queued at its deadline, or a new leader has overwritten its entry.
-    #[error("not the leader; the leader is {hint:?}")]
+    #[error("not the leader; the leader is {}", leader_name(.hint))]
     NotLeader {
         /// The leader, if one is known.
         hint: Option<NodeId>,

@@ -126,25 +126,29 @@ pub struct GatePass {
 
 /// Why a request did not pass the read gate. The error codes named here are those of a recent Fetch version;
 /// the broker chooses the code per API.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum GateErrorKind {
     /// The leader's response did not arrive in time although a leader is known, or this replica did not apply
     /// the index in time, or the gate is full. The client should retry at this replica
     /// (OFFSET_NOT_AVAILABLE).
+    #[error("the replica has not caught up with its leader")]
     Behind,
     /// No leader was known at the deadline. The client should refresh its metadata (NOT_LEADER_OR_FOLLOWER).
+    #[error("there is no leader")]
     NoLeader,
     /// The replica is not hosted here, has left its group, or was removed while the request waited
     /// (NOT_LEADER_OR_FOLLOWER).
+    #[error("the replica is not on this node")]
     Removed,
     /// The replica has stopped or could not be opened, or its log conflicts with the leader's
     /// (KAFKA_STORAGE_ERROR).
+    #[error("the replica has stopped")]
     Stopped,
 }
 
 /// The error of a request that did not pass the read gate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("cannot confirm that the read is up to date: {kind:?}; last known leader: {leader:?}")]
+#[error("cannot confirm that the read is up to date: {kind}; last known leader: {}", crate::error::leader_name(.leader))]
 pub struct GateError {
     pub kind: GateErrorKind,
     /// The leader that this replica currently knows, if any.

@@ -170,7 +170,7 @@ impl ControllerClient {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum MetadataGateError {
     /// The local metadata replica failed the read.
-    #[error("the metadata of the cluster cannot be confirmed: {:?}", .0.kind)]
+    #[error("the metadata of the cluster cannot be confirmed: {}", .0.kind)]
     Rejected(GateError),
     /// The node is stopping.
     #[error("the node is stopping")]
