@@ -35,17 +35,19 @@ impl Growth {
     ) -> Result<(), StateFull> {
         let limit = self.size_limit(state_bytes_max);
         let fits = added == 0 || bytes + added <= limit || is_injected(Mutant::StateUnbounded);
-        if fits { Ok(()) } else { Err(StateFull { bytes, added, limit }) }
+        if fits { Ok(()) } else { Err(StateFull { unit: "bytes", used: bytes, added, limit }) }
     }
 }
 
 /// A request was rejected because the state would have exceeded its limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StateFull {
-    /// The current size of the state, in bytes.
-    pub bytes: usize,
-    /// The number of bytes that the request would have added.
+    /// What the other fields count: bytes, or transactional ids.
+    pub unit: &'static str,
+    /// The current size of the state.
+    pub used: usize,
+    /// How much the request would have added.
     pub added: usize,
-    /// The limit that applied to the request, in bytes.
+    /// The limit that applied to the request.
     pub limit: usize,
 }

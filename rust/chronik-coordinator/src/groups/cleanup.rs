@@ -61,7 +61,8 @@ fn next_expiry_check_ms(config: &GroupsConfig, now_ms: i64) -> i64 {
 /// Deletes the offsets and share group state of topics that are in `before` but not in the current image.
 pub(crate) fn purge_deleted_topics(ctx: &mut Context<'_>, before: &MetaImage) {
     let current = &ctx.config.topics;
-    let mut records = offsets::deleted_topic_tombstones(ctx.state, before, current);
+    let mut records =
+        offsets::deleted_topic_tombstones(ctx.state, before, current, ctx.config.stores_topic_ids);
     records.extend(share::records_for_deleted_topics(ctx.state, |topic| {
         before.topic_by_id(topic).is_some() && current.topic_by_id(topic).is_none()
     }));

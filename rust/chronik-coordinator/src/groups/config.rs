@@ -23,6 +23,8 @@ pub struct GroupsConfig {
     /// For a cluster opened from a snapshot file, the wall-clock time at which it was opened. The age of an
     /// offset is measured from this time at the earliest.
     pub ages_from_ms: Option<i64>,
+    /// Whether a committed offset records the id of its topic, which requires version 4 of the record.
+    pub stores_topic_ids: bool,
     /// Settings for classic groups.
     pub classic: ClassicConfig,
     /// Settings for consumer groups (KIP-848).
@@ -151,6 +153,7 @@ impl GroupsConfig {
             offsets_retention_check_interval_ms: source.number("offsets.retention.check.interval.ms").max(1),
             state_bytes_max: crate::limits::STATE_BYTES_MAX,
             ages_from_ms: None,
+            stores_topic_ids: true,
             classic: ClassicConfig {
                 session_timeout_ms_min: read_i32(&source, "group.min.session.timeout.ms"),
                 session_timeout_ms_max: read_i32(&source, "group.max.session.timeout.ms"),

@@ -79,7 +79,7 @@ impl RegistryCoordinator {
             self.state_full = Some(full);
             let message = format!(
                 "The registry is full: it holds {} bytes, the request adds {}, and the limit is {}.",
-                full.bytes, full.added, full.limit
+                full.used, full.added, full.limit
             );
             RegistryError::new(code::TOO_LARGE, message).with_advice("Delete unused subjects permanently.")
         })

@@ -99,9 +99,7 @@ impl TransactionCoordinator {
         timeout_ms: i32,
         inputs: Inputs,
     ) -> TransactionOutput {
-        if self.state().len() >= limits::TRANSACTIONAL_IDS_MAX
-            || !self.has_capacity_for(&id, &Partitions::new())
-        {
+        if !self.has_capacity_for_another_id() || !self.has_capacity_for(&id, &Partitions::new()) {
             return Output::from_reply(request_id, init_error_reply(ErrorCode::POLICY_VIOLATION));
         }
         match fresh_producer_id {

@@ -67,6 +67,14 @@ impl TransactionCoordinator {
         self.rejection.is_none()
     }
 
+    /// Whether the number of transactional IDs is below its limit. A rejection is stored as in `has_capacity_for`.
+    pub(super) fn has_capacity_for_another_id(&mut self) -> bool {
+        let (used, limit) = (self.state.len(), super::limits::TRANSACTIONAL_IDS_MAX);
+        self.rejection =
+            (used >= limit).then_some(StateFull { unit: "transactional ids", used, added: 1, limit });
+        self.rejection.is_none()
+    }
+
     /// Makes `next` the state of a transactional ID, updates its timer, and returns the record to append.
     pub(super) fn write_transition(
         &mut self,

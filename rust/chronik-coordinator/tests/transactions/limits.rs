@@ -85,6 +85,7 @@ fn init_producer(machine: &mut TransactionCoordinator, number: usize) -> Transac
 fn transactional_id_count_is_limited_and_expiry_frees_capacity() {
     let mut machine = coordinator_with_ids(TRANSACTIONAL_IDS_MAX);
     assert_eq!(error_code(init_producer(&mut machine, TRANSACTIONAL_IDS_MAX)), ErrorCode::POLICY_VIOLATION);
+    assert_eq!(machine.take_state_full_rejection().map(|full| full.limit), Some(TRANSACTIONAL_IDS_MAX));
     assert_eq!(error_code(init_producer(&mut machine, 0)), ErrorCode::NONE, "a known id is still accepted");
     let later = inputs_at(machine.next_deadline_ms().expect("expiry"));
     let output = machine.on_time(later);

@@ -20,6 +20,7 @@ use super::partition::CoordinatorPartitions;
 use super::topics::InternalTopic;
 use crate::state::config::BrokerConfig;
 use crate::state::coordinators::{ActiveCoordinators, NodeCoordinators};
+use crate::state::release::Release;
 
 /// A kind of coordinator that the broker can run.
 pub(crate) trait CoordinatorKind:
@@ -66,7 +67,9 @@ impl CoordinatorKind for Groups {
 
     fn build_config(config: &BrokerConfig, image: &Arc<MetaImage>) -> GroupsConfig {
         let configured = GroupsConfig::from_image(image, config.node, &config.broker_config);
-        GroupsConfig { ages_from_ms: config.ages_from_ms, ..configured }
+        // Monitors that were written for earlier releases cannot decode a record with a topic id.
+        let stores_topic_ids = Release::from_config(&config.broker_config) >= Release(4, 1);
+        GroupsConfig { ages_from_ms: config.ages_from_ms, stores_topic_ids, ..configured }
     }
 
     fn error_reply(request: &GroupRequest, error_code: ErrorCode) -> GroupReply {

@@ -324,12 +324,15 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
             tracing::warn!(
                 topic = K::TOPIC.name(),
                 partition = self.key.partition.0,
-                bytes = rejection.bytes,
+                unit = rejection.unit,
+                used = rejection.used,
                 added = rejection.added,
                 limit = rejection.limit,
                 "rejecting a request: the coordinator's state would exceed its size limit; {}",
                 match K::TOPIC {
                     InternalTopic::Schemas => "delete unused subjects permanently",
+                    InternalTopic::TransactionState =>
+                        "reuse transactional ids, or lower transactional.id.expiration.ms so that idle ones expire sooner",
                     _ => "delete unused groups and offsets, or shorten their retention",
                 }
             );

@@ -275,7 +275,7 @@ fn write_offset(
         metadata,
         commit_timestamp: ctx.inputs.wall_ms,
         expire_timestamp,
-        topic_id: if expires { TopicId::ZERO } else { commit.topic_id },
+        topic_id: if expires || !ctx.config.stores_topic_ids { TopicId::ZERO } else { commit.topic_id },
     };
     let record = GroupRecord::Offset {
         group: group.clone(),

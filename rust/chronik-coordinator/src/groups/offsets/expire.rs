@@ -139,11 +139,12 @@ pub(crate) fn offset_tombstone(group: &Arc<str>, key: &TopicPartition) -> GroupR
 
 /// Returns the tombstones for the offsets of topics that are in `before` but not in `current`. A topic that
 /// is in neither image is not considered deleted, because this node's metadata may be older than the
-/// committer's.
+/// committer's. Unless the coordinator `stores_topic_ids`, an offset belongs to the topic with its name.
 pub(crate) fn deleted_topic_tombstones(
     state: &GroupsState,
     before: &MetaImage,
     current: &MetaImage,
+    stores_topic_ids: bool,
 ) -> Vec<GroupRecord> {
     let is_deleted = |topic: TopicId| {
         topic != TopicId::ZERO && before.topic_by_id(topic).is_some() && current.topic_by_id(topic).is_none()
@@ -151,7 +152,13 @@ pub(crate) fn deleted_topic_tombstones(
     let mut records = Vec::new();
     for (name, group) in state.groups() {
         for (key, offset) in group.offsets.committed() {
-            if is_deleted(offset.topic_id) {
+            let topic_id = match offset.topic_id {
+                TopicId::ZERO if !stores_topic_ids => {
+                    before.topic(&key.0).map_or(TopicId::ZERO, |topic| topic.id)
+                }
+                topic_id => topic_id,
+            };
+            if is_deleted(topic_id) {
                 records.push(offset_tombstone(name, key));
             }
         }

@@ -439,3 +439,15 @@ fn scenarios_kill_their_mutants() {
         transactional_offsets_take_effect_only_at_commit_marker,
     );
 }
+
+#[test]
+fn offsets_without_topic_ids_are_deleted_with_their_topic() {
+    let mut broker =
+        TestBroker::with_config(GroupsConfig { stores_topic_ids: false, ..config_with_test_topics(&[]) });
+    assert_eq!(broker.commit(commit_request(0, 41)), ErrorCode::NONE);
+    broker.fail_over();
+    assert_eq!(broker.fetch_offset(0, false).0, 41);
+    broker.configure(GroupsConfig { topics: image_with_topics(&[("t", 9, 4)]), ..broker.config.clone() });
+    broker.advance_clock(1_000);
+    assert_eq!(broker.fetch_offset(0, false).0, -1, "the topic was deleted and created again");
+}
