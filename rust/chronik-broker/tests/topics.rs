@@ -174,6 +174,22 @@ fn defaults_come_from_the_brokers_configuration() {
 }
 
 #[test]
+fn replication_factor_two_is_rounded_up_if_the_cluster_has_three_nodes() {
+    let config = [("chronik.replication.factor.round.up", "true"), ("default.replication.factor", "2")];
+    let config = config.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
+    let options = Options { config, ..Options::default() };
+    for (nodes, rounded) in [(3, 3), (2, 2)] {
+        let mut cluster = TestCluster::start(nodes, &options);
+        for (name, replication_factor, expected) in
+            [("two", 2, rounded), ("default", -1, rounded), ("one", 1, 1)]
+        {
+            let topic = CreatableTopic { replication_factor, ..creatable_topic(name) };
+            assert_eq!(create_topic(&mut cluster, 1, topic).replication_factor, expected, "{name}");
+        }
+    }
+}
+
+#[test]
 fn dead_node_does_not_delay_topic_creation_or_lead_new_partitions() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.freeze(NodeId(2));

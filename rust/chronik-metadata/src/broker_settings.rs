@@ -25,6 +25,8 @@ pub struct BrokerSettings {
     /// The replication factor of a topic that is created without one. -1 means 3, or the number of brokers if
     /// there are fewer.
     pub default_replication_factor: i16,
+    /// Whether a new topic with replication factor 2 gets a third replica.
+    pub rounds_up_replication_factor: bool,
     /// The maximum size of the records in one Fetch response, in bytes.
     pub fetch_max_bytes: usize,
     /// The maximum number of cached fetch sessions (KIP-227).
@@ -98,6 +100,7 @@ impl BrokerSettings {
         BrokerSettings {
             auto_create_topics: boolean("auto.create.topics.enable"),
             delete_topics: boolean("delete.topic.enable"),
+            rounds_up_replication_factor: boolean("chronik.replication.factor.round.up"),
             num_partitions: number("num.partitions").and_then(|value| i32::try_from(value).ok()).unwrap_or(1),
             default_replication_factor: number("default.replication.factor")
                 .and_then(|value| i16::try_from(value).ok())

@@ -538,6 +538,18 @@ impl ConfigUpdate {
         };
         replaced.iter().map(|(name, _)| name.as_str()).chain(ops.iter().map(|op| op.name.as_str()))
     }
+
+    /// Returns the names of the settings to which the change gives a value.
+    pub fn assigned_names(&self) -> Vec<&str> {
+        match self {
+            ConfigUpdate::Replace(configs) => {
+                configs.iter().filter(|(_, value)| value.is_some()).map(|(name, _)| name.as_str()).collect()
+            }
+            ConfigUpdate::Incremental(ops) => {
+                ops.iter().filter(|op| op.kind != ConfigOpKind::Delete).map(|op| op.name.as_str()).collect()
+            }
+        }
+    }
 }
 
 coded_enum!(ConfigUpdate, "configuration change" {

@@ -3,6 +3,7 @@
 
 use chronik_broker::BackgroundTaskKind;
 use chronik_broker::inspection::{Inventory, ReplicaStatus};
+use chronik_metadata::Topic;
 
 use super::exposition::{Exposition, Metric};
 use crate::context::RequestContext;
@@ -52,6 +53,10 @@ const UNDER_MIN_ISR: Metric = (
 const REASSIGNING: Metric = (
     "kafka_server_replicamanager_reassigningpartitions",
     "Partitions that this node leads and that are being reassigned.",
+);
+const TWO_REPLICAS: Metric = (
+    "chronik_topics_with_two_replicas",
+    "Topics in the cluster that have a partition with replication factor 2, which tolerates no failure.",
 );
 const REPLICAS: Metric = ("kafka_server_replicamanager_partitioncount", "Replicas on this node.");
 const STOPPED: Metric = (
@@ -119,6 +124,9 @@ fn write_leadership_metrics(out: &mut Exposition, context: &RequestContext<'_>) 
     out.add(LEADERS, led().count());
     out.add(UNDER_REPLICATED, led().filter(|partition| partition.is_under_replicated()).count());
     out.add(REASSIGNING, led().filter(|partition| partition.assignment.is_reassigning()).count());
+    let has_two_replicas =
+        |topic: &Topic| topic.partitions.iter().any(|partition| partition.replication_factor() == 2);
+    out.add(TWO_REPLICAS, context.image.topics().filter(|topic| has_two_replicas(topic)).count());
     let is_controller = effective_controller(context.state()) == Some(context.node_id());
     out.add(CONTROLLER, u8::from(is_controller));
     if is_controller {

@@ -23,3 +23,7 @@ pub(super) static SUBJECT_NAME_STRATEGY: &[&str] = &[
     "io.confluent.kafka.serializers.subject.TopicRecordNameStrategy",
 ];
 pub(super) static TIMESTAMP_TYPE: &[&str] = &["CreateTime", "LogAppendTime"];
+
+/// Why a setting must be `false`.
+pub(super) const NO_UNCLEAN_ELECTIONS: &str = "chronik never holds an unclean election automatically";
+pub(super) const NO_TIERED_STORAGE: &str = "chronik has no tiered storage";

@@ -60,8 +60,14 @@ static CHRONIK: &[ConfigKey] = &[
         .unknown_to_controller()
         .implemented(),
     without_default("chronik.raft.secret", ConfigKind::Password).implemented(),
+    without_default("chronik.raft.secret.previous", ConfigKind::Password)
+        .unknown_to_controller()
+        .implemented(),
     boolean("chronik.raft.secret.required", "true").implemented(),
     without_default("chronik.raft.ssl.crl.location", ConfigKind::String).implemented(),
+    without_default("chronik.raft.ssl.key.location", ConfigKind::String)
+        .unknown_to_controller()
+        .implemented(),
     without_default("chronik.raft.ssl.key.password", ConfigKind::Password).implemented(),
     without_default("chronik.raft.ssl.keystore.location", ConfigKind::String).implemented(),
     without_default("chronik.raft.ssl.keystore.password", ConfigKind::Password)
@@ -76,6 +82,10 @@ static CHRONIK: &[ConfigKey] = &[
         .one_of(allowed_values::READ_CONSISTENCY)
         .cluster_wide()
         .implemented(),
+    boolean("chronik.replication.factor.round.up", "false")
+        .cluster_wide()
+        .needs_level(Level::V6)
+        .implemented(),
     boolean("chronik.replication.throttled.all.topics", "false")
         .cluster_wide()
         .needs_level(Level::V4)
@@ -88,6 +98,7 @@ static CHRONIK: &[ConfigKey] = &[
         .implemented(),
     without_default("chronik.ssl.crl", ConfigKind::Password).implemented(),
     without_default("chronik.ssl.crl.location", ConfigKind::String).implemented(),
+    without_default("chronik.ssl.key.location", ConfigKind::String).unknown_to_controller().implemented(),
     // `off` disables the read gate, where a read waits until the replica has confirmed the end of the log
     // with the leader. A test uses it to show that it detects the resulting stale reads.
     string("chronik.test.gate", "on").one_of(allowed_values::ON_OFF).implemented(),
@@ -171,7 +182,9 @@ static TOPICS: &[ConfigKey] = &[
     int("message.max.bytes", "1048588").at_least(0).cluster_wide().implemented(),
     int("min.insync.replicas", "1").at_least(1).cluster_wide().implemented(),
     int("num.partitions", "1").at_least(1).implemented(),
-    boolean("unclean.leader.election.enable", "false").only_false().cluster_wide(),
+    boolean("unclean.leader.election.enable", "false")
+        .only_false(allowed_values::NO_UNCLEAN_ELECTIONS)
+        .cluster_wide(),
 ];
 
 static LOG: &[ConfigKey] = &[
@@ -459,7 +472,7 @@ static REMOTE: &[ConfigKey] = &[
     without_default("remote.log.storage.manager.class.name", ConfigKind::String),
     without_default("remote.log.storage.manager.class.path", ConfigKind::String),
     string("remote.log.storage.manager.impl.prefix", "rsm.config."),
-    boolean("remote.log.storage.system.enable", "false").only_false(),
+    boolean("remote.log.storage.system.enable", "false").only_false(allowed_values::NO_TIERED_STORAGE),
 ];
 
 static SSL: &[ConfigKey] = &[

@@ -178,12 +178,10 @@ fn check_boolean(key: &ConfigKey, value: &str) -> Result<(), String> {
     } else {
         return Err("Expected value to be either true or false".to_owned());
     };
-    if is_true && key.rule == ValueRule::OnlyFalse {
-        return Err(
-            "Value must be false, because true would break chronik's consistency guarantees".to_owned()
-        );
+    match key.rule {
+        ValueRule::OnlyFalse(reason) if is_true => Err(format!("Value must be false, because {reason}")),
+        _ => Ok(()),
     }
-    Ok(())
 }
 
 fn check_integer(key: &ConfigKey, value: &str, type_min: i64, type_max: i64) -> Result<(), String> {

@@ -286,6 +286,11 @@ static BROKERS: &[(&str, &str)] = &[
          the same on all nodes. It does not encrypt traffic.",
     ),
     (
+        "chronik.raft.secret.previous",
+        "The secret that is being [replaced](../operating/security.md#replace-the-peer-secret). The node also accepts \
+         peers that still have it.",
+    ),
+    (
         "chronik.raft.secret.required",
         "Whether peers must know the shared secret. Set it to `false` only while introducing a secret to a \
          running cluster.",
@@ -293,6 +298,10 @@ static BROKERS: &[(&str, &str)] = &[
     (
         "chronik.raft.ssl.crl.location",
         "A file of certificate revocation lists that new connections between nodes are checked against.",
+    ),
+    (
+        "chronik.raft.ssl.key.location",
+        "A PEM file with the private key, if `chronik.raft.ssl.keystore.location` has only the certificates.",
     ),
     (
         "chronik.raft.ssl.key.password",
@@ -319,6 +328,11 @@ static BROKERS: &[(&str, &str)] = &[
         "The password of a PKCS #12 `chronik.raft.ssl.truststore.location`.",
     ),
     (
+        "chronik.replication.factor.round.up",
+        "Whether a topic that is requested with [replication factor 2](../concepts/differences.md#replication-factor-2) \
+         is created with 3, if the cluster has three nodes.",
+    ),
+    (
         "chronik.replication.throttled.all.topics",
         "Whether the [replication throttles](../operating/scaling.md#throttles) apply to all replicas of all topics.",
     ),
@@ -335,6 +349,10 @@ static BROKERS: &[(&str, &str)] = &[
     ("chronik.scrub.interval.ms", "The minimum time between the starts of two scrubs of a node's files."),
     ("chronik.ssl.crl", "Certificate revocation lists for client certificates, as text."),
     ("chronik.ssl.crl.location", "A file of certificate revocation lists for client certificates."),
+    (
+        "chronik.ssl.key.location",
+        "A PEM file with the private key, if `ssl.keystore.location` has only the certificates.",
+    ),
     (
         "chronik.test.gate",
         "`off` disables the read gate and thereby breaks the [guarantees](../concepts/guarantees.md). It exists to show \

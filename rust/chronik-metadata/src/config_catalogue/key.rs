@@ -71,9 +71,8 @@ pub enum ValueRule {
     OneOf(&'static [&'static str]),
     /// A list whose elements are all among these strings.
     ListOf(&'static [&'static str]),
-    /// Only `false`. The key enables a feature that chronik does not support, such as automatic unclean elections
-    /// or tiered storage.
-    OnlyFalse,
+    /// Only `false`, because the key enables a feature that chronik does not support. The text explains that.
+    OnlyFalse(&'static str),
 }
 
 /// The definition of one configuration key.
@@ -147,7 +146,7 @@ impl ConfigKey {
             ValueRule::OffsetReset => ", earliest, latest or by_duration:PnDTnHnMn.nS".to_owned(),
             ValueRule::OneOf(allowed) => format!(", one of {}", allowed.join(", ")),
             ValueRule::ListOf(allowed) => format!(" of {}", allowed.join(", ")),
-            ValueRule::OnlyFalse => ", always false".to_owned(),
+            ValueRule::OnlyFalse(_) => ", always false".to_owned(),
         };
         format!("{:?}{rule}", self.kind)
     }
@@ -185,8 +184,8 @@ impl ConfigKey {
         self.rule(ValueRule::ListOf(allowed))
     }
 
-    pub(super) const fn only_false(self) -> Self {
-        self.rule(ValueRule::OnlyFalse)
+    pub(super) const fn only_false(self, reason: &'static str) -> Self {
+        self.rule(ValueRule::OnlyFalse(reason))
     }
 
     pub(super) const fn per_broker(mut self) -> Self {

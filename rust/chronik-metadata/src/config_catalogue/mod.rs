@@ -17,6 +17,7 @@ mod offset_reset;
 mod page;
 mod pre_proposal;
 mod security;
+pub mod server_keys;
 mod topic_keys;
 mod unknown;
 

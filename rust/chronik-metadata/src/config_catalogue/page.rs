@@ -5,7 +5,8 @@ use std::path::Path;
 
 use super::security::AUTHENTICATING_CLASSES;
 use super::{
-    ConfigEffect, ConfigKey, ConfigScope, ValueRule, broker_keys, descriptions, group_keys, topic_keys,
+    ConfigEffect, ConfigKey, ConfigScope, ValueRule, broker_keys, descriptions, group_keys, server_keys,
+    topic_keys,
 };
 
 const INTRODUCTION: &str = "# Settings
@@ -17,7 +18,8 @@ that existing configurations keep working. An unknown name or an invalid value i
 Broker settings are given at startup:
 
 - in a test, with `chronik.Cluster(config={...})`;
-- on a server, in the `[config]` table of the configuration file or with `--set NAME=VALUE`.
+- on a server, in the `[config]` table of the configuration file, with `--set NAME=VALUE`, or in
+  [Kafka's `server.properties` or `KAFKA_*` variables](../operating/kafka-configuration.md).
 
 Topic settings, group settings and the broker settings marked as dynamic can be changed while the cluster runs, with
 `chronik configs`, `kafka-configs.sh` or any admin client. A topic or group that does not set a value uses the
@@ -47,7 +49,8 @@ const WITHOUT_EFFECT: &str = "
 ## Settings without effect
 
 chronik validates these settings, stores them and returns them from DescribeConfigs, but they do not change its behaviour.
-It warns about a broker setting at startup, and about a topic setting in the broker's log.
+It warns about a broker setting at startup, and about a topic setting in the broker's log. A server also reads
+[the KRaft settings](../operating/kafka-configuration.md#node-id-and-peers) and `config.providers`.
 ";
 
 fn render_page() -> String {
@@ -66,7 +69,9 @@ fn render_page() -> String {
     }
     page.push_str(WITHOUT_EFFECT);
     for (resource_type, keys) in resource_types {
-        let names: Vec<_> = without_effect(keys).filter(|key| restriction(key).is_none()).collect();
+        let is_listed =
+            |key: &&ConfigKey| restriction(key).is_none() && !server_keys::ALL.contains(&key.name);
+        let names: Vec<_> = without_effect(keys).filter(is_listed).collect();
         let _ = write!(page, "\n{resource_type}:\n");
         let mut line = String::new();
         for (index, key) in names.iter().enumerate() {
@@ -89,7 +94,7 @@ fn without_effect(keys: &[ConfigKey]) -> impl Iterator<Item = &ConfigKey> {
 
 /// Returns the accepted values of a setting for which Apache Kafka accepts more.
 fn restriction(key: &ConfigKey) -> Option<&'static str> {
-    if key.rule == ValueRule::OnlyFalse {
+    if matches!(key.rule, ValueRule::OnlyFalse(_)) {
         Some("`false`")
     } else {
         AUTHENTICATING_CLASSES.contains(&key.name).then_some("empty, or a class in `org.apache.kafka`")

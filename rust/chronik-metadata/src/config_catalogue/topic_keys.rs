@@ -5,7 +5,9 @@ use chronik_wire::level::Level;
 use super::allowed_values;
 use super::key::{ConfigKey, ConfigKind, boolean, double, int, list, long, string, without_default};
 
-/// The topic keys of Kafka 4.x, Confluent's keys for schema validation, and chronik's own, sorted by name.
+/// The topic keys of Kafka 4.x, Confluent's keys for schema validation, and chronik's own, sorted by name. The
+/// three `message.` keys of level 6 were removed in Kafka 4.0. MirrorMaker copies them from earlier releases, and a
+/// topic that it fails to create is then auto-created without any of its settings.
 pub(super) static TOPIC_KEYS: &[ConfigKey] = &[
     string("chronik.read.consistency", "linearizable").one_of(allowed_values::READ_CONSISTENCY).implemented(),
     boolean("chronik.schema.validation.content", "false").needs_level(Level::V3).implemented(),
@@ -40,8 +42,11 @@ pub(super) static TOPIC_KEYS: &[ConfigKey] = &[
     long("local.retention.ms", "-2").at_least(-2),
     long("max.compaction.lag.ms", "9223372036854775807").at_least(1).implemented(),
     int("max.message.bytes", "1048588").at_least(0).implemented(),
+    boolean("message.downconversion.enable", "true").needs_level(Level::V6),
+    string("message.format.version", "3.0-IV1").needs_level(Level::V6),
     long("message.timestamp.after.max.ms", "3600000").at_least(0).implemented(),
     long("message.timestamp.before.max.ms", "9223372036854775807").at_least(0).implemented(),
+    long("message.timestamp.difference.max.ms", "9223372036854775807").at_least(0).needs_level(Level::V6),
     string("message.timestamp.type", "CreateTime").one_of(allowed_values::TIMESTAMP_TYPE).implemented(),
     double("min.cleanable.dirty.ratio", "0.5").fraction().implemented(),
     long("min.compaction.lag.ms", "0").at_least(0).implemented(),
@@ -51,14 +56,14 @@ pub(super) static TOPIC_KEYS: &[ConfigKey] = &[
     long("remote.copy.lag.ms", "0").at_least(-1),
     boolean("remote.log.copy.disable", "false"),
     boolean("remote.log.delete.on.disable", "false"),
-    boolean("remote.storage.enable", "false").only_false(),
+    boolean("remote.storage.enable", "false").only_false(allowed_values::NO_TIERED_STORAGE),
     long("retention.bytes", "-1").at_least(-1).implemented(),
     long("retention.ms", "604800000").at_least(-1).implemented(),
     int("segment.bytes", "1073741824").at_least(1_048_576).implemented(),
     int("segment.index.bytes", "10485760").at_least(4),
     long("segment.jitter.ms", "0").at_least(0),
     long("segment.ms", "604800000").at_least(1).implemented(),
-    boolean("unclean.leader.election.enable", "false").only_false(),
+    boolean("unclean.leader.election.enable", "false").only_false(allowed_values::NO_UNCLEAN_ELECTIONS),
 ];
 
 /// How the value of a broker key is converted to the unit of its topic key.

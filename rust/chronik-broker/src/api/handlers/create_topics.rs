@@ -52,7 +52,12 @@ pub(crate) async fn handle(
     let results = topics.iter().zip(admitted).map(|(topic, admitted)| {
         match admitted.and_then(|()| next_outcome(&mut outcomes)) {
             Ok(created) => {
-                warn_of_ineffective_configs(&topic.name, topic.configs.iter().map(|(name, _)| name.as_str()));
+                if !request.validate_only {
+                    warn_of_ineffective_configs(
+                        &topic.name,
+                        topic.configs.iter().map(|(name, _)| name.as_str()),
+                    );
+                }
                 success_result(&context, &image, topic, &created)
             }
             Err(error) => error_result(topic, error),

@@ -130,8 +130,9 @@ impl ConfigAdmin {
         let outcome = |checked: CheckedConfigChange| {
             let change = checked?;
             let outcome = outcomes.next().unwrap_or_else(|| Err(missing_result_error()));
-            if let (Ok(()), ConfigResource::Topic(topic)) = (&outcome, &change.resource) {
-                warn_of_ineffective_configs(topic, change.change.setting_names());
+            if let (Ok(()), ConfigResource::Topic(topic), false) = (&outcome, &change.resource, validate_only)
+            {
+                warn_of_ineffective_configs(topic, change.change.assigned_names().into_iter());
             }
             outcome.map_err(|error| match &change.resource {
                 ConfigResource::Broker(_) => to_broker_config_error(error),

@@ -153,8 +153,17 @@ impl TopicAdmin {
 
     /// Builds the action that creates `topics` with this node's defaults, with leaders among the nodes that
     /// it considers live.
-    fn build_create_topics_action(&self, topics: Vec<NewTopic>) -> Action {
+    fn build_create_topics_action(&self, mut topics: Vec<NewTopic>) -> Action {
         let settings = self.config.settings(&self.metadata.image());
+        if settings.rounds_up_replication_factor && self.has_three_nodes() {
+            // A topic with a manual assignment keeps it.
+            for topic in topics.iter_mut().filter(|topic| topic.assignments.is_empty()) {
+                if matches!((topic.replication_factor, settings.default_replication_factor), (2, _) | (-1, 2))
+                {
+                    topic.replication_factor = 3;
+                }
+            }
+        }
         Action::CreateTopics(CreateTopics {
             topics,
             live: self.view.with(|view| view.live_nodes()),
@@ -163,6 +172,28 @@ impl TopicAdmin {
                 replication_factor: settings.default_replication_factor,
             },
         })
+    }
+
+    /// Whether a new partition can have three replicas.
+    fn has_three_nodes(&self) -> bool {
+        let image = self.metadata.image();
+        image.brokers.keys().filter(|node| !image.is_draining(**node)).count() >= 3
+    }
+
+    /// Warns about the new topics with two replicas. Unlike in Kafka, they tolerate no failure, because a Raft group of
+    /// two needs both members. On two nodes there is no remedy, and the cluster as a whole has the same limit.
+    fn warn_of_two_replicas(&self, outcomes: &CreateTopicResults) {
+        for (topic, outcome) in outcomes {
+            if outcome.as_ref().is_ok_and(|created| created.replication_factor == 2) && self.has_three_nodes()
+            {
+                tracing::warn!(
+                    topic,
+                    "replication factor 2 tolerates no failure, not even a restart; run `chronik-server cluster \
+                     rebalance --topic {topic} --replication-factor 3`, and set \
+                     chronik.replication.factor.round.up=true for new topics"
+                );
+            }
+        }
     }
 
     /// Returns the reply that the controller would give, computed from this node's metadata after passing the
@@ -192,6 +223,7 @@ impl TopicAdmin {
         let ReplyBody::TopicsCreated(mut outcomes) = reply.body else {
             return Err(errors::to_item_error(&ControllerError::from_unexpected_reply(&reply.body)));
         };
+        self.warn_of_two_replicas(&outcomes);
         let ids: Vec<TopicId> =
             outcomes.iter().filter_map(|(_, outcome)| Some(outcome.as_ref().ok()?.id)).collect();
         if !self.controller.await_topics_on_live_nodes(reply.offset, &ids, deadline_ms).await {
