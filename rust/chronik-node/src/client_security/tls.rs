@@ -137,7 +137,8 @@ fn read_tls_settings(
         (Some(chain), Some(key)) => inline_key_store(chain, key),
         (None, None) => file("ssl.keystore.location")
             .ok_or_else(missing)?
-            .with_pkcs12_password(password("ssl.keystore.password")),
+            .with_pkcs12_password(password("ssl.keystore.password"))
+            .with_separate_key(file("chronik.ssl.key.location")),
         (Some(_), None) => {
             return Err(format!("listener {listener} has a certificate but no ssl.keystore.key; set both"));
         }

@@ -55,7 +55,7 @@ impl TlsContext {
         let with_role = |text: String| settings.role.prefix_message(&text);
         let paths = |stores: &[Store]| stores.iter().filter_map(Store::path).collect();
         let read_identity = || Identity::read(&settings.key_store, &settings).map_err(with_role);
-        let identity = Reloadable::read(label, Vec::from_iter(settings.key_store.path()), read_identity)?;
+        let identity = Reloadable::read(label, settings.key_store.key_and_chain_paths(), read_identity)?;
         let trust = Reloadable::read(label, paths(&settings.trust_stores), || {
             Trust::read(&settings).map_err(with_role)
         })?;

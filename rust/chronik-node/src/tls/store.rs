@@ -27,6 +27,8 @@ pub(crate) struct Store {
     source: Source,
     /// `None` where only PEM is expected.
     password: Option<Password>,
+    /// The PEM file with the private key, if this store has only its certificates.
+    separate_key: Option<Box<Store>>,
 }
 
 enum Source {
@@ -41,17 +43,22 @@ enum Contents<'a> {
 
 impl Store {
     pub(crate) fn from_text(setting: &'static str, text: &str) -> Store {
-        Store { setting, source: Source::Text(text.to_owned()), password: None }
+        Store { setting, source: Source::Text(text.to_owned()), password: None, separate_key: None }
     }
 
     /// Creates a store for a file in PEM format.
     pub(crate) fn from_file(setting: &'static str, path: &str) -> Store {
-        Store { setting, source: Source::File(path.into()), password: None }
+        Store { setting, source: Source::File(path.into()), password: None, separate_key: None }
     }
 
     /// Makes the store also accept the PKCS #12 format, with this password.
     pub(crate) fn with_pkcs12_password(self, password: Password) -> Store {
         Store { password: Some(password), ..self }
+    }
+
+    /// Makes the store take its private key from `key`, as with the `tls.key` and `tls.crt` of Kubernetes.
+    pub(crate) fn with_separate_key(self, key: Option<Store>) -> Store {
+        Store { separate_key: key.map(Box::new), ..self }
     }
 
     pub(super) fn path(&self) -> Option<PathBuf> {
@@ -61,12 +68,24 @@ impl Store {
         }
     }
 
+    /// Returns the files that `key_and_chain` reads.
+    pub(super) fn key_and_chain_paths(&self) -> Vec<PathBuf> {
+        self.path().into_iter().chain(self.separate_key.as_ref().and_then(|key| key.path())).collect()
+    }
+
     /// Returns the private key and its certificate chain. As in Kafka, the key of a PKCS #12 store has the
     /// store's password unless `key_password` is set.
     pub(super) fn key_and_chain(
         &self,
         key_password: &Password,
     ) -> Result<(PrivateKeyDer<'static>, Vec<CertificateDer<'static>>), String> {
+        if let Some(store) = &self.separate_key {
+            let key = store.with_contents(|contents| match contents {
+                Contents::Pem(pem) => pem.private_key(key_password),
+                Contents::Pkcs12(..) => Err("not in PEM format".to_owned()),
+            })?;
+            return Ok((key, self.trusted_certificates()?));
+        }
         let (key, chain) = self.with_contents(|contents| match contents {
             Contents::Pem(pem) => Ok((pem.private_key(key_password)?, pem.decode_all(CERTIFICATE)?)),
             Contents::Pkcs12(store, password) => {

@@ -45,7 +45,7 @@ struct PublishedFile(PathBuf);
 
 impl BackupEndpoint {
     fn new(port: u16, secret: &str) -> BackupEndpoint {
-        let secret = PeerSecret { secret: SharedSecret::new(secret), is_required: true };
+        let secret = PeerSecret { secret: SharedSecret::new(secret), previous: None, is_required: true };
         BackupEndpoint { address: (Ipv4Addr::LOCALHOST, port).into(), secret }
     }
 

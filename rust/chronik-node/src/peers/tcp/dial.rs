@@ -62,6 +62,13 @@ async fn connect_and_handshake(
             Err(HandshakeError::Socket(_)) if !secret.is_required => {
                 stream = open_stream(address, socket_address, security).await?
             }
+            // The listener may be replacing its secret, and have proved the previous one.
+            Err(HandshakeError::BadSecret) => {
+                stream = open_stream(address, socket_address, security).await?;
+                timeout(limits::PEER_HANDSHAKE_TIMEOUT, secret.authenticate_with_current_secret(&mut stream))
+                    .await
+                    .map_err(timeout_error)??;
+            }
             proved => proved?,
         }
     }

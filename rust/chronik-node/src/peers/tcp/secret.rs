@@ -6,6 +6,10 @@
 //!
 //! Nothing else is read from a peer that fails to authenticate. To allow a rolling rollout, the secret can be
 //! optional: a node then still connects to nodes that do not have it yet, and accepts their connections.
+//!
+//! While the secret is being replaced, a node also knows the previous one. As a listener it then proves the previous
+//! secret, which the nodes that have not been restarted expect, and the dialer responds with the secret that matched.
+//! The nodes that have dropped the previous secret reject that proof, and request the current one with [`MAGIC_CURRENT`].
 
 use chronik_broker::security::SharedSecret;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
@@ -17,6 +21,8 @@ use crate::system::random::secret_random;
 /// The first four bytes of the exchange. Read as the length of a handshake, the value is far too large, so a
 /// node without a secret closes the connection.
 const MAGIC: u32 = 0x4348_5253;
+/// Like [`MAGIC`], but asks for a proof of the listener's current secret. Nodes before release 0.6 close the connection.
+const MAGIC_CURRENT: u32 = 0x4348_5254;
 const NONCE_BYTES: usize = 32;
 const DIALER_ROLE: &str = "caller";
 const LISTENER_ROLE: &str = "listener";
@@ -25,6 +31,7 @@ const LISTENER_ROLE: &str = "listener";
 #[derive(Debug, Clone)]
 pub(crate) struct PeerSecret {
     pub(crate) secret: SharedSecret,
+    pub(crate) previous: Option<SharedSecret>,
     pub(crate) is_required: bool,
 }
 
@@ -44,16 +51,33 @@ impl PeerSecret {
         &self,
         stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
     ) -> Result<(), HandshakeError> {
+        self.challenge(MAGIC, stream).await
+    }
+
+    /// Like `authenticate_as_dialer`, for a listener whose first proof may have been that of its previous secret.
+    pub(super) async fn authenticate_with_current_secret(
+        &self,
+        stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
+    ) -> Result<(), HandshakeError> {
+        self.challenge(MAGIC_CURRENT, stream).await.map_err(|_| HandshakeError::BadSecret)
+    }
+
+    async fn challenge(
+        &self,
+        magic: u32,
+        stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
+    ) -> Result<(), HandshakeError> {
         let own = generate_nonce();
-        write_and_flush(stream, &[&MAGIC.to_be_bytes()[..], &own].concat()).await?;
+        write_and_flush(stream, &[&magic.to_be_bytes()[..], &own].concat()).await?;
         let (mut theirs, mut proof) = ([0; NONCE_BYTES], [0; SharedSecret::PROOF_BYTES]);
         stream.read_exact(&mut theirs).await?;
         stream.read_exact(&mut proof).await?;
         let nonces = [own, theirs].concat();
-        if !self.secret.verify_proof(LISTENER_ROLE, &nonces, &proof) {
-            return Err(HandshakeError::BadSecret);
-        }
-        Ok(write_and_flush(stream, &self.secret.compute_proof(DIALER_ROLE, &nonces)).await?)
+        let secret = std::iter::once(&self.secret)
+            .chain(&self.previous)
+            .find(|secret| secret.verify_proof(LISTENER_ROLE, &nonces, &proof))
+            .ok_or(HandshakeError::BadSecret)?;
+        Ok(write_and_flush(stream, &secret.compute_proof(DIALER_ROLE, &nonces)).await?)
     }
 
     /// Runs the listener's side of the exchange: sends this node's proof, then verifies the dialer's.
@@ -62,21 +86,19 @@ impl PeerSecret {
         stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
     ) -> Result<DialerAuthentication, HandshakeError> {
         let first = stream.read_u32().await?;
-        if first != MAGIC {
-            return if self.is_required {
-                Err(HandshakeError::BadSecret)
-            } else {
-                Ok(DialerAuthentication::Skipped(first))
-            };
-        }
+        let secret = match first {
+            MAGIC => self.previous.as_ref().unwrap_or(&self.secret),
+            MAGIC_CURRENT => &self.secret,
+            _ if self.is_required => return Err(HandshakeError::BadSecret),
+            _ => return Ok(DialerAuthentication::Skipped(first)),
+        };
         let (mut theirs, own) = ([0; NONCE_BYTES], generate_nonce());
         stream.read_exact(&mut theirs).await?;
         let nonces = [theirs, own].concat();
-        write_and_flush(stream, &[&own[..], &self.secret.compute_proof(LISTENER_ROLE, &nonces)].concat())
-            .await?;
+        write_and_flush(stream, &[&own[..], &secret.compute_proof(LISTENER_ROLE, &nonces)].concat()).await?;
         let mut proof = [0; SharedSecret::PROOF_BYTES];
         stream.read_exact(&mut proof).await?;
-        if self.secret.verify_proof(DIALER_ROLE, &nonces, &proof) {
+        if secret.verify_proof(DIALER_ROLE, &nonces, &proof) {
             Ok(DialerAuthentication::Authenticated)
         } else {
             Err(HandshakeError::BadSecret)
@@ -101,7 +123,33 @@ mod tests {
     use super::*;
 
     fn secret(text: &str, is_required: bool) -> PeerSecret {
-        PeerSecret { secret: SharedSecret::new(text), is_required }
+        PeerSecret { secret: SharedSecret::new(text), previous: None, is_required }
+    }
+
+    #[test]
+    fn nodes_connect_in_both_directions_if_they_share_a_current_or_previous_secret() {
+        run(async {
+            let security = |(current, previous): (&str, Option<&str>)| {
+                let secret =
+                    PeerSecret { previous: previous.map(SharedSecret::new), ..secret(current, true) };
+                PeerSecurity { secret: Some(secret), tls: None }
+            };
+            let stages = [("old", None), ("new", Some("old")), ("new", None)];
+            let own = Handshake { from: PEER, ..peer_handshake(5) };
+            for (listener_stage, listener) in stages.into_iter().enumerate() {
+                let node = TestNode::start_with_security(security(listener)).await;
+                let address = node.address.to_string();
+                for (dialer_stage, dialer) in stages.into_iter().enumerate() {
+                    let result = dial::dial(&address, &own, &security(dialer)).await.map(|_| ());
+                    match listener_stage.abs_diff(dialer_stage) {
+                        2 => assert!(matches!(result, Err(HandshakeError::BadSecret)), "{result:?}"),
+                        _ => assert!(result.is_ok(), "{dialer:?} to {listener:?}: {result:?}"),
+                    }
+                }
+                assert!(dial::dial(&address, &own, &security(("other", Some("another")))).await.is_err());
+                node.scope.abort_all_and_wait().await;
+            }
+        });
     }
 
     #[test]

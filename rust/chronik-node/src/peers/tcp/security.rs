@@ -22,12 +22,14 @@ use crate::tls::{ClientAuth, Password, PortRole, Store, TlsContext, TlsSettings}
 
 const KEYSTORE: &str = "chronik.raft.ssl.keystore.location";
 const TRUSTSTORE: &str = "chronik.raft.ssl.truststore.location";
+const KEY: &str = "chronik.raft.ssl.key.location";
 const KEY_PASSWORD: &str = "chronik.raft.ssl.key.password";
 const KEYSTORE_PASSWORD: &str = "chronik.raft.ssl.keystore.password";
 const TRUSTSTORE_PASSWORD: &str = "chronik.raft.ssl.truststore.password";
 const CRL: &str = "chronik.raft.ssl.crl.location";
 const TLS_REQUIRED: &str = "chronik.raft.ssl.required";
 const SECRET: &str = "chronik.raft.secret";
+const PREVIOUS_SECRET: &str = "chronik.raft.secret.previous";
 const SECRET_REQUIRED: &str = "chronik.raft.secret.required";
 /// The first byte of a TLS connection. Neither a peer handshake nor the secret exchange starts with it.
 const TLS_HANDSHAKE_RECORD: u8 = 22;
@@ -58,17 +60,22 @@ impl PeerSecurity {
         }
         if option(KEYSTORE).is_none()
             && let Some(unused) =
-                [CRL, KEY_PASSWORD, KEYSTORE_PASSWORD].into_iter().find(|name| option(name).is_some())
+                [CRL, KEY, KEY_PASSWORD, KEYSTORE_PASSWORD].into_iter().find(|name| option(name).is_some())
         {
             return Err(format!("{unused} is set but {KEYSTORE} is not, so nodes would not use TLS; set it"));
         }
-        if option(SECRET).is_some_and(|text| text.len() < PEER_SECRET_BYTES_MIN) {
+        let is_short = |name: &&str| option(name).is_some_and(|text| text.len() < PEER_SECRET_BYTES_MIN);
+        if let Some(name) = [SECRET, PREVIOUS_SECRET].into_iter().find(is_short) {
             return Err(format!(
-                "{SECRET} is shorter than {PEER_SECRET_BYTES_MIN} characters; generate one with: openssl rand -hex 32"
+                "{name} is shorter than {PEER_SECRET_BYTES_MIN} characters; generate one with: openssl rand -hex 32"
             ));
+        }
+        if option(PREVIOUS_SECRET).is_some() && option(SECRET).is_none() {
+            return Err(format!("{PREVIOUS_SECRET} is set but {SECRET} is not; set the new secret"));
         }
         let secret = option(SECRET).map(|text| PeerSecret {
             secret: SharedSecret::new(text),
+            previous: option(PREVIOUS_SECRET).map(SharedSecret::new),
             is_required: flag(SECRET_REQUIRED).unwrap_or(true),
         });
         let (store, trusted) = match (file(KEYSTORE), file(TRUSTSTORE)) {
@@ -78,7 +85,7 @@ impl PeerSecurity {
         };
         let settings = TlsSettings {
             role: PortRole::Peer,
-            key_store: store.with_pkcs12_password(password(KEYSTORE_PASSWORD)),
+            key_store: store.with_pkcs12_password(password(KEYSTORE_PASSWORD)).with_separate_key(file(KEY)),
             key_password: password(KEY_PASSWORD),
             trust_stores: vec![trusted.with_pkcs12_password(password(TRUSTSTORE_PASSWORD))],
             revocation_lists: file(CRL).into_iter().collect(),
