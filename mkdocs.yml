@@ -55,6 +55,7 @@ nav:
   - Operating:
       - operating/deploy.md
       - operating/kubernetes.md
+      - operating/kafka-configuration.md
       - operating/security.md
       - operating/migrate-from-kafka.md
       - operating/schema-registry.md

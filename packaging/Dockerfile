@@ -29,7 +29,7 @@ COPY --from=build /src/target/server/chronik-server /usr/bin/chronik-server
 COPY --from=build --chown=65532:65532 /empty /var/lib/chronik
 COPY packaging/node.toml /etc/chronik/node.toml
 USER 65532:65532
-ENV CHRONIK_CLUSTER_CONFIG=/etc/chronik/node.toml CHRONIK_DATA_DIR=/var/lib/chronik
+ENV CHRONIK_CLUSTER_CONFIG=/etc/chronik/node.toml CHRONIK_DEFAULT_DATA_DIR=/var/lib/chronik
 VOLUME /var/lib/chronik
 EXPOSE 9092 5001
 STOPSIGNAL SIGTERM

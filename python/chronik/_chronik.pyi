@@ -25,7 +25,6 @@ __all__ = [
     "Snapshot",
     "SnapshotFile",
     "__version__",
-    "broker_settings",
     "check_history",
     "decode_membership",
     "decode_records",
@@ -36,21 +35,26 @@ __all__ = [
     "encode_request",
     "end_offset_if_only_markers",
     "error_name",
+    "file_variables",
+    "find_jaas_option",
     "first_response",
     "install_fork_handlers",
     "kafka_names",
     "log_lines_dropped",
     "mark_interpreter_exiting",
     "next_log_lines",
+    "plain_users_setting",
     "plan_rebalance",
     "read_schema_id",
     "read_snapshot",
     "records_from_columns",
     "reset_after_fork",
     "run_server",
+    "setting_name",
     "subscribe_logs",
     "timeline_page",
     "unsubscribe_logs",
+    "why_without_effect",
 ]
 
 __version__: str
@@ -185,8 +189,20 @@ class SnapshotFile:
     @property
     def node_count(self) -> int: ...
 
-def broker_settings() -> dict[str, bool]:
-    """Maps the name of every broker setting to whether the setting has an effect."""
+def setting_name(name: str) -> str:
+    """Returns the dotted name of a ``KAFKA_*`` variable. Any other name is returned unchanged."""
+
+def why_without_effect(variable: str) -> str | None:
+    """Returns why a broker ignores a variable, or None if its setting has an effect."""
+
+def file_variables() -> dict[str, tuple[str, str, bool]]:
+    """Maps each variable that names a file to its directory, its target variable, and whether that takes the text."""
+
+def find_jaas_option(options: str) -> tuple[str, str] | None:
+    """Returns the JVM option that names a JAAS file, and the path of that file."""
+
+def plain_users_setting(file: str, listener: str) -> tuple[str, str] | None:
+    """Returns the setting with the PLAIN users of a listener and its value, given the text of a JAAS file."""
 
 def plan_rebalance(
     racks: dict[int, str | None], replicas: dict[tuple[str, int], list[int]]

@@ -82,19 +82,19 @@ def test_an_empty_authorizer_is_valid_where_no_listener_authenticates():
         ("KAFKA_LISTENER_SECURITY_PROTOCOL_MAP", "CLIENTS:SASL_SSL"),
     ],
 )
-def test_a_broker_security_setting_in_a_kafka_variable_is_an_error(variable, value):
-    result = check({}, **{variable: value})
+def test_a_broker_security_setting_in_an_ignored_kafka_variable_is_an_error(variable, value):
+    result = check({}, CHRONIK_KAFKA_VARIABLES="ignore", **{variable: value})
     assert result.returncode == 2
     assert f"{variable}: this variable is ignored" in result.stderr
 
 
-def test_a_kafka_variable_is_a_warning_if_its_key_is_set_or_clients_use_it_too():
+def test_an_ignored_kafka_variable_is_a_warning_if_its_key_is_set_or_clients_use_it_too():
     variables = {
         "KAFKA_SASL_ENABLED_MECHANISMS": "PLAIN",
         "KAFKA_LISTENER_NAME_CLIENTS_PLAIN_SASL_JAAS_CONFIG": JAAS,
         "KAFKA_SSL_KEYSTORE_LOCATION": "client.pem",
     }
-    result = check(SASL, **variables)
+    result = check(SASL, CHRONIK_KAFKA_VARIABLES="ignore", **variables)
     assert result.returncode == 0
     assert result.stderr.count("this variable is ignored") == len(variables)
 

@@ -25,7 +25,9 @@ from tests.support.ports import free_ports, is_free
 SERVER = Path(sys.executable).parent / "chronik-server"
 NODES = (1, 2, 3)
 # A developer's settings could point to a real cluster, or hide the log lines that tests wait for.
-ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith(("CHRONIK_", "RUST_LOG"))}
+ENVIRONMENT = {
+    name: value for name, value in os.environ.items() if not name.startswith(("CHRONIK_", "KAFKA_", "RUST_LOG"))
+}
 # Short, because a frozen process accepts connections but never responds.
 METADATA_SECONDS = 1.0
 

@@ -14,24 +14,19 @@ from .. import _chronik
 from ..errors import InvalidValueError
 from .listeners import apply_listeners, has_listener_variables
 from .options import NODE_ID_MAX, Options
-from .variables import PREFIX, VARIABLE, setting_name
+from .variables import VARIABLE, setting_name
 
 # pytest shows the arguments of frames that are not hidden, and settings may contain passwords.
 __tracebackhide__ = True
 
 _DEFAULT_FIRST_NODE_ID: Final = 1
-# Setting names share long prefixes, so even unrelated names reach difflib's default similarity cutoff of 0.6.
-_SIMILARITY_MIN: Final = 0.85
 
-_LISTENER_PREFIX: Final = re.compile(r"^listener\.name\.[^.]+\.(?:(?:plain|scram-sha-\d+|oauthbearer)\.)?")
-# Why well-known variables of the container images have no effect. The keys are patterns for variable names.
-_REASONS: Final = {
-    r"ZOOKEEPER": "chronik does not use ZooKeeper",
+# What replaces well-known variables of the container images in a test. The keys are patterns for variable names.
+_REMEDIES: Final = {
     r"^KAFKA_OPTS$": "chronik does not run on a JVM, and takes users from KAFKA_LISTENER_NAME_*_SASL_JAAS_CONFIG",
     r"^KAFKA_SSL_\w+_FILENAME$": "give the path on the host in the variable that ends in _LOCATION",
     r"^KAFKA_SSL_\w+_CREDENTIALS$": "give the password in the variable that ends in _PASSWORD",
     r"^KAFKA_CLIENT_(USERS|PASSWORDS)$": "define users in KAFKA_LISTENER_NAME_*_PLAIN_SASL_JAAS_CONFIG",
-    r"_OPTS$|_JMX_|_LOG4J_": "chronik does not run on a JVM",
     r"SCHEMA_REGISTRY": "enable the registry with schema_registry=, chronik_schema_registry or --schema-registry",
     r"^KAFKA_CREATE_TOPICS$": "create topics with topics=, chronik_topics or --topic",
     r"^KAFKA_(CFG_)?(ADVERTISED_)?(HOST_NAME|PORT)$": "set the address with host= and ports=, chronik_listen or --port",
@@ -62,30 +57,15 @@ def translate(options: Options, *, has_snapshot: bool) -> tuple[Options, list[st
 
 def _translate_variables(given: Mapping[str, str], warnings: list[str]) -> tuple[dict[str, str], dict[str, str]]:
     """Returns the settings by dotted name, and how the user spelled each name. The last value of a setting is used."""
-    has_effect = _chronik.broker_settings() if any(map(VARIABLE.fullmatch, given)) else {}
     config, spellings = {}, {}
     for spelling, value in given.items():
         name = setting_name(spelling)
-        if VARIABLE.fullmatch(spelling) and not has_effect.get(_LISTENER_PREFIX.sub("", name)):
-            warnings.append(f"{spelling} has no effect in chronik; {_no_effect_reason(spelling, has_effect)}")
+        if VARIABLE.fullmatch(spelling) and (reason := _chronik.why_without_effect(spelling)):
+            remedies = (remedy for pattern, remedy in _REMEDIES.items() if re.search(pattern, spelling))
+            warnings.append(f"{spelling} has no effect in chronik; {next(remedies, reason)}")
         else:
             config[name], spellings[name] = value, spelling
     return config, spellings
-
-
-def _no_effect_reason(variable: str, has_effect: Mapping[str, bool]) -> str:
-    import difflib
-
-    if _LISTENER_PREFIX.sub("", setting_name(variable)) in has_effect:
-        return "it is accepted and ignored"
-    for pattern, reason in _REASONS.items():
-        if re.search(pattern, variable):
-            return reason
-    prefix = PREFIX.match(variable)
-    name = setting_name(variable if prefix else f"KAFKA_{variable}")
-    for match in difflib.get_close_matches(name, has_effect, 1, _SIMILARITY_MIN):
-        return f"did you mean {prefix[0] if prefix else 'KAFKA_'}{match.upper().replace('.', '_')}?"
-    return "it is not a broker setting"
 
 
 def _apply_node_id(

@@ -49,7 +49,7 @@ pub use self::embedded::{
 pub use self::error::NodeError;
 pub use self::network::address::{self, HostPort};
 pub use self::network::kafka_listeners::{
-    KafkaListener, advertised_address_if_listeners_unset, kafka_listeners,
+    KafkaListener, ListenerEntry, advertised_address_if_listeners_unset, kafka_listeners, parse_listener_list,
 };
 pub use self::security_review::{
     PortSecurity, SecuritySummary, load_and_summarize_security, review_security,
@@ -62,6 +62,7 @@ pub use self::server::{
 pub use self::shard::profile::{Profile, ProfileError};
 pub use self::shard::sync_delay::SyncDelay;
 pub use self::system::data_dir::Durability;
+pub use self::system::directory_contents::{DirectoryContents, mark_if_new};
 pub use self::system::fork;
 pub use self::telemetry::logs::{LogLine, NodeLogLayer, log_lines_dropped, subscribe_logs, unsubscribe_logs};
 pub use self::tls::redacted_path;

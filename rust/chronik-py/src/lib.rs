@@ -45,7 +45,11 @@ fn _chronik(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<logs::LogRecord>()?;
     module.add_class::<messages::Membership>()?;
     module.add_class::<snapshot::SnapshotFile>()?;
-    module.add_function(wrap_pyfunction!(settings::broker_settings, module)?)?;
+    module.add_function(wrap_pyfunction!(settings::setting_name, module)?)?;
+    module.add_function(wrap_pyfunction!(settings::why_without_effect, module)?)?;
+    module.add_function(wrap_pyfunction!(settings::file_variables, module)?)?;
+    module.add_function(wrap_pyfunction!(settings::find_jaas_option, module)?)?;
+    module.add_function(wrap_pyfunction!(settings::plain_users_setting, module)?)?;
     module.add_function(wrap_pyfunction!(planner::plan_rebalance, module)?)?;
     module.add_function(wrap_pyfunction!(snapshot::read_snapshot, module)?)?;
     module.add_function(wrap_pyfunction!(cluster::mark_interpreter_exiting, module)?)?;

@@ -86,7 +86,7 @@ pub(crate) struct HealthOptions {
 
 #[derive(Debug, Args)]
 struct Options {
-    /// TOML configuration file
+    /// Configuration file: TOML, or Kafka's server.properties
     #[arg(long, global = true, value_name = "FILE")]
     config: Option<String>,
     /// Id of this node, as in the list of peers

@@ -24,6 +24,12 @@ pub(crate) fn decode_config_file(bytes: Vec<u8>) -> Result<String, String> {
     Ok(text.strip_prefix('\u{feff}').map(str::to_owned).unwrap_or(text))
 }
 
+/// Like [`decode_config_file`], but falls back to ISO 8859-1, which is the encoding of Java's properties files.
+pub(crate) fn decode_properties_file(bytes: Vec<u8>) -> Result<String, String> {
+    let latin = bytes.iter().copied().map(char::from).collect::<String>();
+    decode_config_file(bytes).or_else(|error| if latin.contains('\0') { Err(error) } else { Ok(latin) })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

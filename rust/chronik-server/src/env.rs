@@ -22,7 +22,9 @@ macro_rules! variables {
 }
 
 variables! {
-    CLUSTER_CONFIG = "CHRONIK_CLUSTER_CONFIG", "path of the TOML configuration file";
+    CLUSTER_CONFIG = "CHRONIK_CLUSTER_CONFIG", "path of the configuration file: TOML, or Kafka's server.properties";
+    KAFKA_VARIABLES = "CHRONIK_KAFKA_VARIABLES",
+        "apply or ignore Kafka's KAFKA_* variables (default: apply, unless a release before 0.6 created the data)";
     NODE_ID = "CHRONIK_NODE_ID", "id of this node, as in the list of peers";
     POD_NAME = "CHRONIK_POD_NAME", "name of a StatefulSet's pod, whose ordinal is the default node id";
     CLUSTER_ENABLED = "CHRONIK_CLUSTER_ENABLED", "set to false to ignore the peers and run as a single node";
@@ -54,6 +56,7 @@ variables! {
         "how long a read waits for confirmation that the replica is up to date (default: 5000)";
     DATA_DIR = "CHRONIK_DATA_DIR",
         "data directory, created if missing (default: ./data, or ./data/node-ID in a cluster)";
+    DEFAULT_DATA_DIR = "CHRONIK_DEFAULT_DATA_DIR", "data directory if no other setting names one, for images and units";
     DURABILITY = "CHRONIK_DURABILITY",
         "fsync: acknowledge once a majority has synced; os: once it has written (default: fsync)";
     WAL_ROTATION_SIZE = "CHRONIK_WAL_ROTATION_SIZE", "segment size in KB, MB or GB (default: 250MB)";

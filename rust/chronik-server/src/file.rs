@@ -1,6 +1,7 @@
-//! Reads the TOML configuration file into a flat map from each key to its text and line number.
+//! Reads the configuration file into a flat map from each key to its text and line number. The file is TOML, or a
+//! properties file of Kafka's.
 //!
-//! Three layouts are accepted: top-level keys, keys under `[cluster]`, and the tables `[bind]` and
+//! In TOML, three layouts are accepted: top-level keys, keys under `[cluster]`, and the tables `[bind]` and
 //! `[advertise]`. The prefix `cluster.` is dropped from every key, so the layouts can be mixed. The values
 //! are parsed later, in `settings`, together with flags and environment variables.
 
@@ -12,6 +13,7 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use crate::findings::Findings;
+use crate::kafka::properties::{self, MalformedEscape, Property};
 use crate::{compat, misplaced};
 
 /// The supported keys. A key inside a table is written as `table.key`.
@@ -39,6 +41,9 @@ const KEYS: &[&str] = &[
     "bind.kafka",
     "bind.raft",
     "advertise.kafka",
+    "defaults.bind",
+    "defaults.advertise",
+    "kafka_variables",
 ];
 /// The keys whose value may also be a list.
 const LIST_KEYS: &[&str] = &["join", "http_hosts"];
@@ -75,6 +80,10 @@ pub(crate) struct ConfigFile {
     pub(crate) peers: Vec<PeerTable>,
     /// The `[config]` table: broker settings under their Kafka names.
     pub(crate) kafka_config: BTreeMap<String, FileValue>,
+    /// The entries of a properties file, in order. All other fields are then empty.
+    pub(crate) properties: Vec<(String, FileValue)>,
+    /// Whether the file has a syntax error, so that its contents are unknown.
+    pub(crate) is_malformed: bool,
 }
 
 impl ConfigFile {
@@ -82,6 +91,13 @@ impl ConfigFile {
     /// security settings are recorded as errors, and other unknown keys as warnings.
     pub(crate) fn parse(name: &str, text: &str, findings: &mut Findings) -> ConfigFile {
         let (table, errors) = DeTable::parse_recoverable(text);
+        if is_properties_file(name, text, !errors.is_empty()) {
+            return ConfigFile::parse_properties(name, text, findings);
+        }
+        if !errors.is_empty() && looks_like_kafka_properties(text) {
+            let remedy = "give it the extension .properties, or put its settings into a [config] table";
+            findings.error(name, format!("this looks like Kafka's server.properties; {remedy}"));
+        }
         let reader = TomlReader { name, text };
         for error in &errors {
             let offset = error.span().map_or(0, |span| span.start);
@@ -89,7 +105,7 @@ impl ConfigFile {
                 reader.diagnose_pasted_character(offset).unwrap_or_else(|| first_line(error.message()));
             findings.error(reader.location(offset), format!("not valid TOML: {cause}"));
         }
-        let mut file = ConfigFile::default();
+        let mut file = ConfigFile { is_malformed: !errors.is_empty(), ..ConfigFile::default() };
         if errors.is_empty() {
             reader.read_table("", table.get_ref(), &mut file, findings);
             reader.reject_misplaced_security_settings("", table.get_ref(), findings);
@@ -104,6 +120,44 @@ impl ConfigFile {
         }
         file
     }
+
+    fn parse_properties(name: &str, text: &str, findings: &mut Findings) -> ConfigFile {
+        let entry = |Property { name: key, value, line }| {
+            (key, FileValue { text: value, location: format!("{name}:{line}") })
+        };
+        match properties::parse(text) {
+            Ok(entries) => {
+                ConfigFile { properties: entries.into_iter().map(entry).collect(), ..ConfigFile::default() }
+            }
+            Err(MalformedEscape { line }) => {
+                findings.error(format!("{name}:{line}"), MalformedEscape::MESSAGE);
+                ConfigFile { is_malformed: true, ..ConfigFile::default() }
+            }
+        }
+    }
+}
+
+/// Decides the format by the extension, and without a known one by the contents. Earlier releases read TOML under
+/// any name, so valid TOML with the server's own keys stays TOML.
+fn is_properties_file(name: &str, text: &str, has_toml_errors: bool) -> bool {
+    match name.rsplit_once('.').map(|(_, extension)| extension.to_lowercase()).as_deref() {
+        Some("toml") => false,
+        Some("properties") => has_toml_errors || !has_own_keys(text),
+        _ => has_toml_errors && looks_like_kafka_properties(text),
+    }
+}
+
+fn looks_like_kafka_properties(text: &str) -> bool {
+    !has_own_keys(text) && leading_words(text).any(|word| config_catalogue::broker_key(word).is_some())
+}
+
+/// Whether a line is a table header or sets one of [`KEYS`].
+fn has_own_keys(text: &str) -> bool {
+    leading_words(text).any(|word| word.starts_with('[') || find_key_in_any_spelling(word, KEYS).is_some())
+}
+
+fn leading_words(text: &str) -> impl Iterator<Item = &str> {
+    text.lines().filter_map(|line| line.trim_start().split(['=', ':', ' ', '\t']).next())
 }
 
 struct TomlReader<'a> {
@@ -145,7 +199,7 @@ impl TomlReader<'_> {
                 DeValue::Table(inner) if full_key == "config" => {
                     self.read_kafka_config("", inner, file, findings)
                 }
-                DeValue::Table(inner) if full_key == "bind" || full_key == "advertise" => {
+                DeValue::Table(inner) if ["bind", "advertise", "defaults"].contains(&full_key.as_str()) => {
                     self.read_table(&format!("{full_key}."), inner, file, findings);
                 }
                 DeValue::Array(peers) if full_key == "peers" => {

@@ -85,23 +85,37 @@ pub(crate) enum HealthError {
     Failed(String),
 }
 
+/// The node to check.
+pub(crate) struct Target {
+    pub(crate) node: i32,
+    /// Without a configured id, the address alone selects the node.
+    pub(crate) is_id_configured: bool,
+    pub(crate) address: HostPort,
+}
+
+impl Target {
+    /// Returns the node that runs with these settings.
+    pub(crate) fn of(settings: &Settings) -> Result<Target, HealthError> {
+        let address = connectable_address(&plaintext_listener(settings)?);
+        if address.port == 0 {
+            return Err(HealthError::UnknownPort);
+        }
+        let is_id_configured = settings.node_id.source != Source::Default;
+        Ok(Target { node: settings.node_id.value, is_id_configured, address })
+    }
+}
+
 /// Returns the node's id if the check passes within the time that `options` allows. Prints each new reason for waiting.
-pub(crate) fn run(settings: &Settings, options: HealthOptions) -> Result<i32, HealthError> {
+pub(crate) fn run(target: &Target, options: HealthOptions) -> Result<i32, HealthError> {
     let check = if options.safe_to_stop { HealthCheck::SafeToStop } else { HealthCheck::Ready };
     let deadline = Instant::now() + Duration::from_secs(options.wait.into());
     let mut printed = String::new();
     loop {
-        let error = match check_once(settings, check) {
+        let error = match check_once(target, check) {
             Ok(node) => return Ok(node),
             Err(error) => error,
         };
-        let is_permanent = matches!(
-            error,
-            HealthError::NoPlaintextListener
-                | HealthError::UnknownPort
-                | HealthError::WrongNode { .. }
-                | HealthError::Unsupported(_)
-        );
+        let is_permanent = matches!(error, HealthError::WrongNode { .. } | HealthError::Unsupported(_));
         if is_permanent || Instant::now() >= deadline {
             return Err(error);
         }
@@ -114,12 +128,10 @@ pub(crate) fn run(settings: &Settings, options: HealthOptions) -> Result<i32, He
     }
 }
 
-fn check_once(settings: &Settings, check: HealthCheck) -> Result<i32, HealthError> {
-    let node = settings.node_id.value;
+fn check_once(target: &Target, check: HealthCheck) -> Result<i32, HealthError> {
+    let Target { node, is_id_configured, .. } = *target;
     let (address, response) =
-        send_request(settings, HealthCheck::VERSION, DescribeClusterRequest::for_check(check))?;
-    // Without a configured id, the address alone selects the node.
-    let is_id_configured = settings.node_id.source != Source::Default;
+        send_to(target, HealthCheck::VERSION, DescribeClusterRequest::for_check(check))?;
     match response.checked_by {
         ..0 if check == HealthCheck::Ready => {
             check_controller_and_registration(node, address, &response).map(|()| node)
@@ -137,11 +149,15 @@ pub(crate) fn send_request<R: Request<Response: Send> + Send + 'static>(
     version: i16,
     request: R,
 ) -> Result<(HostPort, R::Response), HealthError> {
-    let node = settings.node_id.value;
-    let address = connectable_address(&plaintext_listener(settings)?);
-    if address.port == 0 {
-        return Err(HealthError::UnknownPort);
-    }
+    send_to(&Target::of(settings)?, version, request)
+}
+
+fn send_to<R: Request<Response: Send> + Send + 'static>(
+    target: &Target,
+    version: i16,
+    request: R,
+) -> Result<(HostPort, R::Response), HealthError> {
+    let (node, address) = (target.node, target.address.clone());
     // Name resolution cannot be interrupted, so the request runs on a thread that is abandoned at the timeout.
     let (sender, receiver) = mpsc::channel();
     let target = address.clone();

@@ -21,17 +21,31 @@ pub enum Source {
     Environment(&'static str),
     /// The configuration file, with the location as `file:line`.
     File(String),
+    /// Kafka's properties file, with the location as `file:line`.
+    Properties(String),
+    /// A variable of Kafka's container images.
+    KafkaVariable(String),
     /// The setting was not specified.
     Default,
     /// The value is derived from another setting or from the machine. The text explains how.
     Derived(String),
 }
 
+impl Source {
+    /// Whether the value was written for Apache Kafka, so that all of chronik's own settings override it.
+    pub(crate) fn is_kafka(&self) -> bool {
+        matches!(self, Source::Properties(_) | Source::KafkaVariable(_))
+    }
+}
+
 impl fmt::Display for Source {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Source::Flag(text) | Source::Environment(text) => f.write_str(text),
-            Source::File(text) | Source::Derived(text) => f.write_str(text),
+            Source::File(text)
+            | Source::Properties(text)
+            | Source::KafkaVariable(text)
+            | Source::Derived(text) => f.write_str(text),
             Source::Default => f.write_str("default"),
         }
     }

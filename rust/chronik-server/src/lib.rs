@@ -1,7 +1,7 @@
 //! `chronik-server` runs one node per process, configured by a TOML file, environment variables and flags.
 //!
-//! `cli` parses the arguments. `settings` resolves the flags, the environment (`env`) and the file (`file`)
-//! into valid settings or a list of errors, and `table` prints each setting with its source. `serve` then
+//! `cli` parses the arguments. `settings` resolves the flags, the environment (`env`), the file (`file`) and
+//! Kafka's own configuration (`kafka`) into valid settings or a list of errors, and `table` prints each setting with its source. `serve` then
 //! runs the node until it receives a signal. The other subcommands are in `health`, which checks a running
 //! node, `dump`, which prints a data directory, and `level`, which prints and raises the cluster level.
 //! `disaster` has `backup`, `restore` and `recover`.
@@ -24,8 +24,11 @@ pub mod env;
 mod file;
 pub mod findings;
 mod health;
+mod health_address;
+pub mod kafka;
 mod layers;
 mod level;
+mod loading;
 mod logging;
 mod misplaced;
 mod notify;
@@ -42,14 +45,13 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io::BufWriter;
 
-use chronik_log::LogError;
-use chronik_node::{Profile, config_catalogue};
+use chronik_node::Profile;
 
 use cli::Action;
 use dump::{DumpError, DumpOutcome};
-use findings::Findings;
 pub use layers::{Source, Sourced};
-use settings::{ConfigInputs, Settings};
+pub use loading::check_kafka_key;
+use settings::Settings;
 
 /// The command succeeded, or the node shut down cleanly.
 const EXIT_OK: i32 = 0;
@@ -76,17 +78,18 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> i32 {
     {
         return run_dump(options, &invocation.flags);
     }
-    // A health check must exit with 0 or 1, because Docker reserves exit code 2.
-    let config_error_code =
-        if matches!(invocation.action, Action::Health(_)) { EXIT_FAILED } else { EXIT_USAGE };
-    let Some((settings, mut findings)) = load_settings_or_print_errors(&invocation.flags) else {
-        return config_error_code;
-    };
     if let Action::Health(options) = invocation.action
         && !invocation.check
     {
-        return run_health_check(&settings, options);
+        return run_health_check(&invocation.flags, options);
     }
+    // A health check must exit with 0 or 1, because Docker reserves exit code 2.
+    let config_error_code =
+        if matches!(invocation.action, Action::Health(_)) { EXIT_FAILED } else { EXIT_USAGE };
+    let Some((settings, mut findings)) = loading::load_or_print_errors(&invocation.flags, Settings::resolve)
+    else {
+        return config_error_code;
+    };
     let finished = match &invocation.action {
         _ if invocation.check => None,
         Action::Level { raise } => Some(level::run(&settings, *raise).map_err(|error| error.to_string())),
@@ -143,7 +146,7 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> i32 {
     let result = match invocation.action {
         Action::Remove => serve::remove_node(&settings),
         Action::CancelRemoval => serve::cancel_removal(&settings),
-        _ => serve::run(&settings),
+        _ => serve::run(&settings, !invocation.flags.is_empty()),
     };
     match result {
         Ok(()) => EXIT_OK,
@@ -155,8 +158,16 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> i32 {
 }
 
 /// Runs the health check, prints the result as one line, and returns the exit code.
-fn run_health_check(settings: &Settings, options: cli::HealthOptions) -> i32 {
-    match health::run(settings, options) {
+fn run_health_check(flags: &BTreeMap<&'static str, String>, options: cli::HealthOptions) -> i32 {
+    let target = match health_address::read().filter(|_| flags.is_empty()) {
+        Some(target) => Ok(target),
+        // A probe must not fail because of a setting that it does not need.
+        None => match loading::load_or_print_errors(flags, Settings::resolve_addresses) {
+            Some((settings, _)) => health::Target::of(&settings),
+            None => return EXIT_FAILED,
+        },
+    };
+    match target.and_then(|target| health::run(&target, options)) {
         Ok(node) => {
             let state = if options.safe_to_stop { "safe to stop" } else { "ready" };
             // The exit code carries the result, so a failure to print is ignored.
@@ -174,7 +185,7 @@ fn run_health_check(settings: &Settings, options: cli::HealthOptions) -> i32 {
 fn run_dump(options: &dump::DumpOptions, flags: &BTreeMap<&'static str, String>) -> i32 {
     let path = match &options.path {
         Some(path) => path.clone(),
-        None => match load_settings_or_print_errors(flags) {
+        None => match loading::load_or_print_errors(flags, Settings::resolve) {
             Some((settings, _)) => settings.data_dir.value,
             None => return EXIT_USAGE,
         },
@@ -193,57 +204,4 @@ fn run_dump(options: &dump::DumpOptions, flags: &BTreeMap<&'static str, String>)
             if matches!(error, DumpError::NotFound(_)) { EXIT_USAGE } else { EXIT_FAILED }
         }
     }
-}
-
-/// Resolves the settings. If they are invalid, prints the errors and returns `None`.
-fn load_settings_or_print_errors(flags: &BTreeMap<&'static str, String>) -> Option<(Settings, Findings)> {
-    match load_settings(flags) {
-        Ok((Some(settings), findings)) => return Some((settings, findings)),
-        Ok((None, findings)) => output::write_stderr_line(settings::format_errors(&findings).trim_end()),
-        Err(line) => output::write_stderr_line(format_args!("chronik-server: {line}")),
-    }
-    None
-}
-
-/// Reads the environment and the configuration file, and resolves the settings. Returns `Err` if the file
-/// cannot be read.
-fn load_settings(flags: &BTreeMap<&'static str, String>) -> Result<(Option<Settings>, Findings), String> {
-    // Skip variables that are not valid Unicode. No supported variable has such a name or needs such a value.
-    let environment: BTreeMap<String, String> = std::env::vars_os()
-        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
-        .collect();
-    let path = settings::config_path(flags, &environment);
-    let text = match &path {
-        None => None,
-        Some(path) => match std::fs::read(&path.value)
-            .map_err(|error| error.to_string())
-            .and_then(encoding::decode_config_file)
-        {
-            Ok(text) => Some((path.value.display().to_string(), text)),
-            Err(error) => {
-                return Err(format!("cannot read {} (from {}): {error}", path.value.display(), path.source));
-            }
-        },
-    };
-    let inputs = ConfigInputs {
-        flags,
-        environment: &environment,
-        file: text.as_ref().map(|(name, text)| (name.as_str(), text.as_str())),
-        cores: std::thread::available_parallelism().map_or(1, usize::from),
-        check_kafka_key: &check_kafka_key,
-        holds_data: &has_node_identity,
-    };
-    Ok(Settings::resolve(&inputs))
-}
-
-fn has_node_identity(directory: &std::path::Path) -> bool {
-    let identity = chronik_log::read_identity(&chronik_log::ReadOnlyDisk::new(directory));
-    matches!(identity, Ok(Some(_)) | Err(LogError::Corrupt { .. } | LogError::UnsupportedLevel { .. }))
-}
-
-/// Validates a single Kafka setting against the catalogue, so that each warning or error can be reported with
-/// the location of that setting.
-fn check_kafka_key(name: &str, value: &str) -> Result<Vec<String>, Vec<String>> {
-    let config = BTreeMap::from([(name.to_owned(), value.to_owned())]);
-    config_catalogue::check_broker_config(&config).map(|(_, warnings)| warnings)
 }

@@ -10,11 +10,12 @@ use chronik_wire::level::LevelSupport;
 use thiserror::Error;
 use tokio::sync::oneshot;
 
-use crate::notify;
+use crate::health::Target;
 use crate::platform::Signals;
 use crate::settings::Settings;
 use crate::settings::replication::{KAFKA_MIN_INSYNC_REPLICAS, KAFKA_REPLICATION_FACTOR};
 use crate::settings::storage::KAFKA_SEGMENT_BYTES;
+use crate::{health_address, notify};
 
 /// How often a starting node logs that it is not ready yet, and checks for members that it has no way to
 /// reach.
@@ -74,7 +75,7 @@ pub(crate) enum ServeError {
 
 /// Starts the node and runs it until it receives SIGTERM or SIGINT or is removed from the cluster. It then
 /// shuts down gracefully, which transfers leadership and syncs the logs.
-pub(crate) fn run(settings: &Settings) -> Result<(), ServeError> {
+pub(crate) fn run(settings: &Settings, has_flags: bool) -> Result<(), ServeError> {
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(ServeError::Signals)?;
     // Install the handlers first, so that a signal during startup is neither lost nor kills the process
@@ -87,6 +88,7 @@ pub(crate) fn run(settings: &Settings) -> Result<(), ServeError> {
         let started = runtime.block_on(start_node(options, &mut signals))?;
         let Some(started) = started else { return Ok(()) };
         let node = started.map_err(|error| explain_start_error(error, settings))?;
+        health_address::publish(Target::of(settings).ok().filter(|_| has_flags).as_ref());
         log_listener_addresses(&node);
         match runtime.block_on(wait_for_stop_reason(&node, may_readmit, &mut signals)) {
             StopReason::Shutdown(reason) => {

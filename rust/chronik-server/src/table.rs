@@ -3,7 +3,7 @@
 use std::fmt::Display;
 
 use chronik_node::address::HostPort;
-use chronik_node::config_catalogue::is_secret;
+use chronik_node::config_catalogue::{ConfigEffect, SettingName, broker_key, is_secret, server_keys};
 
 use crate::layers::Sourced;
 use crate::settings::Settings;
@@ -82,7 +82,10 @@ pub fn format_settings_table(settings: &Settings) -> String {
         } else if name.ends_with(".location") && !value.is_empty() {
             value = chronik_node::redacted_path(value.as_ref());
         }
-        row(name, value, source);
+        let is_ignored = broker_key(SettingName::parse(name).key)
+            .is_some_and(|key| key.effect == ConfigEffect::None)
+            && !server_keys::ALL.contains(&name.as_str());
+        row(name, value, &format_args!("{source}{}", if is_ignored { " (no effect)" } else { "" }));
     }
     align_columns(&rows)
 }

@@ -174,19 +174,32 @@ fn split_list(list: &str) -> impl Iterator<Item = &str> {
 }
 
 /// One `NAME://host:port` entry of a listener setting.
-struct ListenerEntry {
-    name: String,
-    host: String,
-    port: Option<u16>,
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ListenerEntry {
+    /// The name, in upper case.
+    pub name: String,
+    /// The host without brackets, which may be empty.
+    pub host: String,
+    pub port: Option<u16>,
 }
 
 /// Parses the listener list in the setting `key`. Kafka's controller listeners are skipped, because chronik
 /// nodes communicate through their Raft listeners.
 fn parse_entries(config: &BTreeMap<String, String>, key: &str) -> Result<Vec<ListenerEntry>, String> {
     let controller_names = controller_listener_names(config);
+    let mut entries = parse_listener_list(key, config.get(key).map_or("", String::as_str))?;
+    entries.retain(|entry| !controller_names.contains(&entry.name));
+    Ok(entries)
+}
+
+/// Parses `list`, which is the value of the listener setting `key`.
+///
+/// # Errors
+/// An entry is malformed, or a name occurs twice.
+pub fn parse_listener_list(key: &str, list: &str) -> Result<Vec<ListenerEntry>, String> {
     let mut names = BTreeSet::new();
     let mut entries = Vec::new();
-    for part in split_list(config.get(key).map_or("", String::as_str)) {
+    for part in split_list(list) {
         let invalid = |what: &str| format!("{key}: {part:?} {what}; expected NAME://host:port");
         let (name, address) = part.split_once("://").ok_or_else(|| invalid("has no name"))?;
         let (host, port) = match address.rsplit_once(':') {
@@ -205,9 +218,7 @@ fn parse_entries(config: &BTreeMap<String, String>, key: &str) -> Result<Vec<Lis
         if !names.insert(name.clone()) {
             return Err(format!("{key}: {name} is listed twice; give each listener a unique name"));
         }
-        if !controller_names.contains(&name) {
-            entries.push(ListenerEntry { name, host: host.to_owned(), port });
-        }
+        entries.push(ListenerEntry { name, host: host.to_owned(), port });
     }
     Ok(entries)
 }

@@ -115,6 +115,10 @@ impl NodeServer {
             None => (Arc::new(MemDisk::new()), None),
             Some(folder) => {
                 let (disk, lock) = open_data_dir(folder, DiskUser::Node)?;
+                crate::mark_if_new(&*disk).map_err(|error| NodeError::DataDirectory {
+                    path: folder.display().to_string(),
+                    problem: error.to_string(),
+                })?;
                 (disk, Some(lock))
             }
         };

@@ -11,6 +11,7 @@ use chronik_log::journal::JournalConfig;
 use chronik_log::{Disk, DiskError, FileDisk, LogError, ReadOnlyDisk, read_levels, unclean_stop};
 use chronik_replica::limits::PREALLOCATED_RESERVE_BYTES;
 
+use super::directory_contents::DirectoryContents;
 use super::fork::DirectoryClaim;
 use super::journal_thread::JournalThread;
 use crate::error::NodeError;
@@ -90,6 +91,9 @@ pub(crate) fn open_data_dir(
     // reported when the node opens it.
     if let Err(error @ LogError::UnsupportedLevel { .. }) = read_levels(&ReadOnlyDisk::new(directory)) {
         return Err(failed(error.to_string()));
+    }
+    if DirectoryContents::of(directory) == DirectoryContents::ApacheKafka {
+        return Err(failed(DirectoryContents::KAFKA_ERROR.to_owned()));
     }
     create_private_directory(directory).map_err(|source| match source.kind() {
         io::ErrorKind::AlreadyExists => {

@@ -4,6 +4,7 @@
 pub(crate) mod clock;
 pub(crate) mod data_dir;
 pub(crate) mod descriptors;
+pub(crate) mod directory_contents;
 pub mod fork;
 mod journal_thread;
 pub(crate) mod memory;

@@ -16,7 +16,7 @@ use crate::output;
 use crate::settings::Settings;
 
 /// The entries that an empty data directory may have: the node's lock file, and what `mkfs` creates.
-const IGNORED_ENTRIES: [&str; 2] = ["lock", "lost+found"];
+const IGNORED_ENTRIES: [&str; 3] = ["lock", "lost+found", crate::health_address::FILE_NAME];
 
 type Backup = BackupReader<Box<dyn Read>>;
 
@@ -39,6 +39,7 @@ pub(super) fn run(settings: &Settings, path: &Path, dry_run: bool) -> CommandRes
     check_empty(directory)?;
     let cluster = new_cluster();
     let restored = check_free_space(&locked, header.data_bytes)
+        .and_then(|()| Ok(chronik_node::mark_if_new(&*locked.disk)?))
         .and_then(|()| Ok(with_progress(|progress| restore(backup, &locked.disk, &cluster, progress))?));
     locked.disk.wait_for_removals();
     let report = restored.inspect_err(|_| remove_restored_files(locked, directory, &created))?;

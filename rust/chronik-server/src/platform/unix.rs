@@ -12,6 +12,11 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 /// The environment variable that holds the user's home directory.
 pub(crate) const HOME_VARIABLE: &str = "HOME";
 
+/// Returns the name of this machine.
+pub(crate) fn host_name() -> String {
+    rustix::system::uname().nodename().to_string_lossy().into_owned()
+}
+
 /// The handlers for SIGTERM and SIGINT, which stop the server, and for SIGXFSZ, which is ignored.
 pub(crate) struct Signals {
     terminate: Signal,

@@ -61,3 +61,8 @@ pub(crate) fn create_private_file(path: &Path) -> io::Result<File> {
 pub(crate) fn sync_directory(path: &Path) -> io::Result<()> {
     File::options().write(true).custom_flags(FILE_FLAG_BACKUP_SEMANTICS).open(path)?.sync_all()
 }
+
+/// Returns the name of this machine.
+pub(crate) fn host_name() -> String {
+    std::env::var("COMPUTERNAME").unwrap_or_else(|_| "localhost".to_owned())
+}

@@ -1,108 +1,134 @@
-//! Reads broker settings under their Kafka names from the `[config]` table and from `--set name=value`, which
-//! takes precedence.
+//! Merges the broker settings under their Kafka names. In order of precedence, they come from `--set name=value`,
+//! the `[config]` table, and Kafka's own configuration (see `kafka_sources`).
 //!
 //! Some Kafka names are aliases of the server's *native* settings (its own flags, variables and keys). If
 //! both are set and disagree, [`KafkaConfig::resolve_with_alias`] records an error, and
-//! [`KafkaConfig::remove_conflicting`] drops the Kafka name with a warning.
+//! [`KafkaConfig::remove_conflicting`] drops the Kafka name with a warning. A value from Kafka's own configuration is
+//! never a conflict: the native setting overrides it.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
-use super::CheckKafkaKey;
+use chronik_node::config_catalogue::{
+    ConfigEffect, SettingName, broker_key, broker_synonyms, displayable_name, server_keys, topic_keys,
+};
+use chronik_node::{ListenerEntry, parse_listener_list};
+
+use super::opt_in::OptIn;
+use super::{ConfigInputs, kafka_sources};
 use crate::cli::VALUE_SEPARATOR;
 use crate::findings::Findings;
+use crate::kafka::providers::{self, Providers};
 use crate::layers::{Layers, Setting, Source, Sourced};
 use crate::{env, misplaced};
 
-/// Security settings that only a broker has, named as in the `KAFKA_*` variables but without the prefix. The
-/// variables of other settings, such as `KAFKA_SSL_KEYSTORE_LOCATION`, may be meant for client applications
-/// in the same shell.
-const BROKER_ONLY_VARIABLES: [&str; 6] = [
-    "AUTHORIZER_CLASS_NAME",
-    "LISTENERS",
-    "LISTENER_SECURITY_PROTOCOL_MAP",
-    "SASL_ENABLED_MECHANISMS",
-    "SSL_CLIENT_AUTH",
-    "SUPER_USERS",
-];
+pub(super) const LISTENERS: &str = "listeners";
+pub(super) const ADVERTISED_LISTENERS: &str = "advertised.listeners";
+pub(super) const PROTOCOL_MAP: &str = "listener.security.protocol.map";
+pub(super) const LISTENER_SETTINGS: [&str; 3] = [LISTENERS, ADVERTISED_LISTENERS, PROTOCOL_MAP];
+
+/// Broker settings by their Kafka names.
+pub(super) type BrokerSettings = BTreeMap<String, Sourced<String>>;
 
 /// The broker settings that the user specified, each validated against the catalogue.
-pub(super) struct KafkaConfig(BTreeMap<String, Sourced<String>>);
+pub(super) struct KafkaConfig(BrokerSettings);
+
+/// Whether a name is one of the settings for ZooKeeper, which Kafka 4 and therefore the catalogue lack.
+pub(super) fn is_zookeeper_setting(name: &str) -> bool {
+    name.starts_with("zookeeper.") && displayable_name(name) == name
+}
+
+/// Returns the elements of a comma-separated list.
+pub(super) fn split_list(list: &str) -> impl Iterator<Item = &str> {
+    list.split(',').map(str::trim).filter(|element| !element.is_empty())
+}
+
+/// Reads the settings of chronik's own configuration.
+fn read_own(layers: &Layers<'_>, findings: &mut Findings) -> BrokerSettings {
+    let mut config = BTreeMap::new();
+    for (name, entry) in &layers.file.kafka_config {
+        let source = Source::File(entry.location.clone());
+        config.insert(name.clone(), Sourced { value: entry.text.clone(), source });
+    }
+    // Unlike other variables, an empty secret counts as set. It must cause an error instead of starting a
+    // cluster without a secret.
+    if let Some(secret) = layers.environment.get(env::RAFT_SECRET.name) {
+        let (value, source) = (env::unquote(secret).to_owned(), Source::Environment(env::RAFT_SECRET.name));
+        config.insert("chronik.raft.secret".to_owned(), Sourced { value, source });
+    }
+    for assignment in layers.flags.get("--set").iter().flat_map(|text| text.split(VALUE_SEPARATOR)) {
+        match assignment.split_once('=') {
+            Some((name, value)) => {
+                let value = value.trim().to_owned();
+                config.insert(name.trim().to_owned(), Sourced { value, source: Source::Flag("--set") });
+            }
+            None => findings.error("--set", misplaced::missing_value_message(assignment)),
+        }
+    }
+    config
+}
+
+/// Whether two names set the same value, as `log.retention.ms` and `log.retention.hours` do.
+fn are_synonyms(one: &str, other: &str) -> bool {
+    let has = |topic_key: &str, name: &str| broker_synonyms(topic_key).any(|synonym| synonym == name);
+    one == other || topic_keys().iter().any(|key| has(key.name, one) && has(key.name, other))
+}
+
+/// Whether any value of this setting can be ignored safely. A Java class could check clients, and tiered storage holds
+/// records that the retention settings expect to be kept.
+fn is_safe_to_ignore(name: &str) -> bool {
+    broker_key(SettingName::parse(name).key).is_some_and(|key| key.effect == ConfigEffect::None)
+        && !name.ends_with(".class")
+        && !name.starts_with("remote.")
+        && !server_keys::ALL.contains(&name)
+}
 
 impl KafkaConfig {
     /// Reads the settings and validates each one separately, so that every finding has the location of its
     /// setting.
-    pub(super) fn read(layers: &Layers<'_>, check: &CheckKafkaKey, findings: &mut Findings) -> KafkaConfig {
-        let mut config = BTreeMap::new();
-        for (name, entry) in &layers.file.kafka_config {
-            let source = Source::File(entry.location.clone());
-            config.insert(name.clone(), Sourced { value: entry.text.clone(), source });
-        }
-        // Unlike other variables, an empty secret counts as set. It must cause an error instead of starting a
-        // cluster without a secret.
-        if let Some(secret) = layers.environment.get(env::RAFT_SECRET.name) {
-            let (value, source) =
-                (env::unquote(secret).to_owned(), Source::Environment(env::RAFT_SECRET.name));
-            config.insert("chronik.raft.secret".to_owned(), Sourced { value, source });
-        }
-        for assignment in layers.flags.get("--set").iter().flat_map(|text| text.split(VALUE_SEPARATOR)) {
-            match assignment.split_once('=') {
-                Some((name, value)) => {
-                    let value = value.trim().to_owned();
-                    config.insert(name.trim().to_owned(), Sourced { value, source: Source::Flag("--set") });
-                }
-                None => findings.error("--set", misplaced::missing_value_message(assignment)),
-            }
-        }
-        for (name, value) in &config {
-            let location = value.source.to_string();
-            match check(name, &value.value) {
-                Ok(warnings) => warnings.into_iter().for_each(|text| findings.warn(&location, text)),
-                Err(errors) => errors.into_iter().for_each(|text| findings.error(&location, text)),
-            }
-        }
-        KafkaConfig(config)
-    }
-
-    /// Reports security settings in the `KAFKA_*` variables of Kafka's container images, which the server
-    /// does not read.
-    ///
-    /// A broker-only setting is an error, unless it is empty or this configuration also sets it. All other
-    /// cases are warnings.
-    pub(super) fn check_container_variables(
-        &self,
-        environment: &BTreeMap<String, String>,
+    pub(super) fn read(
+        layers: &Layers<'_>,
+        inputs: &ConfigInputs<'_>,
+        opt_in: &OptIn,
         findings: &mut Findings,
-    ) {
-        // Compare names without separators, because an underscore in a variable can stand for a dot, a dash
-        // or an underscore.
-        let normalize = |name: &str| name.to_uppercase().replace(['.', '-', '_'], "");
-        for (variable, value) in environment {
-            let Some(name) = variable.strip_prefix("KAFKA_") else { continue };
-            let Some(setting) = misplaced::find_security_setting(variable, value) else { continue };
-            let name = name.strip_prefix("CFG_").unwrap_or(name);
-            let is_listener_scoped = name.starts_with("LISTENER_NAME_");
-            let lacks_prefix = is_listener_scoped && !setting.starts_with("listener.name.");
-            let prefix = if lacks_prefix { " with the same prefix" } else { "" };
-            let text = format!(
-                "this variable is ignored; set {setting}{prefix} in the [config] table or with --set"
-            );
-            let is_set = self.0.keys().any(|key| normalize(key) == normalize(name));
-            if (is_listener_scoped || BROKER_ONLY_VARIABLES.contains(&name))
-                && !is_set
-                && !value.trim().is_empty()
-            {
-                findings.error(variable, format!("{text}, or unset the variable"));
-            } else {
-                findings.warn(variable, text);
+    ) -> KafkaConfig {
+        let own = read_own(layers, findings);
+        let mut config = kafka_sources::read(layers, opt_in.ignores_variables.as_deref(), &own, findings);
+        config.retain(|name, entry| {
+            let overriding = own.iter().find(|(own_name, _)| are_synonyms(name, own_name));
+            if let Some((_, Sourced { source, .. })) = overriding {
+                findings.warn(entry.source.to_string(), format!("{name} is ignored: {source} overrides it"));
             }
-        }
+            overriding.is_none()
+        });
+        config.extend(own);
+        let (declarations, mut config): (BrokerSettings, BrokerSettings) =
+            config.into_iter().partition(|(name, _)| providers::is_declaration(name));
+        let providers = Providers {
+            declarations: declarations.into_iter().map(|(name, entry)| (name, entry.value)).collect(),
+            environment: layers.environment,
+            read_file: inputs.read_file,
+        };
+        config.retain(|name, entry| {
+            let location = entry.source.to_string();
+            match providers.expand(&entry.value) {
+                Ok(value) => entry.value = value,
+                // Validation reports the value instead.
+                Err(_) if is_safe_to_ignore(name) => {}
+                Err(error) => {
+                    findings.error(location, format!("{}: {error}", displayable_name(name)));
+                    return false;
+                }
+            }
+            validate(name, entry, inputs, findings)
+        });
+        KafkaConfig(config)
     }
 
     /// Resolves a setting that has both a native name and a Kafka alias. Records an error if the two have
     /// different values.
     pub(super) fn resolve_with_alias<T: PartialEq + Display>(
-        &self,
+        &mut self,
         layers: &Layers<'_>,
         native: Setting,
         kafka_name: &str,
@@ -111,6 +137,11 @@ impl KafkaConfig {
     ) -> Option<Sourced<T>> {
         let native = layers.parse_value(native, findings, &parse);
         match (native, self.parse_value(kafka_name, parse)) {
+            (Some(native), Some(kafka)) if native.value != kafka.value && kafka.source.is_kafka() => {
+                let cause = format!("{} sets it to {}", native.source, native.value);
+                self.remove_conflicting(&[kafka_name], |_| false, &cause, findings);
+                Some(native)
+            }
             (Some(native), Some(kafka)) if native.value != kafka.value => {
                 findings.error(
                     kafka.source.to_string(),
@@ -159,13 +190,53 @@ impl KafkaConfig {
         self.0.get(name)
     }
 
+    /// Whether a setting comes from Kafka's own configuration.
+    pub(super) fn is_from_kafka(&self, name: &str) -> bool {
+        self.get(name).is_some_and(|entry| entry.source.is_kafka())
+    }
+
+    /// Returns the entries of a listener setting, or none if it is unset or invalid.
+    pub(super) fn listener_entries(&self, name: &str) -> Vec<ListenerEntry> {
+        self.get(name).and_then(|list| parse_listener_list(name, &list.value).ok()).unwrap_or_default()
+    }
+
+    pub(super) fn set(&mut self, name: &str, entry: Sourced<String>) {
+        self.0.insert(name.to_owned(), entry);
+    }
+
+    /// Sets a value unless the setting has one.
+    pub(super) fn set_default(&mut self, name: &str, entry: Sourced<String>) {
+        self.0.entry(name.to_owned()).or_insert(entry);
+    }
+
     /// Returns the settings without their sources.
     pub(super) fn values(&self) -> BTreeMap<String, String> {
         self.0.iter().map(|(name, value)| (name.clone(), value.value.clone())).collect()
     }
 
-    /// Returns the settings with their sources.
-    pub(super) fn into_map(self) -> BTreeMap<String, Sourced<String>> {
+    /// Returns the settings that a node accepts, with their sources.
+    pub(super) fn into_map(mut self) -> BrokerSettings {
+        self.0.retain(|name, _| !is_zookeeper_setting(name));
         self.0
     }
+}
+
+/// Records the findings for one setting, and returns whether to keep it.
+fn validate(name: &str, entry: &Sourced<String>, inputs: &ConfigInputs<'_>, findings: &mut Findings) -> bool {
+    let location = entry.source.to_string();
+    if is_zookeeper_setting(name) {
+        findings.warn(location, format!("{name} has no effect in chronik; chronik does not use ZooKeeper"));
+        return true;
+    }
+    match (inputs.check_kafka_key)(name, &entry.value) {
+        // The catalogue's warning is that a broker ignores the setting, but the server applies it.
+        Ok(_) if server_keys::ALL.contains(&name) => {}
+        Ok(warnings) => warnings.into_iter().for_each(|text| findings.warn(&location, text)),
+        Err(errors) if entry.source.is_kafka() && is_safe_to_ignore(name) => {
+            findings.warn(location, format!("{name} has no effect in chronik; {}", errors.join("; ")));
+            return false;
+        }
+        Err(errors) => errors.into_iter().for_each(|text| findings.error(&location, text)),
+    }
+    true
 }

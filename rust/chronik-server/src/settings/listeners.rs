@@ -8,17 +8,16 @@ use std::net::Ipv6Addr;
 
 use chronik_node::address::{HostPort, is_loopback, listen_host, split_host_port};
 
-use super::kafka_config::KafkaConfig;
+use super::kafka_config::{ADVERTISED_LISTENERS, KafkaConfig, LISTENERS};
+use super::kraft;
 use super::membership::{Membership, RAFT_ADDR};
 use crate::env;
 use crate::findings::Findings;
 use crate::layers::{Layers, Setting, Source, Sourced, parse_port};
 
-const KAFKA_PORT_DEFAULT: u16 = 9092;
+pub(super) const KAFKA_PORT_DEFAULT: u16 = 9092;
 const RAFT_PORT_DEFAULT: u16 = 5001;
 pub(super) const LOOPBACK: &str = "127.0.0.1";
-const LISTENERS: &str = "listeners";
-const ADVERTISED_LISTENERS: &str = "advertised.listeners";
 const ALL_INTERFACES: &str = "0.0.0.0";
 
 const BIND: Setting =
@@ -28,6 +27,9 @@ const KAFKA_PORT: Setting =
 const ADVERTISE: Setting =
     Setting { flag: Some("--advertise"), variable: Some(env::ADVERTISED_ADDR), key: Some("advertise.kafka") };
 const ADVERTISED_PORT: Setting = Setting { flag: None, variable: Some(env::ADVERTISED_PORT), key: None };
+/// The hosts that replace the built-in defaults. The container image sets them, so that every other setting overrides it.
+const DEFAULT_BIND: Setting = Setting { flag: None, variable: None, key: Some("defaults.bind") };
+const DEFAULT_ADVERTISE: Setting = Setting { flag: None, variable: None, key: Some("defaults.advertise") };
 const PINNED_PORT: Setting =
     Setting { flag: Some("--pinned-port"), variable: Some(env::PINNED_PORT), key: Some("pinned_port") };
 
@@ -78,7 +80,15 @@ pub(super) fn resolve(
         return None;
     }
     let own_kafka = members.own_peer().and_then(|own| own.kafka.as_ref());
+    let host_only = |host: Sourced<String>| Sourced { value: (host.value, None), source: host.source };
+    let bind = bind.or_else(|| layers.lookup_text(DEFAULT_BIND).map(host_only));
     let kafka = resolve_kafka_listener(bind.as_ref(), kafka_port, advertise.as_ref(), own_kafka);
+    let needs_address = own_kafka.is_none() && kafka.value.is_unspecified();
+    let advertise =
+        advertise.or_else(|| layers.lookup_text(DEFAULT_ADVERTISE).filter(|_| needs_address).map(host_only));
+    let raft_addr = raft_addr.or_else(|| {
+        kraft::controller_listener(kafka_config).filter(|_| !members.is_native && !members.peers.is_empty())
+    });
     let advertised = resolve_advertised(advertise, advertised_port, own_kafka, &kafka, findings);
     let raft = match (raft_addr, members.own_peer()) {
         (Some(address), _) => Some(address),
@@ -160,6 +170,7 @@ fn first_listener_from_kafka_config(
 
 /// Returns the address from the server's own setting (`native`) or from its Kafka equivalent, and records an
 /// error if both are set. `port_source` is the source of the server's own port setting, which also conflicts.
+/// In Kafka's own configuration there is no conflict: the server's settings override the parts that they name.
 fn native_or_kafka_address(
     native: Option<SourcedAddress>,
     from_kafka_config: Option<SourcedAddress>,
@@ -168,13 +179,20 @@ fn native_or_kafka_address(
     findings: &mut Findings,
 ) -> Option<SourcedAddress> {
     let native_source = native.as_ref().map(|native| native.source.to_string()).or(port_source);
-    if let (Some(native), Some(from_kafka_config)) = (native_source, &from_kafka_config) {
-        findings.error(
-            from_kafka_config.source.to_string(),
-            format!("{kafka_name} conflicts with {native}; keep only one"),
-        );
+    let (Some(native_source), Some(kafka)) = (native_source, &from_kafka_config) else {
+        return native.or(from_kafka_config);
+    };
+    let location = kafka.source.to_string();
+    if kafka.source.is_kafka() {
+        findings.warn(location, format!("{native_source} overrides the first address of {kafka_name}"));
+    } else {
+        findings.error(location, format!("{kafka_name} conflicts with {native_source}; keep only one"));
     }
-    native.or(from_kafka_config)
+    let with_kafka_port = |Sourced { value: (host, port), source }: SourcedAddress| Sourced {
+        value: (host, port.or(kafka.value.1)),
+        source,
+    };
+    native.map(with_kafka_port).or(from_kafka_config.clone())
 }
 
 fn resolve_kafka_listener(

@@ -1,7 +1,8 @@
 //! Resolves the members of the cluster and the ID of this node.
 //!
 //! The members come from `[[peers]]` or `CHRONIK_CLUSTER_PEERS`, and `CHRONIK_RAFT_PEERS` can supply their
-//! Raft addresses. Without any of these, the node runs as a single node.
+//! Raft addresses. Without any of these, they come from Kafka's settings (see `kraft`), or the node runs as a single
+//! node.
 //!
 //! A node that joins a running cluster needs its own ID and the addresses of some existing members. Any peers
 //! are then only additional addresses to contact, and the node does not have to be one of them.
@@ -11,6 +12,8 @@ use std::collections::BTreeMap;
 use chronik_node::AutoReadmit;
 use chronik_node::address::{HostPort, split_at_colons};
 
+use super::kafka_config::KafkaConfig;
+use super::kraft;
 use crate::env;
 use crate::file::PeerTable;
 use crate::findings::Findings;
@@ -39,7 +42,7 @@ pub(super) const RAFT_ADDR: Setting =
 pub struct Peer {
     /// The node ID, which is at least 0.
     pub id: i32,
-    /// The Kafka address. `None` if the peers come only from `CHRONIK_RAFT_PEERS`.
+    /// The Kafka address. `None` if the peers come only from `CHRONIK_RAFT_PEERS` or from Kafka's voters.
     pub kafka: Option<HostPort>,
     /// The address at which other nodes reach this member's Raft listener.
     pub raft: HostPort,
@@ -55,6 +58,8 @@ pub(super) struct Membership {
     /// The Raft addresses of a running cluster to join. Empty if the node is not joining one.
     pub(super) join: Sourced<Vec<HostPort>>,
     pub(super) auto_readmit: Option<Sourced<AutoReadmit>>,
+    /// Whether chronik's own settings define the members, so that Kafka's do not.
+    pub(super) is_native: bool,
 }
 
 impl Membership {
@@ -68,6 +73,11 @@ impl Membership {
         !self.peers.is_empty() || !self.join.value.is_empty()
     }
 
+    /// Returns this node's ID, or `None` for a single node.
+    pub(super) fn cluster_node_id(&self) -> Option<i32> {
+        self.has_peers_or_join_addresses().then_some(self.node_id.value)
+    }
+
     /// Returns the number of nodes according to the configuration, or `usize::MAX` when joining a cluster,
     /// whose size is unknown.
     pub(super) fn configured_node_count(&self) -> usize {
@@ -75,13 +85,20 @@ impl Membership {
     }
 }
 
-/// Resolves the members and the node ID. Returns `None` only after recording an error.
-pub(super) fn resolve(layers: &Layers<'_>, findings: &mut Findings) -> Option<Membership> {
+/// Resolves the members and the node ID, with the KRaft settings in `kafka` as a fallback. Returns `None` only after
+/// recording an error.
+pub(super) fn resolve(
+    layers: &Layers<'_>,
+    kafka: Option<&KafkaConfig>,
+    host_name: &str,
+    findings: &mut Findings,
+) -> Option<Membership> {
     let errors_before = findings.errors.len();
     let enabled = layers.parse_value(ENABLED, findings, parse_bool);
     let node_id = layers
         .parse_value(NODE_ID, findings, parse_node_id)
-        .or_else(|| layers.parse_value(POD_NAME, findings, parse_pod_ordinal));
+        .or_else(|| layers.parse_value(POD_NAME, findings, parse_pod_ordinal))
+        .or_else(|| kraft::node_id(kafka?));
     let auto_readmit = layers.parse_value(AUTO_READMIT, findings, parse_auto_readmit);
     let join = layers
         .parse_value(JOIN, findings, parse_join_addresses)
@@ -100,7 +117,15 @@ pub(super) fn resolve(layers: &Layers<'_>, findings: &mut Findings) -> Option<Me
     if findings.errors.len() > errors_before {
         return None;
     }
-    let peers = merge_raft_peers(peers, raft_peers, node_id.as_ref(), layers, findings);
+    let mut peers = merge_raft_peers(peers, raft_peers, node_id.as_ref(), layers, findings);
+    let is_native =
+        !peers.is_empty() || !join.value.is_empty() || enabled.as_ref().is_some_and(|enabled| !enabled.value);
+    if let Some(kafka) = kafka {
+        kraft::check_roles(kafka, findings);
+        if !is_native && findings.errors.len() == errors_before {
+            peers = kraft::peers(kafka, node_id.as_ref().map(|id| id.value), host_name, findings);
+        }
+    }
     if let Some(enabled) =
         enabled.filter(|enabled| enabled.value && peers.is_empty() && join.value.is_empty())
     {
@@ -111,14 +136,20 @@ pub(super) fn resolve(layers: &Layers<'_>, findings: &mut Findings) -> Option<Me
     }
     check_peers(&peers, findings);
     let node_id = resolve_node_id(node_id, &peers, &join.value, findings)?;
-    (findings.errors.len() == errors_before).then_some(Membership { node_id, peers, join, auto_readmit })
+    (findings.errors.len() == errors_before).then_some(Membership {
+        node_id,
+        peers,
+        join,
+        auto_readmit,
+        is_native,
+    })
 }
 
 fn is_disabled_by_environment(enabled: &Option<Sourced<bool>>) -> bool {
     enabled.as_ref().is_some_and(|enabled| !enabled.value && matches!(enabled.source, Source::Environment(_)))
 }
 
-fn parse_node_id(text: &str) -> Result<i32, String> {
+pub(super) fn parse_node_id(text: &str) -> Result<i32, String> {
     match text.parse::<i32>() {
         Ok(id) if id >= 0 => Ok(id),
         _ => Err(format!("\"{text}\" is not a valid node id; expected a number from 0 to {}", i32::MAX)),

@@ -5,8 +5,12 @@
 
 mod http;
 mod kafka_config;
+mod kafka_listeners;
+mod kafka_sources;
+mod kraft;
 mod listeners;
 mod membership;
+mod opt_in;
 pub(crate) mod replication;
 pub(crate) mod storage;
 
@@ -14,8 +18,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use chronik_node::address::HostPort;
-use chronik_node::config_catalogue::nearest_among;
-use chronik_node::{AutoReadmit, Durability};
+use chronik_node::config_catalogue::{nearest_among, server_keys};
+use chronik_node::{AutoReadmit, DirectoryContents, Durability};
 
 use crate::compat;
 use crate::env;
@@ -27,7 +31,9 @@ use crate::{logging, misplaced};
 pub use http::HttpSettings;
 use kafka_config::KafkaConfig;
 pub use listeners::Advertised;
+use membership::Membership;
 pub use membership::Peer;
+use opt_in::OptIn;
 
 /// The inputs of [`Settings::resolve`].
 pub struct ConfigInputs<'a> {
@@ -40,8 +46,12 @@ pub struct ConfigInputs<'a> {
     /// The number of CPU cores, which determines the default number of shards.
     pub cores: usize,
     pub check_kafka_key: &'a CheckKafkaKey,
-    /// Returns whether a directory contains a node's data.
-    pub holds_data: &'a dyn Fn(&Path) -> bool,
+    /// The name of this machine, which Kafka advertises for a listener without a host.
+    pub host_name: &'a str,
+    /// Returns what a directory contains.
+    pub inspect: &'a dyn Fn(&Path) -> DirectoryContents,
+    /// Reads a text file that a setting refers to.
+    pub read_file: &'a dyn Fn(&Path) -> Result<String, String>,
 }
 
 /// Validates a Kafka broker setting, given its name and value. Returns the warnings in `Ok` or the errors in
@@ -86,7 +96,7 @@ pub struct Settings {
     pub segment_bytes: Sourced<u64>,
     /// The number of threads that serve partitions.
     pub shards: Sourced<usize>,
-    /// The broker settings from `[config]`, `--set` and `CHRONIK_RAFT_SECRET`, by their Kafka names.
+    /// The broker settings from all sources, by their Kafka names.
     pub kafka_config: BTreeMap<String, Sourced<String>>,
     /// The log filter: a level, or `target=level` pairs.
     pub log_filter: Sourced<String>,
@@ -127,6 +137,13 @@ impl Settings {
 
     /// Resolves the inputs. Returns settings if and only if the findings contain no errors.
     pub fn resolve(inputs: &ConfigInputs<'_>) -> (Option<Settings>, Findings) {
+        let (settings, findings) = Settings::resolve_addresses(inputs);
+        (settings.filter(|_| findings.errors.is_empty()), findings)
+    }
+
+    /// Like [`Settings::resolve`], but also returns settings if the errors concern neither the node's ID nor its
+    /// addresses. Only those fields are then reliable.
+    pub(crate) fn resolve_addresses(inputs: &ConfigInputs<'_>) -> (Option<Settings>, Findings) {
         let mut findings = Findings::default();
         let file = match inputs.file {
             Some((name, text)) => ConfigFile::parse(name, text, &mut findings),
@@ -135,8 +152,7 @@ impl Settings {
         let layers = Layers { flags: inputs.flags, environment: inputs.environment, file };
         check_environment(inputs.environment, &mut findings);
         let settings = Settings::from_layers(&layers, inputs, &mut findings);
-        let valid = findings.errors.is_empty();
-        (settings.filter(|_| valid), findings)
+        (settings.filter(|_| !layers.file.is_malformed), findings)
     }
 
     /// Returns `None` only after recording an error. Independent parts are still validated after an error, so
@@ -146,18 +162,28 @@ impl Settings {
         inputs: &ConfigInputs<'_>,
         findings: &mut Findings,
     ) -> Option<Settings> {
-        let mut kafka_config = KafkaConfig::read(layers, inputs.check_kafka_key, findings);
-        kafka_config.check_container_variables(inputs.environment, findings);
-        let membership = membership::resolve(layers, findings);
+        let opt_in = OptIn::resolve(layers, inputs, findings);
+        let mut kafka_config = KafkaConfig::read(layers, inputs, &opt_in, findings);
+        let kraft = (!opt_in.ignores_kraft).then_some(&kafka_config);
+        let membership = membership::resolve(layers, kraft, inputs.host_name, findings);
+        if let Some(members) = &membership {
+            complete_kafka_config(&mut kafka_config, members, &opt_in, inputs, findings);
+        }
         let listeners = membership
             .as_ref()
             .and_then(|members| listeners::resolve(layers, members, &kafka_config, findings));
-        let replication = membership.as_ref().and_then(|members| {
-            replication::resolve(layers, members.configured_node_count(), &kafka_config, findings)
+        let replication = membership.as_ref().map(|members| {
+            replication::resolve(layers, members.configured_node_count(), &mut kafka_config, findings)
         });
-        let cluster_node_id = membership.as_ref().filter(|members| members.has_peers_or_join_addresses());
-        let cluster_node_id = cluster_node_id.map(|members| members.node_id.value);
-        let storage = storage::resolve(layers, inputs, cluster_node_id, &kafka_config, findings);
+        let cluster_node_id = membership.as_ref().and_then(Membership::cluster_node_id);
+        let storage = storage::resolve(layers, inputs, cluster_node_id, &mut kafka_config, findings);
+        let Sourced { value: data_dir, source } = &storage.data_dir;
+        if (inputs.inspect)(data_dir) == DirectoryContents::ApacheKafka {
+            let (path, cause) = (data_dir.display(), DirectoryContents::KAFKA_ERROR);
+            findings.error(source.to_string(), format!("the data directory {path} is rejected: {cause}"));
+        } else if membership.is_some() {
+            opt_in.check_data_dir(data_dir, inputs, findings);
+        }
         let rack = layers
             .parse_value(RACK, findings, parse_rack)
             .or_else(|| kafka_config.parse_value(KAFKA_RACK, parse_rack));
@@ -179,7 +205,7 @@ impl Settings {
         let is_own_id = |id: &str| id == "-1" || id == membership.node_id.value.to_string();
         let id_cause =
             format!("this is node {}; set node_id, CHRONIK_NODE_ID or --node-id", membership.node_id.value);
-        kafka_config.remove_conflicting(&["node.id", "broker.id"], is_own_id, &id_cause, findings);
+        kafka_config.remove_conflicting(&kraft::NODE_ID_KEYS, is_own_id, &id_cause, findings);
         if let Some(rack) = &rack {
             let rack_cause = format!("{} sets it to {}", rack.source, rack.value);
             kafka_config.remove_conflicting(
@@ -189,7 +215,6 @@ impl Settings {
                 findings,
             );
         }
-        let data_dir = &storage.data_dir.value;
         let data_dir_cause = format!(
             "the data is in {}; a node has a single data directory, set by data_dir",
             data_dir.display()
@@ -225,6 +250,36 @@ impl Settings {
                 .unwrap_or_else(|| Sourced::default_value(logging::DEFAULT_FILTER.to_owned())),
         })
     }
+}
+
+/// Adds the settings that Kafka derives, and removes the KRaft settings that did not determine the members.
+fn complete_kafka_config(
+    config: &mut KafkaConfig,
+    members: &Membership,
+    opt_in: &OptIn,
+    inputs: &ConfigInputs<'_>,
+    findings: &mut Findings,
+) {
+    let own_address = members.own_peer().map(|own| own.kafka.as_ref().unwrap_or(&own.raft));
+    let own_address = own_address.filter(|address| !address.is_unspecified());
+    kafka_listeners::complete(config, own_address.map_or(inputs.host_name, |address| &address.host));
+    if opt_in.ignores_variables.is_none() {
+        kafka_sources::add_users(config, inputs, findings);
+    }
+    if members.has_peers_or_join_addresses() {
+        kraft::check_raft_security(config, findings);
+    }
+    let cause = match &opt_in.ignores_variables {
+        Some(reason) if opt_in.ignores_kraft => reason,
+        _ if members.is_native => "chronik's own settings define the nodes",
+        _ => return,
+    };
+    config.remove_conflicting(
+        &[server_keys::VOTERS, server_keys::BOOTSTRAP_SERVERS],
+        str::is_empty,
+        cause,
+        findings,
+    );
 }
 
 /// Returns the path of the configuration file. `--config` takes precedence over `CHRONIK_CLUSTER_CONFIG`.
@@ -315,3 +370,5 @@ pub fn format_errors(findings: &Findings) -> String {
 
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod tests_of_kafka;

@@ -19,6 +19,7 @@ pub(super) const KAFKA_DATA_DIR: [&str; 2] = ["log.dirs", "log.dir"];
 
 const DATA_DIR: Setting =
     Setting { flag: Some("--data-dir"), variable: Some(env::DATA_DIR), key: Some("data_dir") };
+const DEFAULT_DATA_DIR: Setting = Setting { flag: None, variable: Some(env::DEFAULT_DATA_DIR), key: None };
 const DURABILITY: Setting =
     Setting { flag: Some("--durability"), variable: Some(env::DURABILITY), key: Some("durability") };
 const SEGMENT_SIZE: Setting =
@@ -48,12 +49,18 @@ pub(super) fn resolve(
     layers: &Layers<'_>,
     inputs: &ConfigInputs<'_>,
     cluster_node_id: Option<i32>,
-    kafka_config: &KafkaConfig,
+    kafka_config: &mut KafkaConfig,
     findings: &mut Findings,
 ) -> Storage {
     let shards = layers.parse_value(SHARDS, findings, integer_parser(1, SHARDS_MAX as u64));
     Storage {
-        data_dir: resolve_data_dir(layers, inputs, default_data_dir(cluster_node_id), kafka_config, findings),
+        data_dir: resolve_data_dir(
+            layers,
+            inputs,
+            default_data_dir(layers, cluster_node_id),
+            kafka_config,
+            findings,
+        ),
         durability: layers
             .parse_value(DURABILITY, findings, parse_durability)
             .unwrap_or(Sourced::default_value(Durability::Fsync)),
@@ -71,11 +78,12 @@ pub(super) fn resolve(
 ///
 /// Earlier releases ignored variant spellings of `data_dir` and Kafka's `log.dirs` and `log.dir`, so a node
 /// that is configured that way may have its data in the default directory. Such a node keeps using the
-/// default directory, with a warning, instead of starting on an empty one.
+/// default directory, with a warning, instead of starting on an empty one. The same applies to `data_dir` in the
+/// image and the systemd unit, whose directory used to override the file.
 fn resolve_data_dir(
     layers: &Layers<'_>,
     inputs: &ConfigInputs<'_>,
-    default: PathBuf,
+    default: Sourced<PathBuf>,
     kafka_config: &KafkaConfig,
     findings: &mut Findings,
 ) -> Sourced<PathBuf> {
@@ -84,24 +92,25 @@ fn resolve_data_dir(
         text => Ok(layers.expand_home(text)),
     };
     let native = layers.parse_value(DATA_DIR, findings, parse_path);
-    let is_variant_spelling = |native: &Sourced<PathBuf>| {
-        matches!(native.source, Source::File(_)) && !layers.file.values.contains_key("data_dir")
+    let was_ignored = |native: &Sourced<PathBuf>| {
+        matches!(native.source, Source::File(_))
+            && (!layers.file.values.contains_key("data_dir") || default.source != Source::Default)
     };
-    let was_ignored_by_older_releases = native.as_ref().is_none_or(is_variant_spelling);
+    let was_ignored_by_older_releases = native.as_ref().is_none_or(was_ignored);
     let first_of_list = |list: &str| parse_path(list.split(',').next().unwrap_or(list).trim());
     let configured = native
         .or_else(|| KAFKA_DATA_DIR.iter().find_map(|name| kafka_config.parse_value(name, first_of_list)));
-    let Some(configured) = configured else { return Sourced::default_value(default) };
+    let Some(configured) = configured else { return default };
     if was_ignored_by_older_releases
-        && (inputs.holds_data)(&default)
-        && !(inputs.holds_data)(&configured.value)
+        && (inputs.inspect)(&default.value).is_node()
+        && !(inputs.inspect)(&configured.value).is_node()
     {
-        let (default_path, configured_path) = (default.display(), configured.value.display());
+        let (default_path, configured_path) = (default.value.display(), configured.value.display());
         let text = format!(
             "using {default_path}, which contains this node's data; stop the node and move the data to {configured_path}"
         );
         findings.warn(configured.source.to_string(), text);
-        return Sourced::default_value(default);
+        return default;
     }
     if configured.value.to_string_lossy().starts_with('~') {
         let text = format!(
@@ -115,12 +124,15 @@ fn resolve_data_dir(
 
 /// Returns the default data directory. Each member of a cluster gets its own subdirectory, because users
 /// often try out several nodes in one working directory.
-fn default_data_dir(cluster_node_id: Option<i32>) -> PathBuf {
+fn default_data_dir(layers: &Layers<'_>, cluster_node_id: Option<i32>) -> Sourced<PathBuf> {
+    if let Some(Sourced { value, source }) = layers.lookup_text(DEFAULT_DATA_DIR) {
+        return Sourced { value: value.into(), source };
+    }
     let directory = PathBuf::from(DATA_DIR_DEFAULT);
-    match cluster_node_id {
+    Sourced::default_value(match cluster_node_id {
         Some(id) => directory.join(format!("node-{id}")),
         None => directory,
-    }
+    })
 }
 
 fn parse_durability(text: &str) -> Result<Durability, String> {

@@ -18,7 +18,7 @@ fn resolve(flags: &[(&'static str, &str)], env: &[(&str, &str)], file: &str) -> 
     let environment = env.iter().map(|(name, text)| ((*name).to_owned(), (*text).to_owned())).collect();
     let check_kafka_key = |name: &str, value: &str| match (name, value) {
         ("num.partition", _) => Err(vec!["num.partition is no Kafka key".to_owned()]),
-        ("zookeeper.connect", _) => Ok(vec!["zookeeper.connect has no effect".to_owned()]),
+        ("num.io.threads", _) => Ok(vec!["num.io.threads has no effect".to_owned()]),
         _ => Ok(Vec::new()),
     };
     Settings::resolve(&ConfigInputs {
@@ -27,7 +27,12 @@ fn resolve(flags: &[(&'static str, &str)], env: &[(&str, &str)], file: &str) -> 
         file: (!file.is_empty()).then_some(("node.toml", file)),
         cores: 2,
         check_kafka_key: &check_kafka_key,
-        holds_data: &|directory| directory.ends_with("node-3") || directory.ends_with("moved"),
+        host_name: "machine",
+        inspect: &|directory| match directory.ends_with("node-3") || directory.ends_with("moved") {
+            true => DirectoryContents::EarlierNode,
+            false => DirectoryContents::Nothing,
+        },
+        read_file: &|_| Err("no such file".to_owned()),
     })
 }
 
@@ -430,12 +435,12 @@ fn node_config_toml_without_replication() -> String {
 
 #[test]
 fn kafka_configuration_is_checked_and_flags_win_over_the_file() {
-    let file = "[config]\nnum.partitions = 3\nlog.retention.ms = 1000\nzookeeper.connect = \"x\"\n";
+    let file = "[config]\nnum.partitions = 3\nlog.retention.ms = 1000\nnum.io.threads = 4\n";
     let (settings, findings) = resolve(&[("--set", "num.partitions=4")], &[], file);
     let config = settings.unwrap().kafka_config;
     assert_eq!(config["num.partitions"], Sourced { value: "4".into(), source: Source::Flag("--set") });
     assert_eq!(config["log.retention.ms"].source, Source::File("node.toml:3".into()));
-    assert_eq!(findings.warnings[0].to_string(), "node.toml:4: zookeeper.connect has no effect");
+    assert_eq!(findings.warnings[0].to_string(), "node.toml:4: num.io.threads has no effect");
     assert_eq!(
         resolve_errors(&[("--set", "verbose")], &[], ""),
         ["--set: an argument has no value; expected name=value"]
@@ -661,12 +666,13 @@ fn kafka_log_dirs_rack_and_node_id_are_applied_or_reported_as_ignored() {
     let file = "[config]\nlog.dirs = \"/srv/kafka\"\nbroker.rack = \"r\"\nnode.id = 7\n";
     let settings = resolve_valid(&[], &[], file);
     assert_eq!(settings.data_dir.value, Path::new("/srv/kafka"));
-    assert_eq!((settings.rack.unwrap().value.as_str(), settings.node_id.value), ("r", 1));
+    assert_eq!((settings.rack.unwrap().value.as_str(), settings.node_id.value), ("r", 7));
+    let settings = resolve_valid(&[("--node-id", "1")], &[], file);
     assert!(
         !settings.kafka_config.contains_key("node.id"),
         "an ignored setting must not be listed as effective"
     );
-    let own = [("--data-dir", "/srv/own"), ("--rack", "own")];
+    let own = [("--data-dir", "/srv/own"), ("--rack", "own"), ("--node-id", "1")];
     assert_eq!(
         resolve_warnings(&own, file),
         [

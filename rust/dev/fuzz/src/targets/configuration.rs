@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use chronik_node::config_catalogue;
+use chronik_node::{DirectoryContents, config_catalogue};
 use chronik_server::settings::{ConfigInputs, Settings, format_errors};
 use chronik_server::table::format_settings_table;
-use chronik_server::{compat, env};
+use chronik_server::{check_kafka_key, compat, env};
 
 use crate::FuzzOutcome;
 
@@ -42,10 +42,12 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     let inputs = ConfigInputs {
         flags: &flags,
         environment: &environment,
-        file: Some(("node.toml", file)),
+        file: Some(("node", file)),
         cores: 4,
         check_kafka_key: &check_kafka_key,
-        holds_data: &|_| false,
+        host_name: "machine",
+        inspect: &|_| DirectoryContents::Nothing,
+        read_file: &|_| Ok(file.to_owned()),
     };
     let (settings, findings) = Settings::resolve(&inputs);
     assert_eq!(
@@ -80,11 +82,6 @@ fn parse_pairs(lines: &str) -> impl Iterator<Item = (String, String)> {
         .map(|(name, value)| (name.to_owned(), value.to_owned()))
 }
 
-fn check_kafka_key(name: &str, value: &str) -> Result<Vec<String>, Vec<String>> {
-    let config = BTreeMap::from([(name.to_owned(), value.to_owned())]);
-    config_catalogue::check_broker_config(&config).map(|(_, warnings)| warnings)
-}
-
 /// Returns both layouts of the file, every environment variable, every flag, and every Kafka configuration
 /// key with its default.
 pub fn seeds() -> Vec<Vec<u8>> {
@@ -101,6 +98,9 @@ pub fn seeds() -> Vec<Vec<u8>> {
     let flags: String = FLAGS.iter().map(|flag| format!("{flag}=1\n")).collect();
     let good_flags =
         "--node-id=1\n--bind=127.0.0.1:0\n--durability=os\n--log=info,raft=warn\n--set=num.partitions=3\n";
+    let kraft = "node.id=1\ncontroller.quorum.voters=1@a:9093,\\\n  2@b:9093\ncontroller.listener.names=C\n\
+                 listeners=S://:9092,C://:9093\nlistener.security.protocol.map=S:SASL_PLAINTEXT\nbroker.rack=${env:R}\n";
+    let image = "R=r\nKAFKA_CFG_NUM_PARTITIONS=3\nKAFKA_OPTS=-Djava.security.auth.login.config=/j\n";
     let defaults = config_catalogue::broker_keys().iter();
     let defaults: String =
         defaults.map(|key| format!("\"{}\" = \"{}\"\n", key.name, key.default.unwrap_or_default())).collect();
@@ -112,6 +112,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         format!("{SEPARATOR}{SEPARATOR}{flags}"),
         format!("{SEPARATOR}{SEPARATOR}{good_flags}"),
         format!("[config]\n{defaults}"),
+        format!("{kraft}{SEPARATOR}{image}"),
     ]
     .into_iter()
     .map(String::into_bytes)
