@@ -10,9 +10,7 @@ name: chronik
 
 x-node: &node
   image: chronik
-  build:
-    context: ..
-    dockerfile: packaging/Dockerfile
+  pull_policy: never
   restart: unless-stopped
   stop_grace_period: 30s
   ulimits:
@@ -27,6 +25,10 @@ x-environment: &environment
 services:
   node1:
     <<: *node
+    # Only this service builds the image, because parallel builds of one tag can fail with "already exists".
+    build:
+      context: ..
+      dockerfile: packaging/Dockerfile
     environment:
       <<: *environment
       CHRONIK_NODE_ID: 1

@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 import pytest
+import yaml
 
 from chronik.testing import Connection, wait_for
 from tests.support.paths import ROOT
@@ -241,6 +242,12 @@ def compose_services() -> dict[int, Service]:
         [port] = re.findall(r"^      - 127\.0\.0\.1:(\d+):9092$", service, re.MULTILINE)
         found[int(id)] = Service(common | dict(re.findall(r"^      (CHRONIK_\w+): (.+)$", service, re.MULTILINE)), port)
     return found
+
+
+def test_one_service_of_the_compose_file_builds_the_image_and_none_pulls_it():
+    services = yaml.safe_load((PACKAGING / "compose.yaml").read_text())["services"].values()
+    assert sum("build" in service for service in services) == 1
+    assert {(service["image"], service["pull_policy"]) for service in services} == {("chronik", "never")}
 
 
 def test_the_nodes_of_the_compose_file_become_healthy_together(binary: Path, tmp_path: Path):
