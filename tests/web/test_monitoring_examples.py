@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import json
 import re
-import shutil
-import subprocess
 import urllib.request
 
 import pytest
@@ -14,6 +12,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from chronik.testing import Connection
 from tests.support.paths import ROOT
+from tests.support.promtool import promtool
 
 FOLDER = ROOT / "examples" / "monitoring"
 PANELS = json.loads((FOLDER / "dashboard.json").read_text())["panels"]
@@ -21,26 +20,16 @@ TARGETS = [target for panel in PANELS for target in panel.get("targets", [])]
 RULES = [rule for group in yaml.safe_load((FOLDER / "alerts.yml").read_text())["groups"] for rule in group["rules"]]
 
 
-def promtool(*arguments: str) -> str:
-    if shutil.which("promtool") is None:
-        pytest.skip("no promtool on PATH; it comes with Prometheus")
-    result = subprocess.run(
-        ["promtool", *arguments], cwd=FOLDER, capture_output=True, text=True, timeout=60, check=False
-    )
-    assert result.returncode == 0, result.stdout + result.stderr
-    return result.stdout
-
-
 @pytest.mark.extended(reason="needs promtool")
 def test_promtool_accepts_the_configuration_and_its_rules():
-    assert f"{len(RULES)} rules found" in promtool("check", "config", "prometheus.yml")
+    assert f"{len(RULES)} rules found" in promtool(FOLDER, "check", "config", "prometheus.yml")
 
 
 @pytest.mark.extended(reason="needs promtool")
 def test_every_alert_fires_only_after_its_fault():
     cases = yaml.safe_load((FOLDER / "alerts-test.yml").read_text())["tests"]
     assert {case["name"] for case in cases} == {rule["alert"] for rule in RULES}
-    promtool("test", "rules", "alerts-test.yml")
+    promtool(FOLDER, "test", "rules", "alerts-test.yml")
 
 
 @pytest.mark.extended(reason="needs promtool")
@@ -50,7 +39,7 @@ def test_every_query_of_the_dashboard_parses(tmp_path):
         for number, target in enumerate(TARGETS)
     ]
     (tmp_path / "rules.yml").write_text(yaml.safe_dump({"groups": [{"name": "dashboard", "rules": rules}]}))
-    assert f"{len(TARGETS)} rules found" in promtool("check", "rules", str(tmp_path / "rules.yml"))
+    assert f"{len(TARGETS)} rules found" in promtool(FOLDER, "check", "rules", str(tmp_path / "rules.yml"))
 
 
 def metrics_and_labels(query: str, caption: str) -> tuple[set[str], set[str]]:
