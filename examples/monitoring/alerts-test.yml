@@ -14,6 +14,18 @@ tests:
         eval_time: 60m
         exp_samples: [{ labels: "{}", value: 1 }]
 
+  - name: ChronikNodesFenced
+    interval: 1m
+    input_series:
+      - series: kafka_controller_kafkacontroller_fencedbrokercount{job="chronik"}
+        values: 0x29 1x40
+    alert_rule_test:
+      - { eval_time: 29m, alertname: ChronikNodesFenced, exp_alerts: [] }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ChronikNodesFenced", alertstate="firing"})
+        eval_time: 60m
+        exp_samples: [{ labels: "{}", value: 1 }]
+
   - name: ChronikNodeNotReady
     interval: 1m
     input_series:
@@ -97,6 +109,21 @@ tests:
       - { eval_time: 29m, alertname: ChronikPartitionsUnderMinIsr, exp_alerts: [] }
     promql_expr_test:
       - expr: count(ALERTS{alertname="ChronikPartitionsUnderMinIsr", alertstate="firing"})
+        eval_time: 60m
+        exp_samples: [{ labels: "{}", value: 1 }]
+
+  - name: ChronikTopicsWithTwoReplicas
+    interval: 1m
+    input_series:
+      # Every node reports the same number, which must result in one alert.
+      - series: chronik_topics_with_two_replicas{job="chronik", node_id="1"}
+        values: 0x29 2x40
+      - series: chronik_topics_with_two_replicas{job="chronik", node_id="2"}
+        values: 0x29 2x40
+    alert_rule_test:
+      - { eval_time: 29m, alertname: ChronikTopicsWithTwoReplicas, exp_alerts: [] }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ChronikTopicsWithTwoReplicas", alertstate="firing"})
         eval_time: 60m
         exp_samples: [{ labels: "{}", value: 1 }]
 

@@ -10,6 +10,15 @@ groups:
           summary: "{{ $labels.instance }} is not responding to scrapes."
           description: Check that the node is running and that Prometheus can reach its port.
 
+      - alert: ChronikNodesFenced
+        # Unlike ChronikNodeDown, this also covers a node whose scrape target has disappeared.
+        expr: max by (job) (kafka_controller_kafkacontroller_fencedbrokercount{job=~"chronik.*"}) > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} nodes are registered, but the controller cannot reach them."
+          description: Find them with chronik-server cluster describe. Start them, or remove them if they have failed permanently.
+
       - alert: ChronikNodeNotReady
         expr: chronik_ready == 0
         for: 10m
@@ -67,6 +76,16 @@ groups:
         annotations:
           summary: "{{ $value }} partitions have too few in-sync replicas for writes with acks=all."
           description: Look for nodes that are down, unreachable or slow.
+
+      - alert: ChronikTopicsWithTwoReplicas
+        expr: max by (job) (chronik_topics_with_two_replicas) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} topics have replication factor 2, and are offline whenever one of their nodes is down."
+          description: >-
+            The nodes' logs name the topics. Run chronik-server cluster rebalance --topic NAME --replication-factor 3 for
+            each, and set chronik.replication.factor.round.up=true for new topics.
 
       - alert: ChronikReplicasStopped
         expr: kafka_server_replicamanager_offlinereplicacount{job=~"chronik.*"} > 0

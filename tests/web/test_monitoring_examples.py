@@ -11,7 +11,7 @@ import yaml
 from prometheus_client.parser import text_string_to_metric_families
 
 from chronik.testing import Connection
-from tests.support.paths import ROOT
+from tests.support.paths import DOCS, ROOT
 from tests.support.promtool import promtool
 
 FOLDER = ROOT / "examples" / "monitoring"
@@ -40,6 +40,11 @@ def test_every_query_of_the_dashboard_parses(tmp_path):
     ]
     (tmp_path / "rules.yml").write_text(yaml.safe_dump({"groups": [{"name": "dashboard", "rules": rules}]}))
     assert f"{len(TARGETS)} rules found" in promtool(FOLDER, "check", "rules", str(tmp_path / "rules.yml"))
+
+
+def test_the_manual_lists_every_alert_with_its_severity():
+    listed = re.findall(r"^\| `(Chronik\w+)` \| (\w+) \|", (DOCS / "operating/monitoring.md").read_text(), re.MULTILINE)
+    assert listed == [(rule["alert"], rule["labels"]["severity"]) for rule in RULES]
 
 
 def metrics_and_labels(query: str, caption: str) -> tuple[set[str], set[str]]:
