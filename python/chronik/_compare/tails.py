@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import bisect
-import hashlib
 from collections.abc import Mapping
 
 from .._kafka.client.brokers import Brokers
@@ -29,5 +28,7 @@ class Tails(TopicReader):
     def _keep(self, partition_id: int, records: list[Record]) -> None:
         self._offsets.setdefault(partition_id, []).extend(record.offset for record in records)
         last = records[-1]
+        import hashlib  # slow to import, and no other command needs it
+
         digest = hashlib.sha256(ascii((last.key, last.value, last.headers)).encode()).hexdigest()
         self.last[partition_id] = LastRecord(last.timestamp_ms, digest[:12])
