@@ -66,6 +66,8 @@ CHECKED_ELSEWHERE = {
     *migration_blocks(),
     *(block for block in BLOCKS if block.page.parent.name == "python"),
     *(block for block in BLOCKS if block.page.name == "other-languages.md" and block.language in ("java", "go", "js")),
+    # tests/server/test_kafka_configuration.py starts a cluster with this file.
+    *(block for block in BLOCKS if block.page.name == "kafka-configuration.md" and block.language == "properties"),
 }
 
 

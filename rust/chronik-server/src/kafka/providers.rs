@@ -59,7 +59,8 @@ impl Providers<'_> {
         Ok(expanded + rest)
     }
 
-    /// Returns the value of the text between `${` and `}`, or `None` if that text names no provider.
+    /// Returns the value of the text between `${` and `}`, or `None` if that text names no provider. An error omits the
+    /// key, because the text may be a password that only looks like a reference.
     fn look_up(&self, reference: &str) -> Result<Option<String>, String> {
         let Some((name, argument)) = reference.split_once(':') else { return Ok(None) };
         let Some(provider) = self.find(name)? else { return Ok(None) };
@@ -78,12 +79,12 @@ impl Providers<'_> {
                 .rfind(|property| property.name == key)
                 .map(|property| property.value),
             (_, None) => {
-                return Err(format!("${{{reference}}} is incomplete; expected ${{{name}:PATH:KEY}}"));
+                return Err(format!("a placeholder is incomplete; expected ${{{name}:PATH:KEY}}"));
             }
         };
         value
             .map(Some)
-            .ok_or_else(|| format!("${{{reference}}} has no value; define it, or correct the reference"))
+            .ok_or_else(|| format!("the placeholder ${{{name}:...}} has no value; define the variable or entry that it names"))
     }
 
     fn find(&self, name: &str) -> Result<Option<Provider>, String> {

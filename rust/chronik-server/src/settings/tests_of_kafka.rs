@@ -238,7 +238,7 @@ fn config_providers_read_files_and_variables() {
     let values =
         ["ssl.key.password", "num.partitions", "broker.rack"].map(|name| outcome.value(name).unwrap());
     assert_eq!(values, ["tiger", "7", "eu-${name}"]);
-    resolve(file, "").assert_rejected("${mine:ZONE} has no value");
+    resolve(file, "").assert_rejected("${mine:...} has no value");
     resolve("ssl.key.password=${directory:/secrets:missing}", "").assert_rejected("cannot read /secrets");
     resolve("ssl.key.password=${v:a:b}\nconfig.providers.v.class=a.Vault", "").assert_rejected("cannot load");
 }
