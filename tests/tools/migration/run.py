@@ -85,6 +85,8 @@ def run(folder: Path) -> None:
         ids["prices-value"] = _register(shell, old_registry, "prices-value")
         _switch(guide, application, on_chronik, has_lagging_group=True)
         assert _schema_ids(shell, new_registry) == ids
+        # The way back also copies this topic, which Kafka has never had.
+        _chronik(shell, "topics", "create", "pairs", "--replication-factor", "2", "--json")
         topics = _chronik(shell, "topics", "--json")
         assert {topic["replicas"] for topic in topics} == {3}, topics
 
