@@ -26,13 +26,26 @@ pub(crate) fn decode_config_file(bytes: Vec<u8>) -> Result<String, String> {
 
 /// Like [`decode_config_file`], but falls back to ISO 8859-1, which is the encoding of Java's properties files.
 pub(crate) fn decode_properties_file(bytes: Vec<u8>) -> Result<String, String> {
-    let latin = bytes.iter().copied().map(char::from).collect::<String>();
+    let latin = bytes
+        .strip_prefix(b"\xEF\xBB\xBF")
+        .unwrap_or(&bytes)
+        .iter()
+        .copied()
+        .map(char::from)
+        .collect::<String>();
     decode_config_file(bytes).or_else(|error| if latin.contains('\0') { Err(error) } else { Ok(latin) })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn properties_may_be_in_latin_1_even_after_a_byte_order_mark() {
+        for bytes in [&b"a=\xFC"[..], b"\xEF\xBB\xBFa=\xFC", "a=ü".as_bytes()] {
+            assert_eq!(decode_properties_file(bytes.to_vec()).unwrap(), "a=ü");
+        }
+    }
 
     #[test]
     fn utf8_and_utf16_are_decoded_and_other_encodings_are_rejected() {

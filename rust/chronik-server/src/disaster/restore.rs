@@ -12,6 +12,7 @@ use super::common::{
 };
 use super::progress::with_progress;
 use crate::dump::text::format_size;
+use crate::layers::Source;
 use crate::output;
 use crate::settings::Settings;
 
@@ -43,7 +44,24 @@ pub(super) fn run(settings: &Settings, path: &Path, dry_run: bool) -> CommandRes
         .and_then(|()| Ok(with_progress(|progress| restore(backup, &locked.disk, &cluster, progress))?));
     locked.disk.wait_for_removals();
     let report = restored.inspect_err(|_| remove_restored_files(locked, directory, &created))?;
+    warn_of_kafka_variables(settings);
     print_outcome(&format!("Restored {}.\n\n{report}", describe_backup(&header)), header.node, &cluster)
+}
+
+/// A backup does not record whether its cluster ignored Kafka's variables, and their retention could delete its records.
+fn warn_of_kafka_variables(settings: &Settings) {
+    let sources = settings.kafka_config.values().map(|entry| &entry.source);
+    let variables: Vec<String> = sources
+        .filter(|source| matches!(source, Source::KafkaVariable(_)))
+        .map(ToString::to_string)
+        .collect();
+    if !variables.is_empty() {
+        output::write_stderr_line(format_args!(
+            "chronik-server: the restored node will apply {}; if the original cluster ignored Kafka's variables, set \
+             CHRONIK_KAFKA_VARIABLES=ignore before you start it",
+            variables.join(", ")
+        ));
+    }
 }
 
 fn open_backup(path: &Path) -> Result<Backup, RecoveryError> {

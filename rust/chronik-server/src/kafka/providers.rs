@@ -82,9 +82,11 @@ impl Providers<'_> {
                 return Err(format!("a placeholder is incomplete; expected ${{{name}:PATH:KEY}}"));
             }
         };
-        value
-            .map(Some)
-            .ok_or_else(|| format!("the placeholder ${{{name}:...}} has no value; define the variable or entry that it names"))
+        value.map(Some).ok_or_else(|| {
+            format!(
+                "the placeholder ${{{name}:...}} has no value; define the variable or entry that it names"
+            )
+        })
     }
 
     fn find(&self, name: &str) -> Result<Option<Provider>, String> {

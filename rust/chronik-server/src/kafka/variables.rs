@@ -49,6 +49,12 @@ pub fn setting_name(variable: &str) -> Option<String> {
     if let Some((_, setting)) = ALIASES.iter().find(|(alias, _)| *alias == variable) {
         return Some((*setting).to_owned());
     }
+    // Bitnami's variable for the client authentication of one listener.
+    if let Some(listener) =
+        variable.strip_prefix("KAFKA_TLS_").and_then(|rest| rest.strip_suffix("_CLIENT_AUTH"))
+    {
+        return Some(format!("listener.name.{}.ssl.client.auth", listener.to_lowercase()));
+    }
     let name = variable.strip_prefix(BITNAMI_PREFIX).or_else(|| variable.strip_prefix(PREFIX))?;
     if !name.bytes().all(|byte| matches!(byte, b'A'..=b'Z' | b'0'..=b'9' | b'_' | b'-')) {
         return None;

@@ -6,10 +6,15 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use chronik_node::config_catalogue::{SettingName, broker_key, displayable_name, is_security_critical};
+use chronik_broker::security::SecurityProtocol;
+use chronik_node::config_catalogue::{
+    SettingName, broker_key, broker_keys, displayable_name, is_security_critical, nearest_among,
+};
 
 use super::ConfigInputs;
-use super::kafka_config::{BrokerSettings, KafkaConfig, LISTENER_SETTINGS, is_zookeeper_setting};
+use super::kafka_config::{
+    BrokerSettings, KafkaConfig, LISTENER_SETTINGS, LISTENERS, PROTOCOL_MAP, is_zookeeper_setting,
+};
 use crate::findings::Findings;
 use crate::kafka::variables::{self, BITNAMI_PREFIX, FILE_VARIABLES, SECRETS_DIRECTORY};
 use crate::kafka::{jaas, providers};
@@ -21,6 +26,10 @@ const BITNAMI_USERS: &str = "KAFKA_CLIENT_USERS";
 const BITNAMI_PASSWORDS: &str = "KAFKA_CLIENT_PASSWORDS";
 const BITNAMI_MECHANISMS: &str = "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512";
 const MECHANISMS: &str = "sasl.enabled.mechanisms";
+const CLIENT_AUTH: &str = "ssl.client.auth";
+/// The settings that enable a protection and that no client has.
+const BROKER_ONLY: [&str; 6] =
+    ["authorizer.class.name", LISTENERS, PROTOCOL_MAP, MECHANISMS, CLIENT_AUTH, "super.users"];
 
 /// Returns the settings of the properties file, and those of the variables unless there is a reason to `ignore` them.
 /// `own` are the settings from chronik's own configuration.
@@ -88,7 +97,7 @@ fn kafka_variables(environment: &BTreeMap<String, String>) -> Vec<(&str, &str)> 
 fn may_be_for_clients(name: &str) -> bool {
     (name.starts_with("ssl.") || name.starts_with("sasl."))
         && broker_key(name).is_some()
-        && !["ssl.client.auth", MECHANISMS].contains(&name)
+        && !BROKER_ONLY.contains(&name)
 }
 
 fn defines_users(variable: &str, value: &str) -> bool {
@@ -119,6 +128,15 @@ fn add(name: &str, entry: Sourced<String>, settings: &mut BrokerSettings, findin
 
 fn report_unknown(name: &str, entry: &Sourced<String>, findings: &mut Findings) {
     let location = entry.source.to_string();
+    if let Some(meant) =
+        nearest_among(name, BROKER_ONLY).filter(|meant| is_security_critical(meant, &entry.value))
+    {
+        let text = format!(
+            "this setting is rejected, because ignoring it would leave a protection off; did you mean {meant}?"
+        );
+        return findings.error(location, text);
+    }
+    let has_secret = broker_keys().iter().any(|key| key.sensitive && name.contains(key.name));
     match &entry.source {
         Source::KafkaVariable(variable) if is_broker_security_variable(variable, &entry.value) => findings.error(
             location,
@@ -131,8 +149,8 @@ fn report_unknown(name: &str, entry: &Sourced<String>, findings: &mut Findings) 
             let reason = variables::why_without_effect(variable).unwrap_or_default();
             findings.warn(location, format!("this variable has no effect in chronik; {reason}"));
         }
-        // A line that has lost its continuation is parsed as a name, and may be part of a key or a password.
-        _ if displayable_name(name) != name || !(name.contains('.') || name == "port") => {
+        // A line that has lost its separator or continuation is parsed as a name, and may contain a key or a password.
+        _ if has_secret || displayable_name(name) != name || !(name.contains('.') || name == "port") => {
             findings.warn(location, "this line has no effect in chronik; it is not a broker setting");
         }
         _ => {
@@ -144,14 +162,6 @@ fn report_unknown(name: &str, entry: &Sourced<String>, findings: &mut Findings) 
 
 /// Whether a variable names a security setting that only a broker has.
 fn is_broker_security_variable(variable: &str, value: &str) -> bool {
-    const BROKER_ONLY: [&str; 6] = [
-        "authorizer.class.name",
-        "listeners",
-        "listener.security.protocol.map",
-        MECHANISMS,
-        "ssl.client.auth",
-        "super.users",
-    ];
     let name = variables::setting_name(variable).unwrap_or_default();
     (name.starts_with("listener.name.") || BROKER_ONLY.contains(&name.as_str()))
         && !value.is_empty()
@@ -172,6 +182,21 @@ fn report_ignored(variable: &str, value: &str, reason: &str, own: &BrokerSetting
     }
 }
 
+/// Requires client certificates where Bitnami's image does by default.
+pub(super) fn add_bitnami_client_auth(config: &mut KafkaConfig) {
+    let is_bitnami =
+        |source: &Source| matches!(source, Source::KafkaVariable(name) if name.starts_with(BITNAMI_PREFIX));
+    let listeners = chronik_node::kafka_listeners(&config.values()).unwrap_or_default();
+    if config.get(LISTENERS).is_some_and(|entry| is_bitnami(&entry.source))
+        && listeners.iter().any(|listener| listener.protocol == SecurityProtocol::Ssl)
+    {
+        config.set_default(
+            CLIENT_AUTH,
+            Sourced::derived("required".to_owned(), "default of KAFKA_TLS_CLIENT_AUTH"),
+        );
+    }
+}
+
 /// Gives each SASL listener that has no PLAIN users those of the JAAS file in `KAFKA_OPTS`, or those of Bitnami's
 /// variables. It does nothing unless Kafka's configuration defines the listeners.
 pub(super) fn add_users(config: &mut KafkaConfig, inputs: &ConfigInputs<'_>, findings: &mut Findings) {
@@ -185,7 +210,7 @@ pub(super) fn add_users(config: &mut KafkaConfig, inputs: &ConfigInputs<'_>, fin
         (None, None) => return,
     };
     let mut listeners = chronik_node::kafka_listeners(&config.values()).unwrap_or_default();
-    listeners.retain(|listener| listener.protocol.has_sasl() && config.is_from_kafka("listeners"));
+    listeners.retain(|listener| listener.protocol.has_sasl() && config.is_from_kafka(LISTENERS));
     if listeners.is_empty() {
         return findings
             .warn(origin, "this variable has no effect, because Kafka's configuration has no SASL listener");

@@ -38,34 +38,44 @@ pub(super) fn check_roles(config: &KafkaConfig, findings: &mut Findings) {
     }
 }
 
-/// Returns the initial nodes, or none for a single node. The caller has no peers from chronik's own settings.
+/// Returns the nodes in `controller.quorum.voters`.
+pub(super) fn voters(config: &KafkaConfig, findings: &mut Findings) -> Vec<Peer> {
+    let Some(Sourced { value, source }) = config.get(VOTERS) else { return Vec::new() };
+    let parse =
+        |text| parse_voter(text).map(|(id, raft)| Peer { id, kafka: None, raft, source: source.clone() });
+    split_list(value).map(parse).collect::<Result<_, _>>().unwrap_or_else(|error| {
+        findings.error(source.to_string(), format!("{VOTERS} is rejected: {error}"));
+        Vec::new()
+    })
+}
+
+/// Returns the initial nodes, or none for a single node. The node has no peers from chronik's own settings, and is not
+/// joining a cluster.
 pub(super) fn peers(
     config: &KafkaConfig,
     own_id: Option<i32>,
     host_name: &str,
     findings: &mut Findings,
 ) -> Vec<Peer> {
+    let peers = voters(config, findings);
     let setting = |name: &str| config.get(name).filter(|entry| !entry.value.trim().is_empty());
     let mut reject = |name: &str, entry: &Sourced<String>, cause: &str| {
         findings.error(entry.source.to_string(), format!("{name} is rejected: {cause}"));
         Vec::new()
     };
     if let Some(voters) = setting(VOTERS) {
-        let parse = |text| {
-            parse_voter(text).map(|(id, raft)| Peer { id, kafka: None, raft, source: voters.source.clone() })
-        };
-        return match (split_list(&voters.value).map(parse).collect::<Result<Vec<Peer>, String>>(), own_id) {
-            (Err(error), _) => reject(VOTERS, voters, &error),
-            (Ok(_), None) => reject(VOTERS, voters, "this node has no id; set node.id"),
-            (Ok(peers), Some(id)) if peers.iter().all(|peer| peer.id != id) => {
+        return match own_id {
+            _ if peers.is_empty() => peers,
+            None => reject(VOTERS, voters, "this node has no id; set node.id"),
+            Some(id) if peers.iter().all(|peer| peer.id != id) => {
                 let cause = format!(
                     "node {id} is not a voter, and chronik has no separate controllers; {LIST_THE_NODES}, or add \
                      this node to a running cluster with --join and --raft-addr"
                 );
                 reject(VOTERS, voters, &cause)
             }
-            (Ok(peers), _) if peers.len() == 1 => Vec::new(),
-            (Ok(peers), _) => peers,
+            Some(_) if peers.len() == 1 => Vec::new(),
+            Some(_) => peers,
         };
     }
     let unknown_nodes = format!(
@@ -78,7 +88,12 @@ pub(super) fn peers(
         (None, Some(connect)) => {
             reject(ZOOKEEPER, connect, &format!("chronik does not use ZooKeeper, and {unknown_nodes}"))
         }
-        (None, None) => Vec::new(),
+        (None, None) => {
+            match setting(ROLES).filter(|roles| roles.source.is_kafka() && roles.value != "controller") {
+                Some(roles) => reject(ROLES, roles, &format!("without voters, {unknown_nodes}")),
+                None => Vec::new(),
+            }
+        }
     }
 }
 
@@ -100,9 +115,11 @@ fn is_own_controller(servers: &str, config: &KafkaConfig, host_name: &str) -> bo
     };
     let entries = [LISTENERS, ADVERTISED_LISTENERS].into_iter().flat_map(|key| config.listener_entries(key));
     let mut own_hosts = entries.map(|entry| entry.host).chain([host_name.to_owned()]);
+    let is_local = is_loopback(&server.host)
+        && (listener.value.is_unspecified() || listener.value.host == listen_host(&server.host));
     !servers.contains(',')
         && server.port == listener.value.port
-        && (is_loopback(&server.host) || own_hosts.any(|host| host == server.host))
+        && (is_local || own_hosts.any(|host| host == server.host && !is_loopback(&host)))
 }
 
 /// Whether `controller.listener.names` has this listener.

@@ -71,6 +71,8 @@ pub(super) fn resolve(
     let pinned_port = layers.parse_value(PINNED_PORT, findings, parse_port);
     let raft_addr = layers.parse_value(RAFT_ADDR, findings, HostPort::parse);
     let (kafka_bind, kafka_advertise) = first_listener_from_kafka_config(kafka_config, findings);
+    let kafka_advertise =
+        follow_overridden_listener(kafka_advertise, kafka_bind.as_ref(), bind.as_ref(), kafka_port.as_ref());
     let port_source = kafka_port.as_ref().map(|port| port.source.to_string());
     let bind = native_or_kafka_address(bind, kafka_bind, port_source, LISTENERS, findings);
     let port_source = advertised_port.as_ref().map(|port| port.source.to_string());
@@ -87,7 +89,8 @@ pub(super) fn resolve(
     let advertise =
         advertise.or_else(|| layers.lookup_text(DEFAULT_ADVERTISE).filter(|_| needs_address).map(host_only));
     let raft_addr = raft_addr.or_else(|| {
-        kraft::controller_listener(kafka_config).filter(|_| !members.is_native && !members.peers.is_empty())
+        kraft::controller_listener(kafka_config)
+            .filter(|_| !members.is_native && members.has_peers_or_join_addresses())
     });
     let advertised = resolve_advertised(advertise, advertised_port, own_kafka, &kafka, findings);
     let raft = match (raft_addr, members.own_peer()) {
@@ -162,10 +165,32 @@ fn first_listener_from_kafka_config(
             (bind, advertised.map(|advertised| sourced(ADVERTISED_LISTENERS, advertised)))
         }
         Err(error) => {
-            findings.error(source(LISTENERS).to_string(), error);
+            let key = if error.starts_with(ADVERTISED_LISTENERS) { ADVERTISED_LISTENERS } else { LISTENERS };
+            findings.error(source(key).to_string(), error);
             (None, None)
         }
     }
+}
+
+/// Where Kafka advertises the host or port of its listener, replaces it with the one that overrides that listener's.
+fn follow_overridden_listener(
+    advertised: Option<SourcedAddress>,
+    listener: Option<&SourcedAddress>,
+    bind: Option<&SourcedAddress>,
+    port: Option<&Sourced<u16>>,
+) -> Option<SourcedAddress> {
+    let Some(Sourced { value: (listener_host, listener_port), .. }) = listener else { return advertised };
+    let mut advertised = advertised?;
+    let (host, advertised_port) = &mut advertised.value;
+    let is_specific = |host: &String| !HostPort { host: host.clone(), port: 0 }.is_unspecified();
+    if let Some(bind) = bind.filter(|bind| host == listener_host && is_specific(&bind.value.0)) {
+        host.clone_from(&bind.value.0);
+    }
+    if advertised_port == listener_port {
+        *advertised_port =
+            port.map(|port| port.value).or(bind.and_then(|bind| bind.value.1)).or(*listener_port);
+    }
+    Some(advertised)
 }
 
 /// Returns the address from the server's own setting (`native`) or from its Kafka equivalent, and records an

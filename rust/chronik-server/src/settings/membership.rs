@@ -119,11 +119,16 @@ pub(super) fn resolve(
     }
     let mut peers = merge_raft_peers(peers, raft_peers, node_id.as_ref(), layers, findings);
     let is_native =
-        !peers.is_empty() || !join.value.is_empty() || enabled.as_ref().is_some_and(|enabled| !enabled.value);
+        kafka.is_none() || !peers.is_empty() || enabled.as_ref().is_some_and(|enabled| !enabled.value);
     if let Some(kafka) = kafka {
         kraft::check_roles(kafka, findings);
         if !is_native && findings.errors.len() == errors_before {
-            peers = kraft::peers(kafka, node_id.as_ref().map(|id| id.value), host_name, findings);
+            let own_id = node_id.as_ref().map(|id| id.value);
+            peers = if join.value.is_empty() {
+                kraft::peers(kafka, own_id, host_name, findings)
+            } else {
+                kraft::voters(kafka, findings)
+            };
         }
     }
     if let Some(enabled) =

@@ -24,7 +24,7 @@ use chronik_node::{AutoReadmit, DirectoryContents, Durability};
 use crate::compat;
 use crate::env;
 use crate::file::ConfigFile;
-use crate::findings::Findings;
+use crate::findings::{Finding, Findings};
 use crate::layers::{Layers, Setting, Sourced, integer_parser, parse_bool};
 use crate::{logging, misplaced};
 
@@ -181,8 +181,8 @@ impl Settings {
         if (inputs.inspect)(data_dir) == DirectoryContents::ApacheKafka {
             let (path, cause) = (data_dir.display(), DirectoryContents::KAFKA_ERROR);
             findings.error(source.to_string(), format!("the data directory {path} is rejected: {cause}"));
-        } else if membership.is_some() {
-            opt_in.check_data_dir(data_dir, inputs, findings);
+        } else if let Some(members) = &membership {
+            opt_in.check_same_node(&members.node_id, data_dir, inputs, findings);
         }
         let rack = layers
             .parse_value(RACK, findings, parse_rack)
@@ -219,12 +219,19 @@ impl Settings {
             "the data is in {}; a node has a single data directory, set by data_dir",
             data_dir.display()
         );
-        kafka_config.remove_conflicting(
-            &storage::KAFKA_DATA_DIR,
-            |dir| layers.expand_home(dir) == *data_dir,
-            &data_dir_cause,
-            findings,
-        );
+        let is_first = |list: &str| {
+            kafka_config::split_list(list).next().is_some_and(|dir| layers.expand_home(dir) == *data_dir)
+        };
+        if let Some(list) = kafka_config
+            .get(storage::KAFKA_DATA_DIR[0])
+            .filter(|list| is_first(&list.value) && list.value.contains(','))
+        {
+            findings.warn(
+                list.source.to_string(),
+                "only the first of log.dirs is used; a node has a single data directory",
+            );
+        }
+        kafka_config.remove_conflicting(&storage::KAFKA_DATA_DIR, is_first, &data_dir_cause, findings);
         Some(Settings {
             http: http::resolve(layers, &listeners, &membership.peers, findings),
             node_id: membership.node_id,
@@ -264,6 +271,7 @@ fn complete_kafka_config(
     let own_address = own_address.filter(|address| !address.is_unspecified());
     kafka_listeners::complete(config, own_address.map_or(inputs.host_name, |address| &address.host));
     if opt_in.ignores_variables.is_none() {
+        kafka_sources::add_bitnami_client_auth(config);
         kafka_sources::add_users(config, inputs, findings);
     }
     if members.has_peers_or_join_addresses() {
@@ -365,7 +373,9 @@ fn parse_rack(text: &str) -> Result<String, String> {
 /// Formats the warnings and then the errors, one per line. The warnings are included because a misspelled
 /// name is often the reason that a setting is missing.
 pub fn format_errors(findings: &Findings) -> String {
-    findings.warnings.iter().chain(&findings.errors).map(|finding| format!("{finding}\n")).collect()
+    let lines = |found: &[Finding]| found.iter().map(|finding| format!("{finding}\n")).collect::<String>();
+    let heading = if findings.warnings.is_empty() { "" } else { "\nThe configuration is rejected:\n" };
+    format!("{}{heading}{}", lines(&findings.warnings), lines(&findings.errors))
 }
 
 #[cfg(test)]

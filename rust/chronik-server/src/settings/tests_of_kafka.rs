@@ -95,6 +95,12 @@ fn a_configuration_that_would_split_the_cluster_is_rejected_until_the_nodes_are_
         ("node.id=4\ncontroller.quorum.voters=1@a:9093".to_owned(), "node 4 is not a voter"),
         ("controller.quorum.voters=1@a:9093,2@b:9093".to_owned(), "this node has no id"),
         ("node.id=1\ncontroller.quorum.voters=a:9093".to_owned(), "is not a voter; expected ID@HOST:PORT"),
+        ("process.roles=broker\ncontroller.quorum.voter=1@a:9093".to_owned(), "process.roles is rejected"),
+        (
+            format!("{controller}controller.quorum.bootstrap.servers=127.0.0.1:9093")
+                .replace("C://", "C://127.0.0.2"),
+            "servers is",
+        ),
         ("broker.id=1\nzookeeper.connect=z:2181".to_owned(), "zookeeper.connect is rejected"),
         (
             format!("{controller}controller.quorum.bootstrap.servers=other:9093"),
@@ -163,6 +169,7 @@ fn each_setting_is_applied_reported_or_rejected() {
         ("principal.builder.class=com.example.Builder", "cannot load Java classes"),
         ("log.retention.hours=forever", "Not a number"),
         ("chronik.raft.secrets=x", "unknown configuration"),
+        ("authorizer.classname=StandardAuthorizer", "did you mean authorizer.class.name?"),
         ("log.dirs=/kafka", "it belongs to Apache Kafka"),
         (r"log.dirs=C:\users", "server.properties:1: malformed"),
     ] {
@@ -186,6 +193,9 @@ fn an_earlier_directory_ignores_variables_and_kraft_settings_until_the_operator_
     outcome.assert_warns("controller.quorum.voters is ignored: an earlier release");
     resolve("", &format!("{variables} KAFKA_SUPER_USERS=User:a"))
         .assert_rejected("CHRONIK_KAFKA_VARIABLES=apply");
+    resolve("", &format!("{variables} KAFKA_NODE_ID=7 CHRONIK_KAFKA_VARIABLES=apply"))
+        .assert_rejected("belongs to node 1");
+    let flags = [("--set", "node.id=1\0controller.quorum.voters=1@localhost:1,2@localhost:2")];
     for changed in
         [format!("{variables} CHRONIK_KAFKA_VARIABLES=apply"), variables.replace("earlier", "current")]
     {
@@ -220,6 +230,25 @@ fn the_variables_of_the_images_define_listeners_key_stores_and_users() {
     assert!(bitnami.value(users).unwrap().ends_with(r#"required user_a="1" user_b="2\"}";"#));
     resolve("", &format!("{listeners} KAFKA_CLIENT_USERS=a")).assert_rejected("1 users but 0 passwords");
     assert_eq!(resolve("", "KAFKA_SSL_KEYSTORE_LOCATION=client.p12").value("ssl.keystore.location"), None);
+}
+
+#[test]
+fn client_certificates_are_required_as_in_the_image_of_bitnami() {
+    let outcome =
+        resolve("", "KAFKA_CFG_LISTENERS=SSL://:9093,SASL_SSL://:9094 KAFKA_TLS_SASL_SSL_CLIENT_AUTH=none");
+    assert_eq!(outcome.value("ssl.client.auth"), Some("required"));
+    assert_eq!(outcome.value("listener.name.sasl_ssl.ssl.client.auth"), Some("none"));
+    assert_eq!(resolve("", "KAFKA_LISTENERS=SSL://:9093").value("ssl.client.auth"), None);
+}
+
+#[test]
+fn a_joining_node_keeps_its_controller_listener_and_advertises_the_port_that_it_binds() {
+    let outcome =
+        resolve_file("server.properties", KRAFT, "", &[("--join", "a:9093"), ("--kafka-port", "7")]);
+    let settings = outcome.settings();
+    assert_eq!(settings.raft.as_ref().unwrap().value.to_string(), "0.0.0.0:9093");
+    assert_eq!(settings.raft_advertised.as_ref().unwrap().to_string(), "b:9093");
+    assert_eq!(settings.advertised.value, Advertised { host: "b".to_owned(), port: Some(7) });
 }
 
 #[test]
