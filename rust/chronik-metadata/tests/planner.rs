@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_metadata::limits;
-use chronik_metadata::planner::{Move, Nodes, Partition, PlanError, plan_growth, plan_rebalance};
+use chronik_metadata::planner::{
+    Move, Nodes, Partition, PlanError, plan_growth, plan_rebalance, plan_resize,
+};
 use chronik_wire::types::{NodeId, PartitionIndex};
 use proptest::prelude::*;
 use proptest::sample::subsequence;
@@ -157,6 +159,34 @@ proptest! {
             prop_assert!(old.replicas.iter().all(|node| new.replicas.contains(node) == nodes.contains_key(node)));
         }
     }
+
+    #[test]
+    fn a_resize_either_adds_or_drops_replicas((nodes, mut before) in any_cluster(8, 20), factor in 1..=8_usize) {
+        let factor = factor.min(nodes.len());
+        before.iter_mut().for_each(|old| old.replication_factor = factor);
+        let all = [before.clone(), round_robin("other", 3, 9, 9)].concat();
+        let moves = plan_resize(&nodes, &all, &BTreeSet::from(["t".to_owned()])).unwrap();
+        prop_assert!(moves.iter().all(|planned| planned.partition.topic == "t"));
+        for (old, new) in before.iter().zip(apply(&before, &moves)) {
+            let usable = old.replicas.iter().filter(|node| nodes.contains_key(node)).count();
+            let kept = new.replicas.iter().filter(|node| old.replicas.contains(node)).count();
+            prop_assert_eq!((new.replicas.len(), kept), (factor, usable.min(factor)));
+            prop_assert!(new.replicas[0] == old.replicas[0] || !nodes.contains_key(&old.replicas[0]));
+        }
+    }
+}
+
+#[test]
+fn a_resize_prefers_other_racks_and_then_nodes_with_few_replicas() {
+    let nodes: Nodes =
+        (0..).map(NodeId).zip(["a", "a", "b", "b"].map(|rack| Some(rack.to_owned()))).collect();
+    let resize = |replicas: &[i32]| {
+        let resized = Partition { replication_factor: 2, ..partition("t", 0, replicas.to_vec()) };
+        let partitions = [resized, partition("other", 0, [2]), partition("other", 1, [3, 2])];
+        plan_resize(&nodes, &partitions, &BTreeSet::from(["t".to_owned()])).unwrap().remove(0).target
+    };
+    assert_eq!(resize(&[0]), [NodeId(0), NodeId(3)]);
+    assert_eq!(resize(&[0, 1, 2, 3]), [NodeId(0), NodeId(3)]);
 }
 
 #[test]

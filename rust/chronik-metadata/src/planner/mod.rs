@@ -13,7 +13,7 @@
 
 mod solver;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_wire::types::{NodeId, PartitionIndex};
 
@@ -88,7 +88,7 @@ pub enum PlanError {
 /// # Errors
 /// [`PlanError`] if the replicas cannot be placed on `nodes`.
 pub fn plan_rebalance(nodes: &Nodes, partitions: &[Partition]) -> Result<Vec<Move>, PlanError> {
-    plan(nodes, partitions, false)
+    plan(nodes, partitions, |_| Freedom::Any)
 }
 
 /// Like [`plan_rebalance`], but only adds the missing replicas, and keeps the existing ones on `nodes`.
@@ -96,14 +96,49 @@ pub fn plan_rebalance(nodes: &Nodes, partitions: &[Partition]) -> Result<Vec<Mov
 /// # Errors
 /// [`PlanError`] if the replicas cannot be placed on `nodes`.
 pub fn plan_growth(nodes: &Nodes, partitions: &[Partition]) -> Result<Vec<Move>, PlanError> {
-    plan(nodes, partitions, true)
+    plan(nodes, partitions, |_| Freedom::Grow)
 }
 
-fn plan(nodes: &Nodes, partitions: &[Partition], keep_existing: bool) -> Result<Vec<Move>, PlanError> {
+/// Like [`plan_rebalance`], but only adds or drops replicas of `topics` to reach their replication factors, and keeps
+/// the preferred leaders on `nodes`. The other partitions do not change, but count toward the balance.
+///
+/// # Errors
+/// [`PlanError`] if the replicas of `topics` cannot be placed on `nodes`.
+pub fn plan_resize(
+    nodes: &Nodes,
+    partitions: &[Partition],
+    topics: &BTreeSet<String>,
+) -> Result<Vec<Move>, PlanError> {
+    plan(
+        nodes,
+        partitions,
+        |partition| {
+            if topics.contains(&partition.topic) { Freedom::Resize } else { Freedom::Fixed }
+        },
+    )
+}
+
+/// What a plan may change about a partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Freedom {
+    Any,
+    /// Replicas may be added, and the preferred leader may change.
+    Grow,
+    /// Replicas may be either added or dropped.
+    Resize,
+    Fixed,
+}
+
+fn plan(
+    nodes: &Nodes,
+    partitions: &[Partition],
+    freedom: impl Fn(&Partition) -> Freedom,
+) -> Result<Vec<Move>, PlanError> {
     if nodes.len() > limits::BROKERS_MAX {
         return Err(PlanError::TooManyNodes(nodes.len()));
     }
-    partitions.iter().try_for_each(|partition| partition.check_fits(nodes))?;
+    let is_movable = |partition: &&Partition| freedom(partition) != Freedom::Fixed;
+    partitions.iter().filter(is_movable).try_for_each(|partition| partition.check_fits(nodes))?;
     let ids: Vec<NodeId> = nodes.keys().copied().collect();
     let position = |node: &NodeId| ids.binary_search(node).ok();
     let all: NodeSet = (0..ids.len()).collect();
@@ -111,18 +146,28 @@ fn plan(nodes: &Nodes, partitions: &[Partition], keep_existing: bool) -> Result<
     let order = interleave_topics(partitions);
 
     let replica_demands = order.iter().map(|&index| {
-        let current = partitions[index].replicas.iter().filter_map(position).collect();
-        let pinned = if keep_existing { current } else { NodeSet::default() };
-        let count = partitions[index].replication_factor;
+        let partition = &partitions[index];
+        let current: NodeSet = partition.replicas.iter().filter_map(position).collect();
+        let (factor, existing) = (partition.replication_factor, current.iter().count());
+        let leader = partition.replicas.first().and_then(position);
+        let (count, pinned, allowed) = match freedom(partition) {
+            Freedom::Any => (factor, NodeSet::default(), all),
+            Freedom::Resize if factor < existing => (factor, leader.into_iter().collect(), current),
+            Freedom::Grow | Freedom::Resize => (factor, current, all),
+            Freedom::Fixed => (existing, current, current),
+        };
         // Moving a follower instead of the preferred leader saves an election.
-        let favourite = partitions[index].replicas.first().filter(|_| count > 1).and_then(position);
-        Demand { count, current, pinned, favourite, allowed: all }
+        Demand { count, current, pinned, favourite: leader.filter(|_| count > 1), allowed }
     });
     let replicas = solver::solve(&racks, replica_demands.collect());
 
     let leader_demands = order.iter().zip(&replicas).map(|(&index, &allowed)| {
         let current = partitions[index].replicas.iter().take(1).filter_map(position).collect();
-        Demand { count: 1, current, pinned: NodeSet::default(), favourite: None, allowed }
+        let pinned = match freedom(&partitions[index]) {
+            Freedom::Any | Freedom::Grow => NodeSet::default(),
+            Freedom::Resize | Freedom::Fixed => current,
+        };
+        Demand { count: 1, current, pinned, favourite: None, allowed }
     });
     let leaders = solver::solve(&racks, leader_demands.collect());
 
@@ -135,7 +180,7 @@ fn plan(nodes: &Nodes, partitions: &[Partition], keep_existing: bool) -> Result<
             (!leader.contains(node), before.unwrap_or(usize::MAX))
         });
         let target: Vec<NodeId> = target.into_iter().map(|node| ids[node]).collect();
-        if target != partition.replicas {
+        if target != partition.replicas && is_movable(&partition) {
             moves.insert(index, Move { partition: partition.clone(), target });
         }
     }
