@@ -29,6 +29,8 @@ __all__ = [
     "decode_membership",
     "decode_records",
     "decode_response",
+    "describe_cluster",
+    "elect",
     "encode_batch",
     "encode_columns",
     "encode_records",
@@ -38,15 +40,16 @@ __all__ = [
     "file_variables",
     "find_jaas_option",
     "first_response",
+    "format_tasks",
     "install_fork_handlers",
     "kafka_names",
     "log_lines_dropped",
     "mark_interpreter_exiting",
     "next_log_lines",
     "plain_users_setting",
-    "plan_rebalance",
     "read_schema_id",
     "read_snapshot",
+    "rebalance",
     "records_from_columns",
     "reset_after_fork",
     "run_server",
@@ -204,10 +207,17 @@ def find_jaas_option(options: str) -> tuple[str, str] | None:
 def plain_users_setting(file: str, listener: str) -> tuple[str, str] | None:
     """Returns the setting with the PLAIN users of a listener and its value, given the text of a JAAS file."""
 
-def plan_rebalance(
-    racks: dict[int, str | None], replicas: dict[tuple[str, int], list[int]]
-) -> dict[tuple[str, int], list[int]]:
-    """Returns the new replicas of the partitions that must change. Raises ValueError if no plan exists."""
+def describe_cluster(host: object) -> tuple[str, list[str]]:
+    """Returns the state of a cluster as JSON and as lines. ``host`` is a `_cli.admin_host.Host`, here and below."""
+
+def format_tasks(host: object, tasks: str, total: int) -> list[str]:
+    """Returns the table of the first of ``total`` tasks. Raises ValueError unless ``tasks`` is their JSON array."""
+
+def rebalance(host: object, options: object) -> None:
+    """Runs `chronik cluster rebalance` with the parsed options."""
+
+def elect(host: object, options: object) -> None:
+    """Runs `chronik cluster elect` with the parsed options."""
 
 def read_snapshot(path: str | os.PathLike[str]) -> SnapshotFile:
     """Reads a file that `Snapshot.save` wrote."""

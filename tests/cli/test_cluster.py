@@ -6,12 +6,11 @@ import re
 
 import pytest
 
-from chronik._cli import cluster as command
 from chronik._cli.arguments import parse
-from chronik._cli.background_tasks import read_storage
 from chronik._cli.failures import UsageError
 from chronik._cli.run_cluster import start_options
 from chronik._cli.run_setup import Setup
+from chronik._kafka.protocol.versions import VERSIONS
 from chronik.testing import Connection, wait_for
 from tests.support.cli import command_arguments, run, run_in_background, run_json, shared_parser, wait_for_text
 from tests.support.platforms import request_stop
@@ -63,7 +62,7 @@ def test_describe_shows_the_progress_of_a_reassignment(chronik_cluster, monkeypa
     wait_for(lambda: background_tasks() == [(target.id, "moving", "orders", "entries")], 30)
     assert any(line.startswith(f"{target.id} moving orders/0 [") for line in run(controller, "cluster").lines)
     # Simulate a broker without chronik's progress field. The command then estimates progress from replica sizes.
-    monkeypatch.setattr(command, "read_storage", lambda *arguments: read_storage(*arguments)._replace(tasks=[]))
+    monkeypatch.setitem(VERSIONS, "DescribeLogDirs", (1, 1))
     wait_for(lambda: background_tasks() == [(target.id, "moving", "orders", "bytes")], 30)
 
 

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import chronik
-from chronik._cli import elections
-from chronik._kafka.client.brokers import Brokers
+from chronik._cli import terminal
 from chronik.testing import wait_for
 from tests.support.cli import run, run_json
 from tests.support.registry import Registry, record
@@ -33,21 +32,6 @@ def test_preferred_election_moves_the_leader_back(chronik_cluster, topic):
     assert chronik_cluster.leader(topic).id == preferred
 
 
-def test_an_election_waits_for_a_controller(chronik_cluster, topic, monkeypatch):
-    request_any, controllers = Brokers.request_any, iter([-1] * 3)
-
-    def hide_controller(self, api, **fields):
-        response = request_any(self, api, **fields)
-        if api == "Metadata" and fields["topics"] == []:
-            response["controller_id"] = next(controllers, response["controller_id"])
-        return response
-
-    monkeypatch.setattr(Brokers, "request_any", hide_controller)
-    result = run(chronik_cluster, "cluster elect --unclean --topic", topic, code=1)
-    assert "A majority of its voters is alive" in result.lines[0]
-    assert not list(controllers)
-
-
 def test_unclean_election_is_rejected_with_the_reason(chronik_cluster, topic, monkeypatch):
     result = run(chronik_cluster, "cluster elect --unclean --topic", topic, code=1)
     assert "A majority of its voters is alive" in result.lines[0]
@@ -55,7 +39,7 @@ def test_unclean_election_is_rejected_with_the_reason(chronik_cluster, topic, mo
     assert "requires --topic" in run(chronik_cluster, "cluster elect --unclean --partition 0", code=2).errors
     assert "does not exist" in run(chronik_cluster, "cluster elect --unclean --topic absent", code=1).errors
     assert "has no partition 9" in run(chronik_cluster, "cluster elect -p 9 --topic", topic, code=1).errors
-    monkeypatch.setattr(elections, "confirm", lambda _: False)
+    monkeypatch.setattr(terminal, "confirm", lambda _: False)
     assert "no election was held" in run(chronik_cluster, "cluster elect --unclean", code=1).errors
 
 

@@ -1,11 +1,10 @@
-"""``chronik cluster rebalance`` spreads replicas and leaders over the running nodes."""
+"""``chronik cluster rebalance`` spreads replicas and leaders over the nodes, and changes replication factors."""
 
 from __future__ import annotations
 
 import pytest
 
 import chronik
-from chronik._cli import limits
 from chronik.testing import Connection, wait_for
 from tests.support.cli import command_arguments, run, run_in_background, run_json, wait_for_text
 from tests.support.tiers import slow
@@ -101,10 +100,52 @@ def test_a_move_to_a_dead_node_does_not_block_the_others(cluster):
     assert counts(survivor, "replicas")[target] == 1
 
 
-def test_a_plan_that_would_fill_a_disk_is_rejected(tmp_path, monkeypatch):
-    monkeypatch.setattr(limits, "REBALANCE_FREE_BYTES_MIN", 1 << 60)
-    with chronik.Cluster(1, data_dir=tmp_path) as cluster:
-        cluster.create_topic("orders", partitions=2)
-        cluster.add_node()
-        assert "free some space, or use --exclude 2" in run(cluster, "cluster rebalance", code=1).errors
-        assert counts(cluster, "replicas") == {1: 2, 2: 0}
+def replicas_of(target, topic):
+    return [row["replicas"] for row in run_json(target, "topics describe", topic)["partitions"]]
+
+
+def test_a_topic_raised_from_two_to_three_replicas_survives_a_stopped_node(cluster):
+    cluster.create_topic("pairs", partitions=4, replication_factor=2)
+    cluster.produce("pairs", b"before", partition=0)
+    before, others = replicas_of(cluster, "pairs"), replicas_of(cluster, "orders")
+    line = "cluster rebalance --topic pairs --replication-factor"
+    assert run(cluster, line, 3, "--dry-run").lines[-1].startswith("4 replicas to move")
+    assert replicas_of(cluster, "pairs") == before
+
+    assert run(cluster, line, 3).lines[-1] == "the replication factor of pairs is 3"
+    after = replicas_of(cluster, "pairs")
+    assert [replicas[:2] for replicas in after] == before
+    assert all(len(replicas) == 3 and 4 in replicas for replicas in after)
+    assert replicas_of(cluster, "orders") == others
+
+    cluster.node(before[0][0]).stop()
+    for partition in range(4):
+        cluster.produce("pairs", b"after", partition=partition)
+    assert len(cluster.records("pairs")) == 5
+
+
+def test_several_topics_get_one_factor_and_internal_topics_can_too():
+    config = {"offsets.topic.replication.factor": 2, "offsets.topic.num.partitions": 1}
+    with chronik.Cluster(3, config=config) as cluster:
+        cluster.create_topic("orders", replication_factor=1)
+        cluster.produce("orders", b"record")
+        run(cluster, "groups reset billing --topic orders --to latest")
+        line = "cluster rebalance --topic orders --topic __consumer_offsets --replication-factor"
+        for factor, copies in [(3, 3), (2, 0)]:
+            assert sum(len(move["copy_to"]) for move in run_json(cluster, line, factor)["moves"]) == copies
+            assert [len(replicas_of(cluster, topic)[0]) for topic in ("orders", "__consumer_offsets")] == [factor] * 2
+        assert "below offsets.topic.replication.factor=2" in run(cluster, line, 1, code=1).errors
+        assert cluster.committed("billing") == {("orders", 0): 1}
+
+
+def test_an_impossible_replication_factor_is_rejected(chronik_cluster):
+    chronik_cluster.create_topic("orders", replication_factor=3)
+    run(chronik_cluster, "configs set --topic orders min.insync.replicas=2")
+    for options, code, message in [
+        ("--topic orders --replication-factor 4", 1, "4 exceeds the number of available nodes, which is 3"),
+        ("--topic orders --replication-factor 1", 1, "1 of topic 'orders' would be below min.insync.replicas=2"),
+        ("--topic order --replication-factor 3", 1, "did you mean 'orders'"),
+        ("--topic orders", 2, "--topic requires --replication-factor"),
+        ("--replication-factor 3", 2, "--replication-factor requires --topic"),
+    ]:
+        assert message in run(chronik_cluster, f"cluster rebalance {options}", code=code).errors

@@ -17,7 +17,7 @@ from .._formats.records import FORMATS
 from .._kafka.client.brokers import Brokers
 from .._schemas.registry import LEVELS, Registry
 from ..schema import FORMATS as SCHEMA_FORMATS
-from . import acls, cluster, configs, elections, groups, limits, parsing, schema_transfer, schemas, topics
+from . import acls, cluster, configs, groups, limits, parsing, schema_transfer, schemas, topics
 from .compare import compare
 from .completion import SCRIPTS
 from .consume import ISOLATION_LEVELS, consume
@@ -26,7 +26,6 @@ from .kafka_flags import explain_unknown_option
 from .parsing import Parser, int_in_range, parse_name_value, show_value_errors
 from .produce import produce
 from .properties import FILE_VARIABLE, SERVER_VARIABLE
-from .rebalance import rebalance
 from .registry_connection import DEFAULT_URL
 from .run_setup import DEFAULT_PORT, DEFAULT_REGISTRY_PORT
 
@@ -475,7 +474,7 @@ def _add_cluster_options(command: Parser) -> None:
         )
 
     description = "move leaders to the preferred replicas, or rebuild partitions"
-    add = _add_client_command(command, "elect", elections.elect, description).add_argument
+    add = _add_client_command(command, "elect", cluster.elect, description).add_argument
     add("--unclean", action="store_true", help="rebuild partitions that have lost their majority; may lose records")
     add("--allow-empty", action="store_true", help="with --unclean: restart a partition empty if no replica is left")
     add("--topic", metavar="TOPIC", help="only this topic (default: all, including internal topics)")
@@ -488,10 +487,12 @@ def _add_cluster_options(command: Parser) -> None:
     add("-w", "--watch", action="store_true", help="refresh the output until Ctrl-C")
     add("--http", dest="url", metavar="URL", help="show only background tasks, over HTTP; works during startup")
 
-    description = "spread replicas and leaders evenly over the running nodes"
-    add = _add_client_command(command, "rebalance", rebalance, description).add_argument
+    description = "spread replicas and leaders evenly, or change a replication factor"
+    add = _add_client_command(command, "rebalance", cluster.rebalance, description).add_argument
     add("--dry-run", action="store_true", help="print the plan and change nothing")
     add("--exclude", type=parsing.parse_int_list, default=[], metavar="NODES", help="leave no replicas on these nodes")
+    add("--topic", action="append", default=[], metavar="TOPIC", help="change only this topic's factor; repeatable")
+    add("--replication-factor", type=int_in_range(1), metavar="N", help="new replication factor of those topics")
     add("-y", "--yes", action="store_true", help="do not ask for confirmation")
 
     description = "list what differs from another cluster, and exit with 1 if anything does"

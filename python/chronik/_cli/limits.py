@@ -10,16 +10,6 @@ WATCH_SECONDS = 1.0
 PROGRESS_DELAY_SECONDS = 0.5
 PROGRESS_REDRAW_SECONDS = 0.1
 
-# The maximum number of partitions in one request of `chronik cluster rebalance`.
-REBALANCE_BATCH_PARTITIONS = 500
-# The disk space that a node must have left after it has received its new replicas.
-REBALANCE_FREE_BYTES_MIN = 128 << 20
-# The maximum number of partitions that an error of the command names.
-REBALANCE_PARTITIONS_NAMED_MAX = 5
-REBALANCE_POLL_SECONDS = 0.5
-# The interval between progress messages if standard error is not a terminal.
-REBALANCE_NOTICE_SECONDS = 5.0
-
 # The default and the maximum of --concurrency in `chronik schemas export` and `import`.
 TRANSFER_REQUESTS = 8
 TRANSFER_REQUESTS_MAX = 64
@@ -38,5 +28,3 @@ SCHEMA_RETRY_SECONDS = 10.0
 
 # Keys, values and header values are truncated to this size in a terminal and with --verbose, but never with --json.
 SHOWN_BYTES_MAX = 4096
-# The maximum number of rows per list that `chronik cluster describe` shows in a terminal.
-SHOWN_ROWS_MAX = 10

@@ -188,6 +188,10 @@ class Progress:
         return self
 
     def __exit__(self, *_: object) -> None:
+        self.erase()
+
+    def erase(self) -> None:
+        """Removes the line."""
         if self._is_shown:
             self._draw("")
 

@@ -38,7 +38,7 @@ mod tls;
 pub use chronik_broker::security;
 pub use chronik_broker::{Chance, InterceptedRequest, Interception, holding};
 /// The configuration catalogue, for binaries that validate a configuration before they start a node.
-pub use chronik_metadata::{config_catalogue, planner};
+pub use chronik_metadata::config_catalogue;
 pub use chronik_wire::types::{NodeId, PartitionIndex};
 
 pub use self::client_security::{CertificateFlaw, PemKeyPair};
@@ -51,12 +51,13 @@ pub use self::network::address::{self, HostPort};
 pub use self::network::kafka_listeners::{
     KafkaListener, ListenerEntry, advertised_address_if_listeners_unset, kafka_listeners, parse_listener_list,
 };
+pub use self::peers::tcp::kafka::{ADMIN_APIS, AdminCallError};
 pub use self::security_review::{
     PortSecurity, SecuritySummary, load_and_summarize_security, review_security,
 };
 pub use self::server::offline;
 pub use self::server::{
-    AutoReadmit, BackupClient, LevelClient, NodeOptions, NodeRelease, NodeServer, RemovalClient,
+    AdminClient, AutoReadmit, BackupClient, LevelClient, NodeOptions, NodeRelease, NodeServer, RemovalClient,
     default_shard_count,
 };
 pub use self::shard::profile::{Profile, ProfileError};

@@ -170,6 +170,10 @@ pub const PEER_ADMIN_FRAME_BYTES_MAX: usize = 1 << 20;
 /// The timeout for the response to a join request. Other admin requests on the peer port get this much time
 /// in addition to the timeout of their operation.
 pub const PEER_ADMIN_REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+/// The maximum size of the response to a Kafka request on the peer port. The largest one lists every partition.
+pub const PEER_KAFKA_RESPONSE_BYTES_MAX: usize = 64 << 20;
+/// How long a node waits for such a request to arrive, and for its response to be read.
+pub const PEER_KAFKA_TRANSFER_TIMEOUT: Duration = Duration::from_secs(30);
 /// The maximum size of a response in a backup session. The largest one lists the files of a log.
 pub const BACKUP_RESPONSE_BYTES_MAX: usize = 16 << 20;
 /// How long a backup waits for the response to a request that needs no disk.

@@ -5,6 +5,7 @@
 //! classes of `chronik.errors`, and catches panics. The public API, including argument validation, is written
 //! in Python (`python/chronik`). Importing the module has no side effects.
 
+mod admin;
 mod batch;
 mod calls;
 mod cluster;
@@ -17,7 +18,6 @@ mod in_process;
 mod interception;
 mod logs;
 mod messages;
-mod planner;
 mod platform;
 mod records;
 mod schema;
@@ -50,7 +50,10 @@ fn _chronik(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(settings::file_variables, module)?)?;
     module.add_function(wrap_pyfunction!(settings::find_jaas_option, module)?)?;
     module.add_function(wrap_pyfunction!(settings::plain_users_setting, module)?)?;
-    module.add_function(wrap_pyfunction!(planner::plan_rebalance, module)?)?;
+    module.add_function(wrap_pyfunction!(admin::describe_cluster, module)?)?;
+    module.add_function(wrap_pyfunction!(admin::format_tasks, module)?)?;
+    module.add_function(wrap_pyfunction!(admin::rebalance, module)?)?;
+    module.add_function(wrap_pyfunction!(admin::elect, module)?)?;
     module.add_function(wrap_pyfunction!(snapshot::read_snapshot, module)?)?;
     module.add_function(wrap_pyfunction!(cluster::mark_interpreter_exiting, module)?)?;
     module.add_class::<interception::Interception>()?;

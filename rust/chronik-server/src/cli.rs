@@ -9,6 +9,7 @@ use chronik_wire::level::LevelSupport;
 use clap::error::ErrorKind;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 
+use crate::cluster::ClusterOptions;
 use crate::disaster::DisasterCommand;
 use crate::dump::DumpOptions;
 use crate::set_aside::SetAsideOptions;
@@ -66,12 +67,8 @@ enum Command {
     Standalone,
     /// Print the version.
     Version,
-    /// Obsolete. Fails with an error that names its replacements.
-    #[command(hide = true)]
-    Cluster {
-        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-        arguments: Vec<String>,
-    },
+    /// Describe or rebalance the running cluster, hold leader elections, or change settings at run time.
+    Cluster(ClusterOptions),
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Args)]
@@ -167,6 +164,8 @@ pub(crate) enum Action {
     SetAside(SetAsideOptions),
     /// Show the cluster level, after raising it if `raise` is set.
     Level { raise: bool },
+    /// Describe or change the running cluster.
+    Cluster(ClusterOptions),
 }
 
 /// A parsed command line.
@@ -196,7 +195,8 @@ pub(crate) fn parse(args: impl IntoIterator<Item = std::ffi::OsString>) -> Resul
     let parsed = CommandLine::from_arg_matches(&matches)?;
     let action = match parsed.command {
         Some(Command::Version) => return parse(["chronik-server", "--version"].map(Into::into)),
-        Some(Command::Cluster { .. }) => {
+        Some(Command::Cluster(options)) if options.has_known_command() => Action::Cluster(options),
+        Some(Command::Cluster(_)) => {
             return Err(command.error(ErrorKind::InvalidSubcommand, compat::NO_CLUSTER_COMMAND));
         }
         None | Some(Command::Start | Command::Standalone) => Action::Start,

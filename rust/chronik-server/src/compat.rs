@@ -33,8 +33,8 @@ pub(crate) const IGNORED_TABLE: &str = "gossip";
 pub(crate) const IGNORED_PEER_KEY: &str = "wal";
 
 /// The error for `cluster status`, `cluster add-node` and `cluster remove-node`, which names their replacements.
-pub(crate) const NO_CLUSTER_COMMAND: &str = "unknown command 'cluster'; use 'health' to check a node, \
-     --join ADDRESSES to add a node, or 'remove' to remove one";
+pub(crate) const NO_CLUSTER_COMMAND: &str = "unknown 'cluster' command; expected describe, rebalance, elect or \
+     configs. Use 'health' to check a node, --join ADDRESSES to add a node, or 'remove' to remove one";
 
 /// Returns why the environment variable `name` is ignored, or `None` if it is not an obsolete variable.
 pub(crate) fn reason_for_ignoring(name: &str) -> Option<&'static str> {

@@ -8,13 +8,14 @@
 use std::error::Error;
 
 use chronik_broker::CLUSTER_LEVEL_FEATURE;
-use chronik_node::{HostPort, LevelClient, NodeRelease};
+use chronik_node::{HostPort, LevelClient, NodeOptions, NodeRelease};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::level::Level;
 use chronik_wire::messages::update_features::FeatureUpdateKey;
 use chronik_wire::messages::{ApiVersionsRequest, UpdateFeaturesRequest};
 
 use crate::health::{self, HealthError};
+use crate::layers::Source;
 use crate::settings::Settings;
 use crate::{output, serve, table};
 
@@ -25,12 +26,7 @@ const UPDATE_FEATURES_VERSION: i16 = 1;
 /// Raises the cluster level if `raise` is set, then prints the state of the cluster.
 pub(crate) fn run(settings: &Settings, raise: bool) -> Result<(), Box<dyn Error>> {
     let options = serve::node_options(settings);
-    let mut addresses: Vec<HostPort> = options.join.iter().chain(options.peers.values()).cloned().collect();
-    // Use this node's own Raft address only as a last resort, because the default address may belong to
-    // another cluster on this machine.
-    if addresses.is_empty() {
-        addresses.extend(options.raft_advertised.clone().or_else(|| options.raft.clone()));
-    }
+    let addresses = raft_addresses(settings, &options);
     let report = if addresses.is_empty() {
         run_on_single_node(settings, raise)?
     } else {
@@ -42,6 +38,16 @@ pub(crate) fn run(settings: &Settings, raise: bool) -> Result<(), Box<dyn Error>
         format!("{}\n{}\n", format_node_table(&nodes), format_summary(&nodes))
     };
     Ok(output::write_stdout(&report)?)
+}
+
+/// Returns the Raft listeners through which a command reaches the cluster. A single node may have none.
+pub(crate) fn raft_addresses(settings: &Settings, options: &NodeOptions) -> Vec<HostPort> {
+    let mut addresses: Vec<HostPort> = options.join.iter().chain(options.peers.values()).cloned().collect();
+    // Use the default Raft address only as a last resort, because it may belong to another cluster on this machine.
+    if addresses.is_empty() || settings.raft.as_ref().is_some_and(|raft| raft.source != Source::Default) {
+        addresses.extend(options.raft_advertised.clone().or_else(|| options.raft.clone()));
+    }
+    addresses
 }
 
 fn format_node_table(nodes: &[NodeRelease]) -> String {

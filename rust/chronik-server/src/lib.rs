@@ -4,7 +4,7 @@
 //! Kafka's own configuration (`kafka`) into valid settings or a list of errors, and `table` prints each setting with its source. `serve` then
 //! runs the node until it receives a signal. The other subcommands are in `health`, which checks a running
 //! node, `dump`, which prints a data directory, and `level`, which prints and raises the cluster level.
-//! `disaster` has `backup`, `restore` and `recover`.
+//! `disaster` has `backup`, `restore` and `recover`, and `cluster` describes and changes a running cluster.
 //!
 //! The entry point is the library function `run`, so that the Python package can provide the same command.
 //! This crate contains no broker logic.
@@ -16,6 +16,7 @@
 )]
 
 mod cli;
+mod cluster;
 pub mod compat;
 mod disaster;
 mod dump;
@@ -92,6 +93,7 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> i32 {
     };
     let finished = match &invocation.action {
         _ if invocation.check => None,
+        Action::Cluster(options) => return cluster::run(options, &settings),
         Action::Level { raise } => Some(level::run(&settings, *raise).map_err(|error| error.to_string())),
         Action::Disaster(command) => Some(disaster::run(command, &settings)),
         Action::SetAside(options) => Some(set_aside::run(options, &settings.data_dir.value)),

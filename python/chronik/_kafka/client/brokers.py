@@ -107,13 +107,17 @@ class Brokers:
             return [connection.finish(api, connection.version(api), pending) for connection, pending in started]
 
     def request_any(self, api: str, /, **fields: object) -> FieldDict:
-        """Sends a request to the known brokers in turn until one responds. Addresses that failed before come last."""
+        """Sends a request to the known brokers in turn until one responds."""
+        return self.call_any(lambda connection: connection.request(api, **fields))
+
+    def call_any(self, exchange: Callable[[BrokerConnection], T]) -> T:
+        """Calls ``exchange`` for the known brokers in turn until one responds. Those that failed before come last."""
         failures = []
         known = dict.fromkeys([*self._connections, *self.settings.servers, *map(self.address, self.nodes)])
         for address in sorted(known, key=lambda address: address in self._failed_addresses):
             try:
                 with self.connection_to(address) as connection:
-                    return connection.request(api, **fields)
+                    return exchange(connection)
             except (AddressError, ClusterTimeoutError) as error:
                 failures.append(error)
         if self.nodes:

@@ -7,11 +7,10 @@ use chronik_log::StoredLevels;
 use chronik_wire::level::{Level, LevelSupport};
 use chronik_wire::types::NodeId;
 
-use super::joining::{admin_handshake, build_runtime};
+use super::admin_client::AdminClient;
 use crate::error::NodeError;
 use crate::network::address::HostPort;
-use crate::peers::tcp::admin::{self, AdminRequest, AdminResponse};
-use crate::peers::tcp::{ANY_NODE, Handshake, PeerSecurity};
+use crate::peers::tcp::admin::{AdminRequest, AdminResponse};
 
 /// The release and cluster level of one node, as reported by its handshake.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -26,12 +25,8 @@ pub struct NodeRelease {
 }
 
 /// Reads and raises the cluster level through the Raft listeners of a running cluster.
-pub struct LevelClient {
-    addresses: Vec<String>,
-    handshake: Handshake,
-    security: PeerSecurity,
-    runtime: tokio::runtime::Runtime,
-}
+#[derive(Debug)]
+pub struct LevelClient(AdminClient);
 
 impl LevelClient {
     /// Creates a client for the cluster that has a Raft listener at one of `addresses`.
@@ -43,12 +38,7 @@ impl LevelClient {
         cluster_name: &str,
         config: &BTreeMap<String, String>,
     ) -> Result<LevelClient, NodeError> {
-        Ok(LevelClient {
-            addresses: addresses.iter().map(HostPort::to_string).collect(),
-            handshake: admin_handshake(ANY_NODE, cluster_name, String::new()),
-            security: PeerSecurity::read(config).map_err(NodeError::InvalidOption)?,
-            runtime: build_runtime()?,
-        })
+        AdminClient::new(addresses, cluster_name, config).map(LevelClient)
     }
 
     /// Returns the release and level of every node in the cluster, sorted by node ID.
@@ -57,19 +47,14 @@ impl LevelClient {
     /// No node responds.
     pub fn fetch_node_releases(&self) -> Result<Vec<NodeRelease>, NodeError> {
         let query_node = |(node, address): (NodeId, String)| {
-            let result = self.runtime.block_on(admin::fetch_handshake(
-                &address,
-                self.handshake.clone(),
-                &self.security,
-            ));
-            let levels = match result {
+            let levels = match self.0.fetch_handshake(&address) {
                 Ok(theirs) if theirs.from == node => Ok((theirs.support, theirs.levels)),
                 Ok(theirs) => Err(format!("node {} is at this address", theirs.from)),
                 Err(error) => Err(error.to_string()),
             };
             NodeRelease { node, address, levels }
         };
-        Ok(self.fetch_members()?.into_iter().map(query_node).collect())
+        Ok(self.0.fetch_members().map_err(NodeError::Level)?.into_iter().map(query_node).collect())
     }
 
     /// Raises the cluster to the highest level that this binary supports.
@@ -86,45 +71,11 @@ impl LevelClient {
                 "no reachable node supports level {level}; upgrade all nodes first"
             )));
         };
-        let problem = match self.request(&address, AdminRequest::RaiseLevel(level)) {
+        let problem = match self.0.request(&address, AdminRequest::RaiseLevel(level)) {
             Ok((_, AdminResponse::LevelRaised)) => return Ok(()),
             Ok(_) => format!("{address} sent an unexpected response"),
             Err(problem) => problem,
         };
         Err(NodeError::Level(format!("cannot raise the level: {problem}")))
-    }
-
-    fn fetch_members(&self) -> Result<BTreeMap<NodeId, String>, NodeError> {
-        let mut problems = Vec::new();
-        for address in &self.addresses {
-            match self.request(address, AdminRequest::Join) {
-                Ok((node, AdminResponse::Members { mut nodes, .. })) => {
-                    nodes.insert(node, address.clone());
-                    return Ok(nodes);
-                }
-                Ok(_) => problems.push(format!("{address} sent an unexpected response")),
-                Err(problem) => problems.push(problem),
-            }
-        }
-        Err(NodeError::Level(format!("cannot reach the cluster: {}", problems.join("; "))))
-    }
-
-    fn request(&self, address: &str, request: AdminRequest) -> Result<(NodeId, AdminResponse), String> {
-        match self.runtime.block_on(admin::send_request(
-            address,
-            self.handshake.clone(),
-            &self.security,
-            &request,
-        )) {
-            Ok((_, AdminResponse::Rejected(reason))) => Err(format!("{address}: {reason}")),
-            Ok(response) => Ok(response),
-            Err(error) => Err(format!("{address}: {error}")),
-        }
-    }
-}
-
-impl std::fmt::Debug for LevelClient {
-    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.debug_struct("LevelClient").field("addresses", &self.addresses).finish_non_exhaustive()
     }
 }

@@ -1,5 +1,6 @@
 //! A standalone node, whose peers run in other processes. This is what `chronik-server` runs.
 
+mod admin_client;
 mod backup;
 mod disk_space;
 mod http;
@@ -27,6 +28,7 @@ use chronik_wire::types::NodeId;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
+pub use self::admin_client::AdminClient;
 pub use self::backup::BackupClient;
 use self::disk_space::DiskSpaceMonitor;
 pub use self::levels::{LevelClient, NodeRelease};

@@ -1,9 +1,9 @@
 //! Admin requests on the peer listener, which joining nodes and the `chronik-server` subcommands send: list
-//! the members, raise the cluster level, remove a node, or open a backup session.
+//! the members, raise the cluster level, remove a node, open a backup session, or send a Kafka request.
 //!
 //! A connection whose handshake has no target node carries a single request and its response, and is then
-//! closed, unless it continues as a `backup` session. This module defines their size-limited wire format and the client side. The server side is in
-//! `inbound_handlers`.
+//! closed, unless it continues as in `backup` or `kafka`. This module defines their size-limited wire format and the
+//! client side. The server side is in `inbound_handlers`.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -40,6 +40,8 @@ pub(crate) enum AdminRequest {
     CancelRemoval(NodeId),
     /// Turns the connection into a backup session. Only for nodes that support level 6.
     Backup,
+    /// Announces a Kafka request, which follows the response. Only for nodes that support level 6.
+    Kafka,
 }
 
 /// The response to an [`AdminRequest`].
@@ -54,7 +56,7 @@ pub(crate) enum AdminResponse {
     },
     /// The response to `Remove` and `FinishRemoval` when the node is no longer a member.
     Removed,
-    /// The response to `StartRemoval`, `CancelRemoval` and `Backup`, with warnings for the operator.
+    /// The response to `StartRemoval`, `CancelRemoval`, `Backup` and `Kafka`, with warnings for the operator.
     Accepted(Vec<String>),
     /// The response to `FinishRemoval` while the removal is in progress. The text describes the remaining
     /// work and what it is waiting for.
@@ -73,6 +75,7 @@ coded_enum!(AdminRequest, "admin request" {
     4 => CancelRemoval(node),
     8 => RaiseLevel(level),
     16 => Backup,
+    17 => Kafka,
 });
 
 coded_enum!(AdminResponse, "admin response" {
@@ -121,7 +124,9 @@ impl AdminRequest {
     pub(crate) fn timeout(&self) -> Duration {
         match self {
             AdminRequest::RaiseLevel(_) => limits::RAISE_LEVEL_TIMEOUT + limits::PEER_ADMIN_REQUEST_TIMEOUT,
-            AdminRequest::Join | AdminRequest::Backup => limits::PEER_ADMIN_REQUEST_TIMEOUT,
+            AdminRequest::Join | AdminRequest::Backup | AdminRequest::Kafka => {
+                limits::PEER_ADMIN_REQUEST_TIMEOUT
+            }
             AdminRequest::Remove(_) => limits::DRAIN_TIMEOUT + limits::PEER_ADMIN_REQUEST_TIMEOUT,
             AdminRequest::StartRemoval(_)
             | AdminRequest::FinishRemoval(_)
@@ -275,6 +280,7 @@ mod tests {
             (AdminRequest::CancelRemoval(NodeId(9)), b"\x04\0\0\0\x09"),
             (AdminRequest::RaiseLevel(Level::V2), b"\x08\0\x02"),
             (AdminRequest::Backup, b"\x10"),
+            (AdminRequest::Kafka, b"\x11"),
         ] {
             let mut bytes = Vec::new();
             run(request.send(&mut bytes)).unwrap();

@@ -16,7 +16,7 @@ use super::addresses::AddressSource;
 use super::admin::{AdminRequest, AdminResponse};
 use super::backup::BackupTarget;
 use super::stream::PeerStream;
-use super::{ANY_NODE, Handshake, HandshakeError, Peers};
+use super::{ANY_NODE, Handshake, HandshakeError, Peers, kafka};
 use crate::limits;
 use crate::shard::Shard;
 use crate::shard::task_scope::TaskScope;
@@ -97,6 +97,7 @@ impl Peers {
                 let target = BackupTarget::own(self.config.node, shard);
                 return BackupTarget::serve(target, AdminResponse::Accepted(Vec::new()), stream).await;
             }
+            AdminRequest::Kafka => return kafka::serve(self.config.node, shard, stream).await,
             AdminRequest::RaiseLevel(level) => self.raise_level(level, shard).await,
             AdminRequest::Join => match self.check_id_not_in_use(requester, shard) {
                 Ok(()) => self.handle_join(),
@@ -154,7 +155,9 @@ impl Peers {
         };
         let deadline_after = |limit: Duration| now_ms + limit.as_millis() as u64;
         let outcome = match request {
-            AdminRequest::Join | AdminRequest::RaiseLevel(_) | AdminRequest::Backup => return None,
+            AdminRequest::Join | AdminRequest::RaiseLevel(_) | AdminRequest::Backup | AdminRequest::Kafka => {
+                return None;
+            }
             AdminRequest::Remove(node) => {
                 match broker.start_removal(node, deadline_after(limits::ADMIN_TIMEOUT)).await {
                     Ok(_) => broker

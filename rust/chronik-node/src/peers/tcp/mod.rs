@@ -20,6 +20,7 @@ mod handshake;
 mod inactivity;
 mod inbound;
 mod inbound_handlers;
+pub(crate) mod kafka;
 pub(crate) mod lanes;
 mod outbound;
 mod polling;

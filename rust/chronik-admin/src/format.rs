@@ -1,0 +1,66 @@
+//! Formats counts, sizes, progress bars and tables, in the style of the other `chronik` commands.
+
+use std::fmt::Display;
+
+use serde_json::Value;
+
+/// Formats a number with thousands separators, such as `2,000`.
+pub(crate) fn number(value: impl Display) -> String {
+    let mut text = value.to_string();
+    let first_digit = usize::from(text.starts_with('-'));
+    for position in (first_digit + 1..text.len().saturating_sub(2)).rev().step_by(3) {
+        text.insert(position, ',');
+    }
+    text
+}
+
+/// Formats a count with its noun in the singular or plural, such as `1 record` or `2,000 records`.
+pub(crate) fn count(count: usize, noun: &str) -> String {
+    format!("{} {noun}{}", number(count), if count == 1 { "" } else { "s" })
+}
+
+/// Formats a number of bytes in a binary unit, such as `512 B` or `1.5 MiB`.
+pub fn size(bytes: i64) -> String {
+    const UNITS: [&str; 4] = ["KiB", "MiB", "GiB", "TiB"];
+    if bytes < 1 << 10 {
+        return format!("{bytes} B");
+    }
+    let exponent = ((bytes.ilog2() / 10) as usize).min(UNITS.len());
+    format!("{:.1} {}", bytes as f64 / (1_u64 << (10 * exponent)) as f64, UNITS[exponent - 1])
+}
+
+/// Formats a progress bar with a percentage, such as `[#####-----]  50%`.
+pub fn bar(done: i64, total: i64, width: usize) -> String {
+    let percent =
+        if total > 0 { (100 * i128::from(done) / i128::from(total)).clamp(0, 100) as usize } else { 0 };
+    format!("[{:-<width$}] {percent:3}%", "#".repeat(width * percent / 100))
+}
+
+pub(crate) fn join(items: impl IntoIterator<Item = impl Display>, separator: &str) -> String {
+    items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(separator)
+}
+
+/// Returns the lines of a table with a header. Columns with numbers are aligned to the right.
+pub(crate) fn table(rows: &[Value], columns: &[&str]) -> Vec<String> {
+    let mut lines = vec![String::new(); rows.len() + 1];
+    for name in columns {
+        let header = name.to_uppercase().replace('_', "-");
+        let cells: Vec<String> =
+            [header].into_iter().chain(rows.iter().map(|row| cell(&row[name]))).collect();
+        let width = cells.iter().map(|cell| cell.chars().count()).max().unwrap_or(0);
+        let is_numeric = rows.iter().any(|row| row[name].is_number());
+        for (line, cell) in lines.iter_mut().zip(cells) {
+            *line += &if is_numeric { format!("{cell:>width$}  ") } else { format!("{cell:<width$}  ") };
+        }
+    }
+    lines.iter().map(|line| line.trim_end().to_owned()).collect()
+}
+
+fn cell(value: &Value) -> String {
+    match value {
+        Value::String(text) => text.clone(),
+        Value::Array(items) if !items.is_empty() => join(items, ","),
+        Value::Null | Value::Array(_) => "-".to_owned(),
+        other => other.to_string(),
+    }
+}

@@ -1,0 +1,158 @@
+//! `chronik-server cluster`: the options of the commands in `chronik-admin`, which `chronik cluster` runs too.
+//!
+//! Like `level`, they connect to the Raft listeners, or to the Kafka listener of a single node that has none.
+
+mod terminal;
+mod transports;
+
+use std::time::Duration;
+
+use chronik_admin::configs::{self, Resource};
+use chronik_admin::{Client, Console, ElectOptions, Error, RebalanceOptions, Result};
+use clap::{Args, Subcommand, value_parser};
+
+use self::terminal::Terminal;
+use crate::settings::Settings;
+use crate::{EXIT_FAILED, EXIT_OK, EXIT_USAGE, compat};
+
+const TIMEOUT_SECONDS_MAX: u64 = 86_400;
+
+#[derive(Debug, Clone, PartialEq, Eq, Args)]
+pub(crate) struct ClusterOptions {
+    #[command(subcommand)]
+    command: Option<ClusterCommand>,
+    /// Print JSON
+    #[arg(long, global = true)]
+    json: bool,
+    /// Give up after this long without progress
+    #[arg(long, global = true, value_name = "SECONDS", default_value_t = 30)]
+    #[arg(value_parser = value_parser!(u64).range(1..=TIMEOUT_SECONDS_MAX))]
+    timeout: u64,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
+enum ClusterCommand {
+    /// Show the nodes, unhealthy partitions and background tasks.
+    Describe,
+    /// Spread replicas and leaders evenly over the running nodes, or change the replication factor of topics.
+    Rebalance {
+        /// Print the plan and change nothing
+        #[arg(long)]
+        dry_run: bool,
+        /// Leave no replicas on these nodes
+        #[arg(long, value_name = "NODES", value_delimiter = ',')]
+        exclude: Vec<i32>,
+        /// Change only the replication factor of this topic; may be repeated
+        #[arg(long = "topic", value_name = "TOPIC")]
+        topics: Vec<String>,
+        /// The new replication factor of those topics
+        #[arg(long, value_name = "N")]
+        replication_factor: Option<usize>,
+        /// Do not ask for confirmation
+        #[arg(short, long)]
+        yes: bool,
+    },
+    /// Move leaders to the preferred replicas, or rebuild partitions.
+    Elect {
+        /// Rebuild partitions that have lost their majority; may lose records
+        #[arg(long)]
+        unclean: bool,
+        /// With --unclean: restart a partition empty if no replica is left
+        #[arg(long)]
+        allow_empty: bool,
+        /// Only this topic (default: all, including internal topics)
+        #[arg(long)]
+        topic: Option<String>,
+        /// Only this partition; may be repeated
+        #[arg(short, long = "partition", value_name = "N")]
+        partitions: Vec<i32>,
+        /// Do not ask for confirmation
+        #[arg(short, long)]
+        yes: bool,
+    },
+    /// Show or change the settings that are set at run time for all brokers, or for a topic.
+    Configs {
+        #[command(subcommand)]
+        change: Option<ConfigChange>,
+        /// Use the settings of this topic
+        #[arg(long, global = true)]
+        topic: Option<String>,
+    },
+    /// `status`, `add-node` and `remove-node` of older scripts, and mistyped commands.
+    #[command(external_subcommand)]
+    Unknown(Vec<String>),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
+enum ConfigChange {
+    /// Set values, and leave all others unchanged.
+    Set {
+        /// The settings and their new values
+        #[arg(required = true, value_name = "NAME=VALUE")]
+        settings: Vec<String>,
+    },
+    /// Reset settings to their inherited values.
+    #[command(alias = "delete")]
+    Unset {
+        /// The names of the settings
+        #[arg(required = true, value_name = "NAME")]
+        names: Vec<String>,
+    },
+}
+
+impl ClusterOptions {
+    pub(crate) fn has_known_command(&self) -> bool {
+        !matches!(self.command, None | Some(ClusterCommand::Unknown(_)))
+    }
+}
+
+/// Runs the command, prints its error if it fails, and returns the exit code.
+pub(crate) fn run(options: &ClusterOptions, settings: &Settings) -> i32 {
+    let terminal = Terminal { json: options.json };
+    let Err(error) = connect_and_run(options, settings, &terminal) else { return EXIT_OK };
+    let code = if matches!(error, Error::Usage(_)) { EXIT_USAGE } else { EXIT_FAILED };
+    // The exit code carries the result, so a failure to print is ignored.
+    let _ =
+        terminal.explain(error).and_then(|message| terminal.notice(&format!("chronik-server: {message}")));
+    code
+}
+
+fn connect_and_run(options: &ClusterOptions, settings: &Settings, terminal: &Terminal) -> Result {
+    let timeout = Duration::from_secs(options.timeout);
+    let mut transport = transports::connect(settings, timeout)?;
+    let client = &mut Client::new(&mut *transport, terminal, timeout);
+    match options.command.clone() {
+        Some(ClusterCommand::Describe) => terminal.print(&chronik_admin::describe(client)?),
+        Some(ClusterCommand::Rebalance { dry_run, exclude, topics, replication_factor, yes }) => {
+            chronik_admin::rebalance(
+                client,
+                &RebalanceOptions { dry_run, yes, exclude, topics, replication_factor },
+            )
+        }
+        Some(ClusterCommand::Elect { unclean, allow_empty, topic, partitions, yes }) => {
+            chronik_admin::elect(client, &ElectOptions { unclean, allow_empty, topic, partitions, yes })
+        }
+        Some(ClusterCommand::Configs { change, topic }) => {
+            let resource = topic.as_deref().map_or(Resource::Cluster, Resource::Topic);
+            match change {
+                None => configs::list(client, resource),
+                Some(ConfigChange::Set { settings }) => {
+                    configs::set(client, resource, split_settings(&settings)?)
+                }
+                Some(ConfigChange::Unset { names }) => configs::unset(client, resource, names),
+            }
+        }
+        None | Some(ClusterCommand::Unknown(_)) => Err(Error::Usage(compat::NO_CLUSTER_COMMAND.to_owned())),
+    }
+}
+
+fn split_settings(settings: &[String]) -> Result<Vec<(String, String)>> {
+    let split = |(position, setting): (usize, &String)| match setting.split_once('=') {
+        Some((name, value)) => Ok((name.to_owned(), value.to_owned())),
+        // The argument is not shown, because it may be part of a secret that the shell has split.
+        None => {
+            Err(Error::Usage(format!("setting {position} has no '='; write each setting as 'NAME=VALUE'")))
+        }
+    };
+    (1..).zip(settings).map(split).collect()
+}
