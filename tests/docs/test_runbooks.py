@@ -165,6 +165,7 @@ def test_start_a_cluster_then_add_and_remove_a_node(operator):
     operator.check_output("Three nodes")
     operator.follow("Add a node")
     operator.wait_for_voters(1, 2, 3, 4)
+    operator.follow("Throttles")
     operator.follow("Remove a node")
     operator.check_cluster(1, 2, 3)
     operator.follow("Set-aside data")
@@ -185,11 +186,21 @@ def test_scale_out_and_in(operator):
 
 @LONG
 def test_continuous_balancing_moves_replicas_to_a_new_node(operator):
-    operator.follow("Throttles")
+    operator.run(scripts("Throttles")[0])
     operator.follow("Continuous balancing")
     operator.follow("Add a node")
     wait_for(lambda: operator.is_balanced(1, 2, 3, 4), TIMEOUT_SECONDS)
     operator.check_cluster(1, 2, 3, 4)
+
+
+@LONG
+def test_raise_a_replication_factor(operator):
+    cli.run(operator, "topics create pairs --partitions 3 --replication-factor 2")
+    operator.follow("Change a replication factor")
+    operator.check_output("Change a replication factor")
+    operator.destroy(3)
+    for partition in range(3):
+        cli.run(operator, f"produce pairs --partition {partition}", input=b"written\n")
 
 
 def replace_node_3(operator):
