@@ -61,7 +61,9 @@ def with_application(*options):
 
 @slow("starts two interpreters for each of nine runs")
 def test_a_kill_of_the_application_is_found_and_its_replay_command_works(chronik_run):
-    output = chronik_run(*with_application("--explore", "--explore-without=lose_response", "--explore-runs=2"), code=1)
+    # The check reads each topic once, so it would also fail under `lag`.
+    without = ("--explore-without=lose_response", "--explore-without=lag")
+    output = chronik_run(*with_application("--explore", *without, "--explore-runs=2"), code=1)
     assert "Duplicates: 'bills' has 2 records; without the fault it has 1." in output
     assert "Accept: --explore-duplicates" in output
     assert "AssertionError: billed twice" in output
