@@ -62,7 +62,7 @@ def test_a_volume_that_was_given_up_is_set_aside_until_the_operator_removes_it(p
     node.command.append("--auto-readmit=always")
     volume = unmount(node)
     node.spawn()
-    node.wait_for_log("`chronik cluster elect --unclean`")
+    node.wait_for_log("`chronik-server cluster elect --unclean`")
     processes.wait_until_healthy()
     cli.run(node.address, "cluster elect --unclean --yes")
     mount(node, volume)

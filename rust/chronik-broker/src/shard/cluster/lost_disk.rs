@@ -49,7 +49,7 @@ pub fn lost_disk_warning(
         format!(
             "node {node} is readmitted, but {offline} cannot recover: with a replication factor below \
              {REPLICAS_MIN}, no majority is left without the lost disk; rebuild them with \
-             `chronik cluster elect --unclean`, or delete the affected topics and create them again"
+             `chronik-server cluster elect --unclean`, or delete the affected topics and create them again"
         )
     })
 }
