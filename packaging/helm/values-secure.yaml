@@ -1,13 +1,12 @@
 # TLS, SASL and ACLs for clients. For a release named chronik, create these Secrets first:
 #
-# - chronik-tls, whose key node.pem has a private key and its certificate chain. The certificate must name the
-#   bootstrap Service and *.chronik-nodes.NAMESPACE.svc.cluster.local.
+# - chronik-tls, of type kubernetes.io/tls, as cert-manager issues it. The certificate must name the bootstrap Service
+#   and *.chronik-nodes.NAMESPACE.svc.cluster.local.
 # - chronik-users, whose key jaas has a line such as:
 #   org.apache.kafka.common.security.plain.PlainLoginModule required user_admin="change-me";
 securityProtocol: SASL_SSL
-secretMounts: [chronik-tls]
+tlsSecret: chronik-tls
 config:
-  ssl.keystore.location: /etc/chronik-secrets/chronik-tls/node.pem
   sasl.enabled.mechanisms: SCRAM-SHA-512,PLAIN
   authorizer.class.name: org.apache.kafka.metadata.authorizer.StandardAuthorizer
   super.users: User:admin

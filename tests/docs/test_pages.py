@@ -219,7 +219,7 @@ def check_docker(words: list[str]) -> None:
 
 def check_kubectl(words: list[str]) -> None:
     if words[1] == "exec":
-        check_server(list(itertools.takewhile(lambda word: word != ">", words[words.index("--") + 1 :])))
+        check_server(list(itertools.takewhile(lambda word: word not in ("<", ">"), words[words.index("--") + 1 :])))
 
 
 def check_script(words: list[str]) -> None:

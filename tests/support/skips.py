@@ -57,6 +57,11 @@ ALLOWED = [
         reason="many containers and distributions forbid unprivileged user namespaces",
     ),
     AllowedSkip(
+        test="tests/packaging/test_helm.py::*_release_0_5*",
+        message="the git history lacks release 0.5",
+        reason="a shallow clone has no earlier releases",
+    ),
+    AllowedSkip(
         test="tests/server/test_full_disk.py::*",
         message="*mount namespace*",
         reason="many containers and distributions forbid unprivileged user namespaces",

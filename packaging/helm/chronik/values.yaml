@@ -18,8 +18,11 @@ storage:
 
 # Broker settings by their Kafka names, such as `num.partitions: 6`. They are stored in a Secret.
 config: {}
-# Broker settings from your own Secrets, such as `ssl.keystore.password: {name: my-secret, key: password}`.
+# Broker settings from your own Secrets, such as `ssl.keystore.password: {name: my-secret, key: password}`. The
+# node reads them from files when it starts.
 secretConfig: {}
+# The name of a Secret of type kubernetes.io/tls with the certificate for clients. Nodes reload it when it is renewed.
+tlsSecret: ""
 # Names of Secrets to mount at /etc/chronik-secrets/NAME, for keystores and truststores.
 secretMounts: []
 # The protocol of the Kafka listener and the HTTP ports: PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL.
@@ -30,6 +33,19 @@ securityProtocol: PLAINTEXT
 raftSecret:
   name: ""
   key: secret
+# A second secret that nodes accept while you replace the first.
+previousRaftSecret:
+  name: ""
+  key: secret
+
+# RollingUpdate replaces one pod at a time. With OnDelete, a change reaches a pod only when you delete it.
+updateStrategy: RollingUpdate
+# Pods that are created while this is true run no node, so that you can restore or recover their volumes with
+# `kubectl exec`. It implies OnDelete.
+maintenance: false
+# The chart rejects an upgrade while a pod is not ready, or if it would drop a node that has not been removed. It skips
+# these checks for the revision of the release with this number, which the error message names.
+skipChecksAtRevision: 0
 
 # When a pod on an empty volume regains its vote: never, safe or always.
 autoReadmit: safe

@@ -14,6 +14,37 @@ app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end }}
 
+{{/* With --reuse-values, a value that is newer than the installed chart is missing instead of having its default. */}}
+{{- define "chronik.updateStrategy" -}}
+{{- if .Values.maintenance }}OnDelete{{ else }}{{ .Values.updateStrategy | default "RollingUpdate" }}{{ end -}}
+{{- end }}
+
+{{/* The Secret and key of each broker setting that comes from a Secret, as JSON. */}}
+{{- define "chronik.secretSettings" -}}
+{{- $settings := dict "chronik.raft.secret" (dict "name" (print (include "chronik.name" .) "-raft") "key" "secret") -}}
+{{- if .Values.raftSecret.name -}}
+{{- $_ := set $settings "chronik.raft.secret" .Values.raftSecret -}}
+{{- end -}}
+{{- if (.Values.previousRaftSecret).name -}}
+{{- $_ := set $settings "chronik.raft.secret.previous" (merge (deepCopy .Values.previousRaftSecret) (dict "key" "secret")) -}}
+{{- end -}}
+{{- merge (deepCopy .Values.secretConfig) $settings | toJson -}}
+{{- end }}
+
+{{/* Not empty if the server can read settings from files, which releases before 0.6 cannot. */}}
+{{- define "chronik.readsFiles" -}}
+{{- if not (regexMatch "^v?0\\.[0-5]\\." .Values.image.tag) }}true{{ end -}}
+{{- end }}
+
+{{/*
+The name changes with the settings, so a change replaces the pods and does not reach those that still run. The peers
+are left out, so scaling replaces the pods only if it changes the default replication factor.
+*/}}
+{{- define "chronik.configName" -}}
+{{- $settings := list (include "chronik.settings" .) .Values.clusterDomain (min 3 .Values.replicas) -}}
+{{ include "chronik.name" . }}-config-{{ toJson $settings | sha256sum | trunc 16 }}
+{{- end }}
+
 {{/* The configuration file without its peers. */}}
 {{- define "chronik.settings" -}}
 {{- $bind := ternary "[::]" .Values.bindAddress (eq .Values.bindAddress "::") -}}
@@ -21,6 +52,22 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- if ne .Values.securityProtocol "PLAINTEXT" -}}
 {{- $_ := set $listeners "listeners" (printf "%s,HEALTH://127.0.0.1:%v" $listeners.listeners .Values.ports.health) -}}
 {{- $_ := set $listeners "listener.security.protocol.map" (printf "CLIENTS:%s,HEALTH:PLAINTEXT" .Values.securityProtocol) -}}
+{{- end -}}
+{{- $files := dict -}}
+{{- $secretSettings := include "chronik.secretSettings" . | fromJson -}}
+{{- if include "chronik.readsFiles" . -}}
+{{- range $setting, $_ := $secretSettings -}}
+{{- $_ := set $files $setting (printf "${directory:/etc/chronik-settings:%s}" $setting) -}}
+{{- end -}}
+{{- end -}}
+{{- if .Values.tlsSecret -}}
+{{- range list "ssl.keystore.location" "ssl.keystore.key" -}}
+{{- if or (hasKey $.Values.config .) (hasKey $secretSettings .) -}}
+{{- fail (printf "both tlsSecret and the setting %s provide the certificate; remove the setting, or set tlsSecret to an empty string" .) -}}
+{{- end -}}
+{{- end -}}
+{{- $_ := set $files "ssl.keystore.location" "/etc/chronik-tls/tls.crt" -}}
+{{- $_ := set $files "chronik.ssl.key.location" "/etc/chronik-tls/tls.key" -}}
 {{- end -}}
 auto_readmit = {{ .Values.autoReadmit | quote }}
 metrics_port = {{ .Values.ports.metrics }}
@@ -39,7 +86,7 @@ raft = "{{ $bind }}:{{ .Values.ports.raft }}"
 
 [config]
 {{- /* JSON scalars are valid TOML. `quote` would print large numbers with an exponent. */}}
-{{- range $key, $value := merge (deepCopy .Values.config) $listeners }}
+{{- range $key, $value := merge (deepCopy .Values.config) $listeners | merge $files }}
 {{ toJson $key }} = {{ toJson $value }}
 {{- end }}
 {{- end }}

@@ -4,10 +4,11 @@
 {{- if and (or .Values.monitoring.alerts .Values.monitoring.dashboard) (hasPrefix "../" (.Files.Get "files/alerts.yml")) }}
 {{- fail "the chart was checked out without symbolic links; copy alerts.yml and dashboard.json from examples/monitoring to its folder files/" }}
 {{- end }}
-{{- if .Values.monitoring.podMonitor }}
 {{- /* The alerts and the dashboard expect one job per cluster, with a name that starts with "chronik". */}}
-{{- $job := dict "action" "replace" "targetLabel" "job" "replacement" (printf "chronik/%s/%s" .Release.Namespace .Release.Name) }}
-{{- $endpoint := dict "port" "metrics" "scheme" (ternary "https" "http" (hasSuffix "SSL" .Values.securityProtocol)) "relabelings" (list $job) }}
+{{- $job := printf "chronik/%s/%s" .Release.Namespace .Release.Name }}
+{{- if .Values.monitoring.podMonitor }}
+{{- $relabeling := dict "action" "replace" "targetLabel" "job" "replacement" $job }}
+{{- $endpoint := dict "port" "metrics" "scheme" (ternary "https" "http" (hasSuffix "SSL" .Values.securityProtocol)) "relabelings" (list $relabeling) }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
@@ -33,7 +34,22 @@ metadata:
   labels:
     {{- toYaml $labels | nindent 4 }}
 spec:
-  {{- .Files.Get "files/alerts.yml" | nindent 2 }}
+  {{- .Files.Get "files/alerts.yml" | trim | nindent 2 }}
+    {{- /* Without the PodMonitor, the name of the job is not known. */}}
+    {{- if .Values.monitoring.podMonitor }}
+    - name: chronik-pods
+      rules:
+        # A pending or evicted pod has no scrape target, so ChronikNodeDown does not see it.
+        - alert: ChronikPodsMissing
+          expr: {{ printf "%d - (count(up{job=%q}) or vector(0)) > 0" (int .Values.replicas) $job | quote }}
+          for: 5m
+          labels:
+            severity: critical
+            job: {{ $job | quote }}
+          annotations:
+            summary: {{ printf "{{ $value }} of %d pods have no scrape target." (int .Values.replicas) | quote }}
+            description: {{ printf "Look for pending or missing pods with kubectl describe statefulset/%s --namespace %s." $name .Release.Namespace | quote }}
+    {{- end }}
 {{- end }}
 {{- if .Values.monitoring.dashboard }}
 ---

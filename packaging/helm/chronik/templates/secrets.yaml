@@ -3,25 +3,38 @@
 apiVersion: v1
 kind: Secret
 metadata:
-  name: {{ $name }}-config
+  name: {{ include "chronik.configName" . }}
   namespace: {{ .Release.Namespace | quote }}
   labels:
     {{- include "chronik.labels" . | nindent 4 }}
+    app.kubernetes.io/component: config
+  annotations:
+    # Helm leaves a hook in place when the next revision lacks it, so pods keep the file that they started with.
+    # The resource policy "keep" would do that too, but Helm 3 cannot roll back to a revision with a kept object.
+    helm.sh/hook: pre-install,pre-upgrade,pre-rollback
+    helm.sh/hook-delete-policy: before-hook-creation
 stringData:
   node.toml: |
     {{- include "chronik.settings" . | nindent 4 }}
     {{- include "chronik.peers" . | nindent 4 }}
-{{- if not .Values.raftSecret.name }}
-{{- /* Keep the value across upgrades: restarted pods must still be able to connect to the others. */}}
-{{- $existing := lookup "v1" "Secret" .Release.Namespace (print $name "-raft") | dig "data" "secret" "" }}
+{{- /*
+Pods that have not been replaced yet may need the generated peer secret, or the file from the chart of release 0.5.
+Both therefore stay in the release, unchanged, until the operator deletes them.
+*/}}
+{{- range $suffix := list "raft" "config" }}
+{{- $secretName := printf "%s-%s" $name $suffix }}
+{{- $existing := include "chronik.lookup" (dict "kind" "Secret" "namespace" $.Release.Namespace "name" $secretName) | fromJson }}
+{{- $isOwned := eq (dig "metadata" "annotations" "meta.helm.sh/release-name" "" $existing) $.Release.Name }}
+{{- if or $isOwned (and (eq $suffix "raft") (not $.Values.raftSecret.name)) }}
 ---
 apiVersion: v1
 kind: Secret
 metadata:
-  name: {{ $name }}-raft
-  namespace: {{ .Release.Namespace | quote }}
+  name: {{ $secretName }}
+  namespace: {{ $.Release.Namespace | quote }}
   labels:
-    {{- include "chronik.labels" . | nindent 4 }}
+    {{- include "chronik.labels" $ | nindent 4 }}
 data:
-  secret: {{ $existing | default (randAlphaNum 48 | b64enc) | quote }}
+  {{- $existing.data | default (dict "secret" (randAlphaNum 48 | b64enc)) | toYaml | nindent 2 }}
+{{- end }}
 {{- end }}

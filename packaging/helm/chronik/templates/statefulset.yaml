@@ -1,7 +1,10 @@
 {{- $name := include "chronik.name" . -}}
 {{- $hasTls := hasSuffix "SSL" .Values.securityProtocol -}}
 {{- $clientAuth := get .Values.config "listener.name.clients.ssl.client.auth" | default (get .Values.config "ssl.client.auth") -}}
-{{- $secretSettings := keys .Values.secretConfig | sortAlpha -}}
+{{- $secretSettings := include "chronik.secretSettings" . | fromJson -}}
+{{- $readsFiles := include "chronik.readsFiles" . -}}
+{{- /* A server that cannot read files gets these settings as arguments. */ -}}
+{{- $secretArguments := ternary list (keys .Values.secretConfig | sortAlpha) (not (empty $readsFiles)) -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -14,6 +17,15 @@ spec:
   serviceName: {{ $name }}-nodes
   # No pod is ready without its peers, so they must start together. Updates still replace one pod at a time.
   podManagementPolicy: Parallel
+  updateStrategy:
+    type: {{ include "chronik.updateStrategy" . }}
+    {{- /* The API server rejects this field next to OnDelete, and Helm removes it only if the chart has set it. */}}
+    {{- if eq (include "chronik.updateStrategy" .) "RollingUpdate" }}
+    rollingUpdate:
+      partition: 0
+    {{- else }}
+    rollingUpdate: null
+    {{- end }}
   selector:
     matchLabels:
       {{- include "chronik.selector" . | nindent 6 }}
@@ -21,17 +33,20 @@ spec:
     metadata:
       labels:
         {{- merge (include "chronik.labels" . | fromYaml) .Values.podLabels | toYaml | nindent 8 }}
+      {{- with .Values.podAnnotations }}
       annotations:
-        # Restarts the pods when a setting changes. Scaling does so only if it changes the default replication factor.
-        checksum/config: {{ print (include "chronik.settings" .) .Values.clusterDomain (min 3 .Values.replicas) | sha256sum | quote }}
-        {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
-        {{- end }}
+      {{- end }}
     spec:
       automountServiceAccountToken: false
       # A Service named chronik would otherwise define CHRONIK_ variables.
       enableServiceLinks: false
+      {{- if .Values.maintenance }}
+      # The waiting command has no signal handler, so as PID 1 it ignores SIGTERM.
+      terminationGracePeriodSeconds: 1
+      {{- else }}
       terminationGracePeriodSeconds: {{ add .Values.stopWaitSeconds 30 }}
+      {{- end }}
       securityContext:
         {{- toYaml .Values.podSecurityContext | nindent 8 }}
       {{- with .Values.image.pullSecrets }}
@@ -64,7 +79,12 @@ spec:
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           command:
             - /usr/bin/chronik-server
-            {{- range $index, $setting := $secretSettings }}
+            {{- if .Values.maintenance }}
+            # The image has no sleep command. This waits for a node that never starts.
+            - health
+            - --wait=4294967295
+            {{- end }}
+            {{- range $index, $setting := $secretArguments }}
             - {{ printf "--set=%s=$(SECRET_SETTING_%d)" $setting $index | quote }}
             {{- end }}
           env:
@@ -77,16 +97,13 @@ spec:
             # A subdirectory, because the root of a volume belongs to root and may contain lost+found.
             - name: CHRONIK_DATA_DIR
               value: /var/lib/chronik/data
+            {{- if not $readsFiles }}
             - name: CHRONIK_RAFT_SECRET
               valueFrom:
                 secretKeyRef:
-                  {{- if .Values.raftSecret.name }}
-                  {{- toYaml .Values.raftSecret | nindent 18 }}
-                  {{- else }}
-                  name: {{ $name }}-raft
-                  key: secret
-                  {{- end }}
-            {{- range $index, $setting := $secretSettings }}
+                  {{- get $secretSettings "chronik.raft.secret" | toYaml | nindent 18 }}
+            {{- end }}
+            {{- range $index, $setting := $secretArguments }}
             - name: SECRET_SETTING_{{ $index }}
               valueFrom:
                 secretKeyRef:
@@ -118,6 +135,7 @@ spec:
             {{- end }}
             periodSeconds: 5
             timeoutSeconds: 6
+          {{- if not .Values.maintenance }}
           # This probe passes while the node loads its logs, so no startup probe is needed.
           livenessProbe:
             {{- if $needsCertificate }}
@@ -138,6 +156,7 @@ spec:
               exec:
                 command: [/usr/bin/chronik-server, health, --safe-to-stop, --wait, {{ .Values.stopWaitSeconds | quote }}]
           {{- end }}
+          {{- end }}
           resources:
             {{- toYaml .Values.resources | nindent 12 }}
           securityContext:
@@ -152,6 +171,14 @@ spec:
             - name: config
               mountPath: /etc/chronik
               readOnly: true
+            - name: settings
+              mountPath: /etc/chronik-settings
+              readOnly: true
+            {{- if .Values.tlsSecret }}
+            - name: tls
+              mountPath: /etc/chronik-tls
+              readOnly: true
+            {{- end }}
             {{- range $index, $secret := .Values.secretMounts }}
             - name: secret-{{ $index }}
               mountPath: /etc/chronik-secrets/{{ $secret }}
@@ -160,7 +187,22 @@ spec:
       volumes:
         - name: config
           secret:
-            secretName: {{ $name }}-config
+            secretName: {{ include "chronik.configName" . }}
+        - name: settings
+          projected:
+            sources:
+              {{- range $setting, $source := $secretSettings }}
+              - secret:
+                  name: {{ $source.name | quote }}
+                  items:
+                    - key: {{ $source.key | quote }}
+                      path: {{ $setting | quote }}
+              {{- end }}
+        {{- with .Values.tlsSecret }}
+        - name: tls
+          secret:
+            secretName: {{ . | quote }}
+        {{- end }}
         {{- range $index, $secret := .Values.secretMounts }}
         - name: secret-{{ $index }}
           secret:
