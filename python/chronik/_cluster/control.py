@@ -171,17 +171,18 @@ class Control(ClusterBase):
         """Advances the broker clock of all nodes, and returns when the cluster reflects the new time.
 
         By then, expired group sessions have ended, timed-out transactions are aborted and have their markers, expired
-        offsets are deleted, and retention and compaction have run on every replica. Frozen nodes and partitions without
-        a quorum are skipped, and while a link has a fault the call may return before this work has finished. Elections,
-        request timeouts and the clocks of clients are not affected. The clock never goes back.
+        offsets are deleted, and retention and compaction have run on every replica. Frozen nodes, stalled disks and
+        partitions without a quorum are skipped, and while a link or a disk has a fault the call may return before this
+        work has finished. Elections, request timeouts and the clocks of clients are not affected. The clock never goes
+        back.
 
         Args:
             seconds: A number of seconds or a ``timedelta``, up to ten years.
 
         Raises:
             InvalidValueError: The duration is negative or too long.
-            ClusterTimeoutError: The cluster did not finish within 30 seconds although no link has a fault. The clock
-                has still advanced.
+            ClusterTimeoutError: The cluster did not finish within 30 seconds although no link or disk has a fault. The
+                clock has still advanced.
 
         Example:
             cluster.advance(timedelta(days=8))

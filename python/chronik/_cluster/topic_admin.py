@@ -132,7 +132,7 @@ class TopicAdmin(ClusterBase):
         Raises:
             NotFoundError: The topic or partition does not exist.
             InvalidValueError: The node holds no replica of the partition.
-            ClusterStateError: The node is stopped or frozen.
+            ClusterStateError: The node is stopped or frozen, or its disk is stalled.
             ClusterTimeoutError: The node did not become the leader, for example because it is isolated.
 
         Example:

@@ -97,7 +97,8 @@ pub(crate) fn is_kubernetes_service_link(value: &str) -> bool {
 /// Returns the table of environment variables that is printed at the end of `--help`.
 pub(crate) fn help_text() -> String {
     let mut text = String::from(
-        "Environment variables (flags override them, and they override the configuration file):\n",
+        "Environment variables (flags override them, and they override the configuration file; Kafka's KAFKA_* \
+         variables apply too):\n",
     );
     for variable in ALL {
         text.push_str(&format!("  {:<35} {}\n", variable.name, variable.help));

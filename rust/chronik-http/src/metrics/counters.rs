@@ -27,7 +27,7 @@ const STATS_METRICS: &[(&str, &str, &str)] = &[
     ("entries_applied", "chronik_raft_entries_applied_total", "Raft log entries applied."),
     ("snapshots_installed", "chronik_raft_snapshots_installed_total", "Raft snapshots received from a leader and installed."),
     ("snapshots_too_large", "chronik_raft_snapshots_too_large_total", "Raft snapshots not stored or not sent because of their size."),
-    ("state_limit_rejections", "chronik_state_limit_rejections_total", "Requests rejected because coordinator state or metadata is at its size limit."),
+    ("state_limit_rejections", "chronik_state_limit_rejections_total", "Requests rejected because coordinator state or metadata is at a limit."),
     ("ticks_skipped", "chronik_raft_ticks_skipped_total", "Raft ticks skipped for lack of CPU time."),
     ("peer_bytes_in", "chronik_peer_received_bytes_total", "Bytes received from other nodes over TCP."),
     ("peer_bytes_out", "chronik_peer_sent_bytes_total", "Bytes sent to other nodes over TCP."),
