@@ -337,6 +337,21 @@ def test_pods_give_up_the_only_replica_only_on_request(pods, operator, tmp_path)
     write(pods, b"rebuilt", "single")
 
 
+def test_a_pod_accepts_the_loss_of_corrupt_data(pods, operator):
+    pods.start_and_wait(0, 1, 2)
+    create_topic(pods, "single", replication_factor=1)
+    write(pods, b"will be lost", "single")
+    pods.kill(1)
+    for segment in pods.volume(1).glob("data/*/*.log"):
+        if b"will be lost" in segment.read_bytes():
+            shutil.rmtree(segment.parent)
+    pods.start(1)
+    operator.follow("Accept data loss")
+    pods.wait_for_log(1, "accepting data loss")
+    write(pods, b"new", "single")
+    assert_stored(pods, [b"new"], "single")
+
+
 def test_pods_keep_their_settings_until_they_are_replaced(pods, operator, tmp_path):
     pods.start_and_wait(0, 1, 2)
     pods.apply(r"--set=config.num\.partition=3")

@@ -17,6 +17,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 import chronik
 from chronik.testing import fetch_at, wait_for
 from tests.support.applications import SECONDS, produce
+from tests.support.backups import command
 from tests.support.platforms import skip_on_windows
 from tests.support.tiers import slow
 
@@ -90,9 +91,15 @@ def test_a_single_node_reports_lost_replicas_and_continues_once_the_loss_is_acce
             shutil.rmtree(directory)
         node.restart()
         wait_for(lambda: fetch_at(node, "orders", wait_ms=0).error_code == KAFKA_STORAGE_ERROR, SECONDS)
-        wait_for(lambda: has_logged(node, "create the file node/accept-data-loss"), SECONDS)
+        wait_for(lambda: has_logged(node, "run `chronik-server accept-data-loss`"), SECONDS)
+        assert "check --data-dir" in command(tmp_path, "accept-data-loss", code=1)
+        command(tmp_path / "node-1", "accept-data-loss", "--all")
+        command(tmp_path / "node-1", "accept-data-loss", "--cancel")
         node.stop()
-        (tmp_path / "node-1/node/accept-data-loss").touch()
+        node.restart()
+        wait_for(lambda: fetch_at(node, "orders", wait_ms=0).error_code == KAFKA_STORAGE_ERROR, SECONDS)
+        command(tmp_path / "node-1", "accept-data-loss")
+        node.stop()
         node.restart()
         write(cluster, [b"new"])
         assert stored_values(node) == [b"new"]

@@ -150,7 +150,7 @@ def test_only_an_unclean_stop_without_syncs_suspends_votes(tmp_path):
         survivors = servers[1], servers[2]
         for server in survivors:
             server.spawn()
-        servers[1].wait_for_log("write `all` to node/accept-data-loss on each node that did not stop cleanly")
+        servers[1].wait_for_log("run `chronik-server accept-data-loss --all` on each node that did not stop")
         for server in survivors:
             server.kill()
             (server.data / "node/accept-data-loss").write_text("all")

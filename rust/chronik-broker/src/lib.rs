@@ -34,7 +34,8 @@ pub use shard::cluster::lost_disk::{lost_disk_warning, survives_lost_disk};
 pub use shard::cluster::removal::{RemovalError, RemovalProgress};
 pub use shard::coordinators::local::{AbortingTransaction, LocalCoordinator};
 pub use shard::data_directory::{
-    DiskUser, check_identity_or_prepare_new_disk, replay_journal, set_aside_unknown_topics,
+    ACCEPT_ALL, ACCEPT_DATA_LOSS, DiskUser, check_identity_or_prepare_new_disk, replay_journal,
+    set_aside_unknown_topics,
 };
 pub use shard::internal_rpc::controller::ControllerError;
 pub use shard::stored;

@@ -54,7 +54,7 @@ pub enum LogError {
     /// The [journal](crate::journal) cannot be replayed, so any log of the disk may lack synced entries.
     #[error(
         "{problem}, so acknowledged records may be lost; if other nodes have the data, start this one on an empty \
-         data directory with --join; otherwise write \"all\" to node/accept-data-loss to keep what is readable"
+         data directory with --join; otherwise run `chronik-server accept-data-loss --all` to keep what is readable"
     )]
     CorruptJournal { problem: String },
     /// The entry is malformed or has the wrong base offset, and was not written.

@@ -212,8 +212,9 @@ pub fn plan(
     let empty = empty.as_ref().map(|(node, log)| Candidate { node: *node, log, kind: "an empty replica" });
     let Some(survivor) = best.filter(is_eligible).or(empty) else {
         return Err(unavailable(
-            "Start a node that has the records, or salvage a corrupt replica with node/accept-data-loss. To give up \
-             the records, run `chronik-server cluster elect --unclean --allow-empty`, which needs cluster level 6.",
+            "Start a node that has the records, or salvage a corrupt replica with `chronik-server accept-data-loss`. To \
+             give up the records, run `chronik-server cluster elect --unclean --allow-empty`, which needs cluster \
+             level 6.",
         ));
     };
     let known_term = all.iter().map(|candidate| candidate.log.term).fold(assignment.first_term(), u64::max);

@@ -9,6 +9,7 @@ use chronik_wire::level::LevelSupport;
 use clap::error::ErrorKind;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 
+use crate::accept_data_loss::AcceptDataLossOptions;
 use crate::cluster::ClusterOptions;
 use crate::disaster::DisasterCommand;
 use crate::dump::DumpOptions;
@@ -57,6 +58,9 @@ enum Command {
     /// List the replica directories that this node keeps because they may hold the only copy of records, or remove
     /// them. The node may be running.
     SetAside(SetAsideOptions),
+    /// Make this node's next start keep what is readable of its corrupt replicas, and discard the rest. The node may
+    /// be running.
+    AcceptDataLoss(AcceptDataLossOptions),
     /// Print the release and the cluster level of every node, or raise the level after an upgrade.
     Level {
         /// Raise the cluster to the highest level of this release. Older releases cannot be started afterwards
@@ -162,6 +166,8 @@ pub(crate) enum Action {
     Disaster(DisasterCommand),
     /// List or remove set-aside directories.
     SetAside(SetAsideOptions),
+    /// Make the next start discard corrupt data, or undo that.
+    AcceptDataLoss(AcceptDataLossOptions),
     /// Show the cluster level, after raising it if `raise` is set.
     Level { raise: bool },
     /// Describe or change the running cluster.
@@ -206,6 +212,7 @@ pub(crate) fn parse(args: impl IntoIterator<Item = std::ffi::OsString>) -> Resul
         Some(Command::Dump(options)) => Action::Dump(options),
         Some(Command::Disaster(command)) => Action::Disaster(command),
         Some(Command::SetAside(options)) => Action::SetAside(options),
+        Some(Command::AcceptDataLoss(options)) => Action::AcceptDataLoss(options),
         Some(Command::Level { raise }) => Action::Level { raise },
     };
     Ok(Invocation { action, ..Invocation::from(parsed.options) })

@@ -197,11 +197,11 @@ fn explain_start_error(error: NodeError, settings: &Settings) -> ServeError {
                 // The first node of a cluster that has grown with --join has only a Raft address.
                 let remedy = if node_options(settings).raft.is_some() {
                     "restart it with an empty data directory and --join; in a cluster of fewer than three nodes, \
-                     restore a backup instead, or create an empty file node/accept-data-loss in the data directory to \
-                     keep the readable part of the metadata log"
+                     restore a backup instead, or run `chronik-server accept-data-loss` to keep the readable part of \
+                     the metadata log"
                 } else {
                     "no other node has its data; restore the data directory from a backup, or, if part of the \
-                     metadata log is readable, create an empty file node/accept-data-loss in it to keep that part"
+                     metadata log is readable, run `chronik-server accept-data-loss` to keep that part"
                 };
                 ServeError::Corrupt { corruption: corruption.to_owned(), remedy }
             }

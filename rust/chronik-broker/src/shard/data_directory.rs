@@ -26,8 +26,9 @@ use crate::shard::stored::read_metadata;
 use crate::state::cluster::node_membership::NodeMembership;
 
 /// The directory and name of the file that an operator creates to make the next start discard corrupt data.
-const ACCEPT_DATA_LOSS: (&str, &str) = ("node", "accept-data-loss");
-const ACCEPT_ALL: &str = "all";
+pub const ACCEPT_DATA_LOSS: (&str, &str) = ("node", "accept-data-loss");
+/// The content with which that file applies to every replica.
+pub const ACCEPT_ALL: &str = "all";
 
 /// The data loss that the operator has accepted, according to the content of `node/accept-data-loss`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

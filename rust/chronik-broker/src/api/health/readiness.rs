@@ -29,8 +29,8 @@ pub fn not_serving_reason(node: &NodeState) -> Option<String> {
     } else if !has_or_is_electing_controller(node) {
         let requirement = match node.membership.startup.has_stopped_uncleanly() {
             true => {
-                "all nodes to be connected after an unclean stop; if one cannot return, write `all` to \
-                 node/accept-data-loss on each node that did not stop cleanly, and restart them"
+                "all nodes to be connected after an unclean stop; if one cannot return, run `chronik-server \
+                 accept-data-loss --all` on each node that did not stop cleanly, and restart them"
             }
             false => "a majority of the nodes to be connected",
         };

@@ -104,9 +104,8 @@ impl CorruptReplicas {
             tracing::error!(node, topic = %topic.name, partition = key.partition.0,
                 "cannot replace the corrupt replica, because the partition has fewer than {REPLICAS_MIN} replicas; \
                  if another replica is intact, run `chronik-server cluster elect --unclean`; otherwise \
-                 restore its files from a backup, or create the file node/accept-data-loss in the data directory \
-                 to keep what is readable, and restart the node; leave that file empty, so that it applies only to \
-                 partitions with fewer than {REPLICAS_MIN} replicas");
+                 restore its files from a backup, or run `chronik-server accept-data-loss` to keep what is readable, \
+                 and restart the node");
         }
     }
 

@@ -118,8 +118,8 @@ impl Findings {
             }
             1 => {
                 "the partition has no other replica; this one keeps running until the corrupt data is read; delete \
-                 the corrupt records, or create an empty file node/accept-data-loss in the data directory and \
-                 restart the node to keep what is readable"
+                 the corrupt records, or run `chronik-server accept-data-loss` and restart the node to keep what is \
+                 readable"
             }
             2 => {
                 "the corrupt records will be copied from the other replica; if no repair is logged, reassign the \
