@@ -11,7 +11,7 @@ from confluent_kafka import Message, Producer
 
 import chronik
 from chronik.testing import Connection, History, encode_batch, wait_for
-from tests.support.backups import serve, transactional_producer, values
+from tests.support.backups import command, serve, transactional_producer, values
 from tests.support.registry import Registry
 from tests.support.servers import single_server
 from tests.support.tiers import slow, with_slow
@@ -32,6 +32,7 @@ from tests.tools.stored_data import (
     compressions,
     produce_at_leader,
     read_contents,
+    read_topic_configs,
     read_users_acls_and_quotas,
     unpack,
 )
@@ -48,6 +49,10 @@ def releases_since(first: str) -> list[str]:
     """Returns the names of the data set `first` and of all later ones."""
     names = [folder.name for folder in RELEASES]
     return names[names.index(first) :]
+
+
+def partitions_of(contents) -> list[PartitionId]:
+    return [(topic, int(number)) for topic, number in (name.split("/") for name in contents["ends"])]
 
 
 def produce_to_each(producer: Producer, partitions: list[PartitionId]) -> dict[str, int]:
@@ -139,7 +144,7 @@ def raise_level(address: str) -> None:
 
 def verify_and_append(opened, expected):
     old = expected["contents"]
-    partitions = [(topic, int(number)) for topic, number in (partition_key.split("/") for partition_key in old["ends"])]
+    partitions = partitions_of(old)
     # Leaders may still change, and the retries of a non-idempotent producer could create duplicates. The producer is
     # created early, because librdkafka waits 500 ms before it requests a producer id.
     writer = Producer({"bootstrap.servers": opened.address, "enable.idempotence": True})
@@ -216,6 +221,27 @@ def test_stored_journal_is_replayed(release, tmp_path):
     expected = unpack(DATA_DIR / release / "journal" / "server.tar.xz", tmp_path)
     with serve(tmp_path / "data") as server:
         assert [value.decode() for value in values(server.address, "orders")] == expected["orders"]
+
+
+@pytest.mark.parametrize("release", releases_since("release-0.6"))
+def test_stored_settings_and_elections_of_level_6_are_restored(release, tmp_path):
+    expected = unpack(DATA_DIR / release / "level-6" / "cluster.tar.xz", tmp_path)
+    with chronik.Cluster(3, data_dir=tmp_path / "data", schema_registry=True) as opened:
+        assert call(opened, "GET", "/config/loose")["validateNewSchemas"] is False
+        assert read_topic_configs(opened.bootstrap_servers, ["orders"]) == {"orders": expected["configuration"]}
+        opened.produce("orders", "new")
+        assert [record.value.decode() for record in opened.records("orders")] == [*expected["orders"], "new"]
+        opened.create_topic("mirrored", replication_factor=2)
+        assert len(opened.followers("mirrored")) == 2
+
+
+@pytest.mark.parametrize("release", releases_since("release-0.6"))
+def test_stored_backup_of_a_running_cluster_is_restored(release, tmp_path):
+    expected = json.loads((DATA_DIR / release / "running-cluster.json").read_text())
+    expected["ends"]["refunds/0"] += 1  # The marker that aborts the open transaction.
+    command(tmp_path / "data", "restore", DATA_DIR / release / "running-cluster.backup")
+    with serve(tmp_path / "data") as server:
+        assert read_contents(server.address, partitions_of(expected)) == expected
 
 
 @pytest.mark.parametrize("path", HISTORIES, ids=archive_id)

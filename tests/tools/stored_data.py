@@ -2,8 +2,9 @@
 
 With a release installed, `python -m tests.tools.stored_data NAME` writes the data set `tests/data/NAME`. It
 contains one archive for each way to run chronik (in process or as servers) and to stop it (cleanly or killed),
-one archive with users, one with schemas, one after an unclean election, a saved history and a snapshot. Add a set
-whenever a format changes. Never modify the existing sets, because they are the exact output of their releases.
+one archive with users, one with schemas, one after an unclean election, one with a journal, one with the commands of
+level 6, a backup, a saved history and a snapshot. Add a set whenever a format changes. Never modify the sets of
+published releases, because they are the exact output of those.
 
 Each of the four main archives contains the data directories of three nodes, and `expected.json`, which records
 what clients read from the cluster before it was stopped.
@@ -30,11 +31,11 @@ from confluent_kafka.admin import AdminClient, ConfigResource, ConfigSource, New
 import chronik
 from chronik import cli
 from chronik.testing import Connection, FetchResult, ListOffsetsResult, ProduceResult, encode_batch, wait_for
-from tests.support import journals
+from tests.support import backups, journals
 from tests.support.paths import ROOT
 from tests.support.servers import NODES
 from tests.tools.chaos.servers import ProxiedServers
-from tests.tools.stored_schemas import read_schemas, write_schemas
+from tests.tools.stored_schemas import call, read_schemas, write_schemas
 
 PartitionId = tuple[str, int]
 """A topic name and a partition index."""
@@ -144,7 +145,7 @@ def unpack(archive: Path, folder: Path) -> dict[str, Any]:
 def read_contents(address: str, partitions: Sequence[PartitionId]) -> dict[str, Any]:
     """Returns the topic configurations, records, end offsets and committed offsets, in JSON-compatible form."""
     return {
-        "configuration": _topic_configs(address, sorted({topic for topic, _ in partitions})),
+        "configuration": read_topic_configs(address, sorted({topic for topic, _ in partitions})),
         "records": _read_records(address, partitions, "read_uncommitted"),
         "committed records": _read_records(address, partitions, "read_committed"),
         "ends": {f"{topic}/{number}": _end_offset(address, topic, number) for topic, number in partitions},
@@ -172,7 +173,7 @@ def cluster_level(address: str) -> int:
     return int(levels.get("chronik.level", 1))
 
 
-def _topic_configs(address: str, topics: Sequence[str]) -> dict[str, dict[str, str]]:
+def read_topic_configs(address: str, topics: Sequence[str]) -> dict[str, dict[str, str]]:
     """Returns the settings that are set explicitly on each topic."""
     admin = AdminClient({"bootstrap.servers": address})
     described = admin.describe_configs([ConfigResource(ResourceType.TOPIC, topic) for topic in topics])
@@ -485,6 +486,35 @@ def write_journal_archive(archive: Path) -> None:
         pack(Path(folder), archive)
 
 
+def write_level_6_archive(archive: Path) -> None:
+    """Archives three nodes with the settings that need level 6, and a partition that an election restarted empty."""
+    round_up = {"name": "chronik.replication.factor.round.up", "config_operation": 0, "value": "true"}
+    config = {"retention.ms": "-1", "message.format.version": "2.8", "message.downconversion.enable": "false"}
+    with tempfile.TemporaryDirectory() as folder:
+        with chronik.Cluster(len(NODES), data_dir=Path(folder) / "data", schema_registry=True) as running:
+            call(running, "PUT", "/config/loose", {"validateNewSchemas": False})
+            with Connection(running.bootstrap_servers.partition(",")[0], timeout=TIMEOUT_SECONDS) as connection:
+                brokers = {"resource_type": 4, "resource_name": "", "configs": [round_up]}
+                connection.ask("IncrementalAlterConfigs", 1, resources=[brokers])
+            running.create_topic("orders", replication_factor=1, config=config)
+            running.produce("orders", "given up")
+            running.leader("orders").kill()
+            elect = ["cluster", "elect", "--unclean", "--allow-empty", "--yes", "-b", running.bootstrap_servers]
+            wait_for(lambda: cli.main(elect) == 0, TIMEOUT_SECONDS, "the unclean election")
+            running.produce("orders", "after")
+        (Path(folder) / "expected.json").write_text(json.dumps({"orders": ["after"], "configuration": config}))
+        archive.parent.mkdir()
+        pack(Path(folder), archive)
+
+
+def write_backup(path: Path) -> None:
+    """Backs up three running servers, and saves next to the file what clients read from them."""
+    with tempfile.TemporaryDirectory() as folder, run_servers(Path(folder), config=WRITE_CONFIG) as opened:
+        expected = write_test_data(opened.address)
+        backups.command(min(Path(folder).glob("data*/**/node/identity")).parent.parent, "backup", path)
+    path.with_suffix(".json").write_text(json.dumps(expected["contents"]))
+
+
 def write_snapshot(path: Path) -> None:
     """Saves a cluster snapshot, and next to it a JSON file with what clients read from that cluster."""
     with chronik.Cluster(len(NODES), config=WRITE_CONFIG) as running:
@@ -509,6 +539,8 @@ def main(name: str) -> None:
     write_registry_archive(set_dir / "registry" / "cluster.tar.xz")
     write_election_archive(set_dir / "election" / "cluster.tar.xz")
     write_journal_archive(set_dir / "journal" / "server.tar.xz")
+    write_level_6_archive(set_dir / "level-6" / "cluster.tar.xz")
+    write_backup(set_dir / "running-cluster.backup")
     write_snapshot(set_dir / "snapshot.chronik")
 
 
