@@ -41,7 +41,9 @@ def test_a_single_node_is_described_and_configured(tmp_path):
         assert run(server, "configs set message.max.bytes=4096 log.retention.ms=5000").lines == [
             "set message.max.bytes, log.retention.ms for all brokers"
         ]
-        run(server, "configs unset message.max.bytes")
+        unset = run(server, "configs unset message.max.bytes log.retention")
+        assert unset.errors == "warning: log.retention is not set for all brokers\n"
+        assert "pass --yes" in run(server, "elect --unclean", code=2).errors
         assert run(server, "configs").lines == ["NAME VALUE", "log.retention.ms 5000"]
         run(server, "configs set --topic orders retention.ms=7")
         (row,) = json.loads(run(server, "configs --topic orders --json").output)
@@ -80,8 +82,12 @@ def test_the_peer_secret_suffices_where_clients_need_sasl_and_acls(tmp_path):
             assert "cannot reach the cluster" in run(first, "describe", *wrong, code=1).errors
         cli.run(first.address, f"topics create pairs --partitions 3 --replication-factor 2 {CREDENTIALS}")
         run(first, "configs set --topic pairs min.insync.replicas=2", secret)
-        lines = run(first, "rebalance --topic pairs --replication-factor 3", secret).lines
+        assert "pass --yes" in run(first, "rebalance --topic pairs --replication-factor 3", secret, code=2).errors
+        lines = run(first, "rebalance --topic pairs --replication-factor 3 --yes", secret).lines
         assert lines[-1] == "the replication factor of pairs is 3"
+        lowering = run(first, "rebalance --topic pairs --replication-factor 2 --dry-run", secret)
+        assert lowering.lines[-1].endswith(", 3 replicas to delete")
+        assert "factor 2 tolerates no failure" in lowering.errors
         run(first, "elect", secret)
         assert [node["address"] for node in describe()["nodes"]] == list(servers.addresses.values())
 

@@ -65,11 +65,7 @@ impl fmt::Display for Resource<'_> {
 /// # Errors
 /// The settings cannot be read.
 pub fn list(client: &mut Client, resource: Resource) -> Result {
-    resource.check_exists(client)?;
-    let source =
-        if resource == Resource::Cluster { DYNAMIC_DEFAULT_BROKER_CONFIG } else { DYNAMIC_TOPIC_CONFIG };
-    let mut configs = read(client, resource, None)?;
-    configs.retain(|config| config.config_source == source);
+    let mut configs = read_dynamic(client, resource)?;
     configs.sort_by(|a, b| a.name.cmp(&b.name));
     let to_rows = |hidden: Option<&str>| -> Vec<Value> {
         let to_row = |config: &DescribeConfigsResourceResult| {
@@ -96,8 +92,22 @@ pub fn set(client: &mut Client, resource: Resource, settings: Vec<(String, Strin
 /// # Errors
 /// The cluster rejects a name. Nothing has changed then.
 pub fn unset(client: &mut Client, resource: Resource, names: Vec<String>) -> Result {
+    let current = read_dynamic(client, resource)?;
+    // The cluster accepts any name here, so a misspelt one would otherwise go unnoticed.
+    for name in names.iter().filter(|name| current.iter().all(|config| config.name != **name)) {
+        client.console.notice(&format!("warning: {name} is not set for {resource}"))?;
+    }
     let to_change = |name| AlterableConfig { name, config_operation: DELETE, value: None };
     alter(client, resource, "unset", names.into_iter().map(to_change).collect())
+}
+
+fn read_dynamic(client: &mut Client, resource: Resource) -> Result<Vec<DescribeConfigsResourceResult>> {
+    resource.check_exists(client)?;
+    let source =
+        if resource == Resource::Cluster { DYNAMIC_DEFAULT_BROKER_CONFIG } else { DYNAMIC_TOPIC_CONFIG };
+    let mut configs = read(client, resource, None)?;
+    configs.retain(|config| config.config_source == source);
+    Ok(configs)
 }
 
 fn alter(client: &mut Client, resource: Resource, verb: &str, configs: Vec<AlterableConfig>) -> Result {

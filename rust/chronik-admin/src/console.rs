@@ -16,7 +16,7 @@ pub trait Console {
     fn print(&self, report: &Report) -> Result;
     /// Prints a message to standard error.
     fn notice(&self, text: &str) -> Result;
-    /// Asks for confirmation in a terminal. Without a terminal, returns true.
+    /// Asks for confirmation in a terminal. Without a terminal, the program decides whether to continue.
     fn confirm(&self, prompt: &str) -> Result<bool>;
     /// Whether standard output is a terminal.
     fn is_terminal(&self) -> Result<bool>;

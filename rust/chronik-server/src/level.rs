@@ -45,7 +45,8 @@ pub(crate) fn raft_addresses(settings: &Settings, options: &NodeOptions) -> Vec<
     let mut addresses: Vec<HostPort> = options.join.iter().chain(options.peers.values()).cloned().collect();
     // Use the default Raft address only as a last resort, because it may belong to another cluster on this machine.
     if addresses.is_empty() || settings.raft.as_ref().is_some_and(|raft| raft.source != Source::Default) {
-        addresses.extend(options.raft_advertised.clone().or_else(|| options.raft.clone()));
+        // The options have 127.0.0.1 instead of `localhost`, for which the node's certificate may not be valid.
+        addresses.extend(settings.raft_advertised.clone().or_else(|| options.raft.clone()));
     }
     addresses
 }

@@ -52,6 +52,9 @@ pub fn rebalance(client: &mut Client, options: &RebalanceOptions) -> Result {
     await_earlier_reassignments(client, &mut scope, dry_run)?;
     let plan = Plan::new(client, &mut scope, &options.exclude, resize.as_ref())?;
     console.print(&Report { json: None, lines: plan.format(console)? })?;
+    if options.replication_factor == Some(2) {
+        console.notice("warning: replication factor 2 tolerates no failure, not even a restart; use 3")?;
+    }
     if !dry_run {
         let prompt = format!("Reassign {}?", format::count(plan.moves.len(), "partition"));
         if !plan.moves.is_empty() && !options.yes && !console.confirm(&prompt)? {

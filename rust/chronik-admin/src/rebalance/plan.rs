@@ -148,12 +148,16 @@ impl Plan {
             )?,
         );
         let copies = || self.moves.iter().flat_map(|planned| planned.copy_to.iter().map(|_| planned.bytes));
-        let summary = format!(
+        let mut summary = format!(
             "{} to move ({}), {} to change",
             format::count(copies().count(), "replica"),
             format::size(copies().sum()),
             format::count(self.leader_changes, "leader")
         );
+        let dropped = |planned: &Move| planned.replicas.len().saturating_sub(planned.new_replicas.len());
+        if let deleted @ 1.. = self.moves.iter().map(dropped).sum::<usize>() {
+            summary += &format!(", {} to delete", format::count(deleted, "replica"));
+        }
         lines.extend([String::new(), summary]);
         Ok(lines)
     }

@@ -35,6 +35,7 @@ enum ClusterCommand {
     /// Show the nodes, unhealthy partitions and background tasks.
     Describe,
     /// Spread replicas and leaders evenly over the running nodes, or change the replication factor of topics.
+    /// Ctrl-C stops only this command: the moves that it has started continue.
     Rebalance {
         /// Print the plan and change nothing
         #[arg(long)]

@@ -40,7 +40,11 @@ impl Console for Terminal {
 
     fn confirm(&self, prompt: &str) -> Result<bool> {
         if !(io::stdin().is_terminal() && io::stderr().is_terminal()) {
-            return Ok(true);
+            // `kubectl exec` and `docker exec` have no terminal by default, although a person runs them.
+            return Err(Error::Usage(
+                "cannot ask for confirmation without a terminal, so nothing was changed; pass --yes"
+                    .to_owned(),
+            ));
         }
         let mut reply = String::new();
         let asked = write!(io::stderr(), "{} [y/N] ", escape_controls(prompt));

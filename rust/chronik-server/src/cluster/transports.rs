@@ -28,7 +28,12 @@ pub(super) fn connect(settings: &Settings, timeout: Duration) -> Result<Box<dyn 
     }
     let client = AdminClient::new(&addresses, &options.cluster_name, &options.config)
         .map_err(|error| Error::Usage(error.to_string()))?;
-    let members = client.fetch_members().map_err(Error::Failed)?;
+    let members = client.fetch_members().map_err(|error| {
+        Error::Failed(format!(
+            "{error}; check that these are Raft ports of running nodes, and that the settings have the peer secret or \
+             certificate"
+        ))
+    })?;
     Ok(Box::new(RaftListeners { client, members, responder: None, timeout }))
 }
 
