@@ -233,16 +233,25 @@ def test_an_upgrade_is_rejected_if_it_could_stop_the_majority(states, values, er
 
 
 def test_an_image_of_release_0_5_gets_its_secrets_as_before(packaging_of_0_5):
-    arguments = (f"--values={packaging_of_0_5}/values-secure.yaml", "--set=image.tag=0.5.0")
+    arguments = (f"--values={packaging_of_0_5}/values-secure.yaml", "--set-string=image.tag=0.5")
     old, new = render(*arguments, chart=packaging_of_0_5 / "chronik"), render(*arguments)
     assert configuration_file(new) == configuration_file(old)
     for field in ("command", "env"):
         assert pod_spec(new)["containers"][0][field] == pod_spec(old)["containers"][0][field]
 
 
-def test_two_sources_of_the_certificate_are_rejected():
-    with pytest.raises(RenderError, match=r"both tlsSecret and the setting ssl\.keystore\.location"):
-        render(SECURE, r"--set=config.ssl\.keystore\.location=node.pem")
+@pytest.mark.parametrize(
+    ("arguments", "error"),
+    [
+        ((SECURE, r"--set=config.ssl\.keystore\.location=node.pem"), "both tlsSecret and the setting ssl.keystore"),
+        (("--set=securityProtocol=SSL",), "needs a certificate; set tlsSecret"),
+        (("--set=tlsSecret=mine",), "no effect with securityProtocol PLAINTEXT"),
+        ((f'--set-json=config={{"log.retention.ms": {2**63 - 1}}}',), "log.retention.ms .* put the number in quotes"),
+    ],
+)
+def test_values_with_which_no_node_would_start_are_rejected(arguments, error):
+    with pytest.raises(RenderError, match=error):
+        render(*arguments)
 
 
 def test_pods_survive_late_names_a_rolling_restart_and_a_lost_volume(pods):
@@ -346,6 +355,8 @@ def test_a_pod_accepts_the_loss_of_corrupt_data(pods, operator):
         if b"will be lost" in segment.read_bytes():
             shutil.rmtree(segment.parent)
     pods.start(1)
+    pods.publish_names()
+    pods.wait_for_log(1, "run `chronik-server accept-data-loss`")
     operator.follow("Accept data loss")
     pods.wait_for_log(1, "accepting data loss")
     write(pods, b"new", "single")

@@ -33,7 +33,7 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 
 {{/* Not empty if the server can read settings from files, which releases before 0.6 cannot. */}}
 {{- define "chronik.readsFiles" -}}
-{{- if not (regexMatch "^v?0\\.[0-5]\\." .Values.image.tag) }}true{{ end -}}
+{{- if not (regexMatch "^v?0\\.[0-5]($|[.-])" .Values.image.tag) }}true{{ end -}}
 {{- end }}
 
 {{/*
@@ -69,6 +69,14 @@ are left out, so scaling replaces the pods only if it changes the default replic
 {{- $_ := set $files "ssl.keystore.location" "/etc/chronik-tls/tls.crt" -}}
 {{- $_ := set $files "chronik.ssl.key.location" "/etc/chronik-tls/tls.key" -}}
 {{- end -}}
+{{- /* Settings from extraEnv cannot be checked here. */ -}}
+{{- $names := concat (keys .Values.config) (keys $secretSettings) (keys $files) | join " " -}}
+{{- if and (hasSuffix "SSL" .Values.securityProtocol) (not (contains "ssl.keystore" $names)) (not .Values.extraEnv) -}}
+{{- fail (printf "securityProtocol %s needs a certificate; set tlsSecret, or ssl.keystore.location in config" .Values.securityProtocol) -}}
+{{- end -}}
+{{- if and .Values.tlsSecret (not (hasSuffix "SSL" .Values.securityProtocol)) (not (hasKey .Values.config "listeners")) -}}
+{{- fail (printf "tlsSecret has no effect with securityProtocol %s; use SSL or SASL_SSL" .Values.securityProtocol) -}}
+{{- end -}}
 auto_readmit = {{ .Values.autoReadmit | quote }}
 metrics_port = {{ .Values.ports.metrics }}
 {{- if .Values.schemaRegistry.enabled }}
@@ -87,6 +95,9 @@ raft = "{{ $bind }}:{{ .Values.ports.raft }}"
 [config]
 {{- /* JSON scalars are valid TOML. `quote` would print large numbers with an exponent. */}}
 {{- range $key, $value := merge (deepCopy .Values.config) $listeners | merge $files }}
+{{- if and (kindIs "float64" $value) (ge $value 9007199254740992.0) }}
+{{- fail (printf "Helm has rounded the value of %s to %s; put the number in quotes" $key (toJson $value)) }}
+{{- end }}
 {{ toJson $key }} = {{ toJson $value }}
 {{- end }}
 {{- end }}
