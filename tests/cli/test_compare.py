@@ -11,7 +11,7 @@ from confluent_kafka import Producer
 import chronik
 from chronik import Acl
 from chronik._compare import limits, settings
-from chronik._compare.selection import Names, internal_topics
+from chronik._compare.selection import Names, mirror_maker_topics
 from chronik._kafka.connection import basic
 from chronik._kafka.connection.negotiated import NegotiatedConnection
 from chronik.testing import Connection, wait_for
@@ -19,6 +19,8 @@ from tests.support.cli import run, run_json
 from tests.support.ports import free_ports
 
 USERS = {"admin": "admin-secret", "alice": "alice-secret"}
+ACL_ROW = {"resource_type": "TOPIC", "resource_name": "orders", "pattern_type": "LITERAL", "principal": "User:alice"}
+ACL_ROW |= {"host": "*", "operation": "READ", "permission": "DENY"}
 
 
 @pytest.fixture
@@ -72,8 +74,9 @@ def test_topics_and_effective_settings_are_compared(start):
     assert compare(source, target, equal, code=0).lines == ["no differences in topics, settings, acls, groups"]
     assert "only in the target" in compare(source, target, "--topic mm2-offsets.old.internal").lines[0]
     assert "selects no topic" in compare(source, target, "--topic ordres").errors
+    assert "selects no topic" in compare(source, target, "--topic orders --exclude-topic o*").errors
     assert "selects no group" in compare(source, target, "--group billing").errors
-    assert "the same cluster" in compare(source, source, code=2).errors
+    assert "the same cluster ID" in compare(source, source, code=2).errors
     assert "the target has no address" in run(source, "cluster compare", code=2).errors
     target.node(1).kill()
     assert "cannot read the target" in compare(source, target).errors
@@ -151,6 +154,47 @@ def test_records_show_whether_a_copy_is_complete_despite_transactions(start, mon
         producer.abort_transaction(60)
 
 
+def test_a_copy_that_lacks_its_beginning_differs_unless_the_target_has_deleted_it(start):
+    source, target = start(topics=["orders"]), start(topics=["orders"])
+
+    def write(cluster, *seconds):
+        for second in seconds:
+            run(cluster, f"produce orders --timestamp {1_700_000_000_000 + 1000 * second}", input=b"order\n")
+
+    def delete_first(cluster):
+        (partition,) = run_json(cluster, "topics describe orders")["partitions"]
+        cut = {"name": "orders", "partitions": [{"partition_index": 0, "offset": partition["start_offset"] + 1}]}
+        with Connection(cluster.bootstrap_servers) as connection:
+            connection.ask("DeleteRecords", 1, topics=[cut], timeout_ms=60_000)
+
+    write(source, 1, 2, 3, 4, 5)
+    write(target, 3, 4, 5)
+    for _ in range(2):
+        (line,) = compare(source, target, "--records").lines
+        assert line.startswith("partition orders/0: first record is")
+        delete_first(source)
+    for cluster in (source, target, target):
+        compare(source, target, "--records", code=0)
+        delete_first(cluster)
+
+
+def test_an_application_topic_with_an_internal_name_is_compared(start):
+    names = ["__app", "flink.checkpoints.internal", "heartbeats"]
+    source, target = start(topics=names), start(topics=["mm2-status.old.internal", "old.heartbeats"])
+    commit(source, "billing", "__app", 0)
+    assert compare(source, target, "--only topics").lines == [f"topic {name}: only in the source" for name in names]
+
+
+def test_no_permission_is_imported_after_a_denial_has_failed(start):
+    acls = [Acl("alice", "all", topic="*"), Acl("alice", "all", topic="hr", deny=True)]
+    source, target, admin = start_secured(start, acls), start_secured(start, []), credentials("admin")
+    rows = run_json(source, f"acls {admin}")
+    invalid = {"resource_type": "CLUSTER", "resource_name": "not-kafka-cluster", "permission": "DENY"}
+    exported = json.dumps([*rows, rows[0] | invalid]).encode()
+    assert "the import is incomplete" in run(target, f"acls import - {admin}", input=exported, code=1).errors
+    assert [row["permission"] for row in run_json(target, f"acls {admin}")] == ["DENY"]
+
+
 def test_acls_are_compared_and_copied(start):
     acls = [Acl("alice", "write", topic="orders-*"), Acl("alice", "read", group="billing", host="10.0.0.1", deny=True)]
     source, target = start_secured(start, acls), start_secured(start, acls[:1])
@@ -199,6 +243,8 @@ def test_a_topic_that_a_deny_acl_hides_is_reported(start):
         ("[1]", "entry 1 is not a JSON object"),
         ("[{}]", "has no text for resource_type"),
         (json.dumps([{"resource_type": "QUEUE"}]), "has the resource_type 'QUEUE'; expected one of TOPIC"),
+        (json.dumps([ACL_ROW | {"principal": "alice"}]), "has the principal 'alice'; expected a form such as User:"),
+        (json.dumps([ACL_ROW | {"resource_name": ""}]), "has an empty resource_name"),
     ],
 )
 def test_an_invalid_acl_file_is_rejected_before_connecting(text, message):
@@ -223,11 +269,11 @@ def test_other_spellings_and_older_brokers_have_equal_values(name, ours, theirs)
     assert settings.topic_value(ours, name) == settings.topic_value(theirs, name) is not None
 
 
-def test_only_the_topics_of_brokers_and_mirror_maker_are_internal():
-    ordinary = {"heartbeats", "device.heartbeats", "audit.internal", "_schemas"}
-    assert internal_topics(ordinary) == set()
-    internal = {"__consumer_offsets", "mm2-status.eu.internal", "eu.checkpoints.internal", "eu.heartbeats"}
-    assert internal_topics(ordinary | internal) == internal | {"heartbeats"}
+def test_the_topics_of_mirror_maker_are_recognized_by_their_alias():
+    ordinary = {"heartbeats", "device.heartbeats", "flink.checkpoints.internal", "_schemas"}
+    assert mirror_maker_topics(ordinary) == set()
+    internal = {"mm2-status.eu.internal", "eu.checkpoints.internal", "eu.heartbeats"}
+    assert mirror_maker_topics(ordinary | internal) == internal | {"heartbeats"}
 
 
 def test_only_a_star_is_special_in_a_pattern():

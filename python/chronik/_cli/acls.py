@@ -9,8 +9,9 @@ from argparse import Namespace
 
 from .._kafka.client.acls import NAMES, AclEntry, create_acls, read_acls
 from .._kafka.client.brokers import Brokers
-from ..errors import ChronikError
+from ..errors import ChronikError, KafkaError
 from . import limits
+from .failures import format_error
 from .terminal import format_count, format_size, format_table, print_result
 
 _EXPECTED = "expected the output of `chronik acls --json`"
@@ -30,9 +31,13 @@ def list_all(brokers: Brokers, options: Namespace) -> None:
 def import_(brokers: Brokers, options: Namespace) -> None:
     """Creates the ACLs of a file that the cluster lacks. The whole file is validated first."""
     entries = _read_file(options.file)
-    # Denials come first, so that an interrupted import never allows more than the file does.
-    missing = sorted(entries.difference(read_acls(brokers)), key=lambda entry: (entry.permission != "DENY", entry))
-    create_acls(brokers, missing)
+    missing = sorted(entries.difference(read_acls(brokers)))
+    try:
+        # Denials come first, in requests of their own, so that a failed import never allows more than the file does.
+        create_acls(brokers, [entry for entry in missing if entry.permission == "DENY"])
+        create_acls(brokers, [entry for entry in missing if entry.permission != "DENY"])
+    except KafkaError as error:
+        raise ChronikError(f"{format_error(error)}; the import is incomplete, so fix that and repeat it") from None
     counts = {"created": len(missing), "existing": len(entries) - len(missing)}
     print_result(options.json, counts, [f"created {format_count(len(missing), 'ACL')}; {counts['existing']:,} existed"])
 
@@ -65,4 +70,8 @@ def _parse_entry(row: object, origin: str) -> AclEntry:
             raise ChronikError(
                 f"{origin} has the {field} {value!r}; expected one of {', '.join(NAMES[field].values())}"
             )
+    if not row["resource_name"]:
+        raise ChronikError(f"{origin} has an empty resource_name; expected a name, or * for all")
+    if ":" not in row["principal"]:
+        raise ChronikError(f"{origin} has the principal {row['principal']!r}; expected a form such as User:alice")
     return AclEntry(*(row[field] for field in AclEntry._fields))

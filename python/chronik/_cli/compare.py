@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from .._compare.differences import EXISTS, Difference, find_differences
 from .._compare.inventory import PARTS
 from .._compare.reading import ClusterReader
-from .._compare.selection import Names, Selection, internal_topics
+from .._compare.selection import Names, Selection
 from .._kafka.client.brokers import Brokers
 from .._kafka.exceptions import SettingsError
 from ..errors import ChronikError, NotFoundError
@@ -30,11 +30,13 @@ def compare(brokers: Brokers, options: Namespace) -> None:
     )
     with contextlib.closing(Brokers(load_target_settings(options))) as target_brokers:
         readers = _connect("source", brokers, selection), _connect("target", target_brokers, selection)
-        if readers[0].identity == readers[1].identity:
-            raise UsageError("the source and the target are the same cluster; check --bootstrap-server and --target")
+        if readers[0].cluster_id == readers[1].cluster_id:
+            raise UsageError(
+                "the source and the target have the same cluster ID; check --bootstrap-server and --target"
+            )
         names = readers[0].topics.keys() | readers[1].topics.keys()
         selected = {name for name in names if name in selection.topics}
-        internal = (internal_topics(names) & selected) - set(options.topics)
+        internal = selected - readers[0].application_topics - readers[1].application_topics - set(options.topics)
         source, target = (reader.read(selected - internal) for reader in readers)
     differences = find_differences(source, target, selection)
     unread = [
@@ -43,7 +45,7 @@ def compare(brokers: Brokers, options: Namespace) -> None:
         for entry in inventory.unread
     ]
     if not unread:
-        _require_matches("topic", options.topics, names)
+        _require_matches("topic", options.topics, selected)
         if source.groups is not None and target.groups is not None:
             _require_matches("group", options.groups, source.groups.keys() | target.groups.keys())
     result = {

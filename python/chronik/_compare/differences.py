@@ -33,7 +33,7 @@ def find_differences(source: Inventory, target: Inventory, selection: Selection)
         "settings": _compare_settings(source, target, selection.settings),
         "acls": _compare_acls(source, target),
         "groups": _compare_groups(source, target),
-        "records": _compare_last_records(source, target),
+        "records": (*_compare_first_records(source, target), *_compare_last_records(source, target)),
     }
     candidates = (candidate for part, found in parts.items() if part in selection.parts for candidate in found)
     return [candidate for candidate in candidates if candidate.source != candidate.target]
@@ -100,11 +100,21 @@ def _lag(inventory: Inventory, lags: Mapping[TopicPartition, Lag], key: TopicPar
     return lags.get(key, Lag(0, 0) if key in inventory.empty_partitions else None)
 
 
+def _compare_first_records(source: Inventory, target: Inventory) -> Iterator[Difference]:
+    """Finds a copy that lacks the beginning of its source, and a source that was recreated during the copy."""
+    for key in sorted(source.first_records.keys() & target.first_records.keys()):
+        ours, theirs = source.first_records[key], target.first_records[key]
+        # Retention and compaction remove the first record at different times in each cluster. If only the source has
+        # removed it, the target must still reach back as far.
+        if theirs.offset == 0 and (ours.offset == 0 or theirs.timestamp_ms > ours.timestamp_ms):
+            yield Difference("records", "partition", f"{key[0]}/{key[1]}", "first record", str(ours), str(theirs))
+
+
 def _compare_last_records(source: Inventory, target: Inventory) -> Iterator[Difference]:
     for key in sorted(source.last_records.keys() | target.last_records.keys()):
         sides = source, target
         # A partition that does not exist has no records. One that exists and is not listed could not be read.
         if all(key in side.last_records or key[1] >= side.partition_counts.get(key[0], 0) for side in sides):
             records = (side.last_records.get(key) for side in sides)
-            values = (record and f"{record.digest}@{record.timestamp_ms}" for record in records)
+            values = (record and str(record) for record in records)
             yield Difference("records", "partition", f"{key[0]}/{key[1]}", "last record", *values)

@@ -1,4 +1,4 @@
-"""Reads the last offsets of partitions, to find their last record and to count the records after an offset."""
+"""Reads both ends of partitions, to find their first and last records and to count the records after an offset."""
 
 from __future__ import annotations
 
@@ -8,7 +8,20 @@ from collections.abc import Mapping
 from .._kafka.client.brokers import Brokers
 from .._kafka.client.reader import TopicReader
 from ..record import Record
-from .inventory import LastRecord
+from .inventory import Fingerprint
+
+
+class Heads(TopicReader):
+    """Reads each partition of a topic from the offset in ``starts`` up to its first committed record."""
+
+    def __init__(self, brokers: Brokers, topic: str, starts: Mapping[int, int]) -> None:
+        """``starts`` needs an offset for every partition."""
+        super().__init__(brokers, topic, starts=starts)
+        self.first: dict[int, Fingerprint] = {}
+
+    def _keep(self, partition_id: int, records: list[Record]) -> None:
+        self.first.setdefault(partition_id, _fingerprint(records[0]))
+        self.cursors[partition_id].end = 0
 
 
 class Tails(TopicReader):
@@ -17,7 +30,7 @@ class Tails(TopicReader):
     def __init__(self, brokers: Brokers, topic: str, starts: Mapping[int, int]) -> None:
         """``starts`` needs an offset for every partition."""
         super().__init__(brokers, topic, starts=starts)
-        self.last: dict[int, LastRecord] = {}
+        self.last: dict[int, Fingerprint] = {}
         self._offsets: dict[int, list[int]] = {}
 
     def count_from(self, partition_id: int, offset: int) -> int:
@@ -27,8 +40,11 @@ class Tails(TopicReader):
 
     def _keep(self, partition_id: int, records: list[Record]) -> None:
         self._offsets.setdefault(partition_id, []).extend(record.offset for record in records)
-        last = records[-1]
-        import hashlib  # slow to import, and no other command needs it
+        self.last[partition_id] = _fingerprint(records[-1])
 
-        digest = hashlib.sha256(ascii((last.key, last.value, last.headers)).encode()).hexdigest()
-        self.last[partition_id] = LastRecord(last.timestamp_ms, digest[:12])
+
+def _fingerprint(record: Record) -> Fingerprint:
+    import hashlib  # slow to import, and no other command needs it
+
+    digest = hashlib.sha256(ascii((record.key, record.value, record.headers)).encode()).hexdigest()
+    return Fingerprint(record.offset, record.timestamp_ms, digest[:12])

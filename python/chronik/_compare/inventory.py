@@ -24,11 +24,16 @@ class Lag(NamedTuple):
     records: int | None = None
 
 
-class LastRecord(NamedTuple):
-    """The last committed record of a partition. ``digest`` covers its key, value and headers."""
+class Fingerprint(NamedTuple):
+    """Identifies a committed record. ``digest`` covers its key, value and headers."""
 
+    offset: int
     timestamp_ms: int
     digest: str
+
+    def __str__(self) -> str:
+        """Returns what a copy of the record shares with it, which excludes the offset."""
+        return f"{self.digest}@{self.timestamp_ms}"
 
 
 class TopicSettings(NamedTuple):
@@ -67,5 +72,6 @@ class Inventory:
     unrelated_groups: set[str] = field(default_factory=set)
     empty_partitions: set[TopicPartition] = field(default_factory=set)
     # A partition without a committed record has the value None.
-    last_records: dict[TopicPartition, LastRecord | None] = field(default_factory=dict)
+    last_records: dict[TopicPartition, Fingerprint | None] = field(default_factory=dict)
+    first_records: dict[TopicPartition, Fingerprint] = field(default_factory=dict)
     unread: list[Unread] = field(default_factory=list)

@@ -16,9 +16,9 @@ from .._kafka.exceptions import kafka_error, kafka_error_name, raise_for_error
 from .._kafka.protocol.messages import EARLIEST, LATEST, FieldDict
 from ..errors import AddressError, ChronikError, KafkaError
 from . import limits
+from .edges import Heads, Tails
 from .inventory import Acls, Inventory, Lag, Settings, TopicSettings, Unread
-from .selection import Names, Selection, is_mirror_maker_group
-from .tails import Tails
+from .selection import Names, Selection, is_mirror_maker_group, mirror_maker_topics
 
 T = TypeVar("T")
 
@@ -38,8 +38,10 @@ class ClusterReader:
         self._inventory = Inventory()
         metadata = brokers.retry(self._list_topics)
         self.topics: dict[str, list[FieldDict]] = {topic["name"]: topic["partitions"] for topic in metadata["topics"]}
-        # Copies of a cluster share its ID, so the addresses are needed too.
-        self.identity = (metadata["cluster_id"], frozenset(map(brokers.address, brokers.nodes)))
+        own = {topic["name"] for topic in metadata["topics"] if topic["is_internal"]}
+        self.application_topics = self.topics.keys() - own - mirror_maker_topics(self.topics)
+        # Addresses cannot tell clusters apart, because each listener has its own.
+        self.cluster_id = metadata["cluster_id"]
         self._starts: Offsets = {}
         self._ends: Offsets = {}
         # The committed offsets in the selected topics, by partition and group.
@@ -224,7 +226,7 @@ class ClusterReader:
                 self._read_topic_records(topic, [(topic, index) for index in range(count)])
 
     def _read_topic_records(self, topic: str, keys: list[TopicPartition]) -> None:
-        """Finds the last record of each partition, and counts the lag of the groups that are near its end."""
+        """Finds the first and last record of each partition, and counts the lag of the groups that are near its end."""
         inventory, starts, ends = self._inventory, self._starts, self._ends
         earliest = {key: max(starts[key], ends[key] - limits.TAIL_OFFSETS_MAX) for key in keys}
         near = {
@@ -250,6 +252,10 @@ class ClusterReader:
             else:
                 reason = f"the last {limits.TAIL_OFFSETS_MAX:,} offsets of {topic}/{key[1]} have no committed record"
                 inventory.unread.append(Unread("records", f"{reason}; check that partition with `chronik consume`"))
+        if tails.last:
+            heads = Heads(self._brokers, topic, {index: starts[topic, index] for _, index in keys})
+            self._brokers.retry(heads.read)
+            inventory.first_records |= {(topic, index): first for index, first in heads.first.items()}
         for (key, group), position in near.items():
             if lags := (inventory.groups or {}).get(group):
                 lags[key] = lags[key]._replace(records=tails.count_from(key[1], position))

@@ -10,9 +10,7 @@ from typing import NamedTuple
 from .._kafka.client.acls import AclEntry
 
 # The topics in which MirrorMaker 2 keeps its state. Each name contains the alias of a cluster.
-_MIRROR_MAKER_TOPIC = re.compile(
-    r"mm2-(?:configs|offsets|status|offset-syncs)\.(.+)\.internal|(.+)\.checkpoints\.internal"
-)
+_MIRROR_MAKER_TOPIC = re.compile(r"mm2-(?:configs|offsets|status|offset-syncs)\.(.+)\.internal")
 
 
 class Names:
@@ -48,12 +46,14 @@ class Selection(NamedTuple):
         return names is None or not is_single or entry.resource_name in names
 
 
-def internal_topics(names: Collection[str]) -> set[str]:
-    """Returns those of the topics of both clusters that belong to the brokers or to MirrorMaker 2."""
-    found = {name: match[1] or match[2] for name in names if (match := _MIRROR_MAKER_TOPIC.fullmatch(name))}
+def mirror_maker_topics(names: Collection[str]) -> set[str]:
+    """Returns those of one cluster's topics that belong to MirrorMaker 2."""
+    aliases = {match[1] for name in names if (match := _MIRROR_MAKER_TOPIC.fullmatch(name))}
     # Applications use such names too, so they count only next to MirrorMaker's other topics.
-    heartbeats = {"heartbeats", *(f"{alias}.heartbeats" for alias in found.values())} if found else set()
-    return {name for name in names if name.startswith("__") or name in found or name in heartbeats}
+    companions = {
+        name for alias in aliases for name in ("heartbeats", f"{alias}.heartbeats", f"{alias}.checkpoints.internal")
+    }
+    return {name for name in names if name in companions or _MIRROR_MAKER_TOPIC.fullmatch(name)}
 
 
 def is_mirror_maker_group(name: str, protocol_type: str) -> bool:
