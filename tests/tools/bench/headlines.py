@@ -8,6 +8,7 @@ from pathlib import Path
 from tests.support.paths import DOCS, ROOT
 
 from . import chart
+from .consumers import LIBRDKAFKA
 from .page import PAGE, Table, read_tables
 from .tables import CHRONIK, KAFKA, KFAKE, LINEARIZABLE, MOCK, RELATIVE, TAIL, Cells, from_markdown, to_markdown
 
@@ -28,6 +29,25 @@ HEADLINES = {
     "Failover after `kill -9`; Kafka's is mostly its 9 s timeout": ("failover", "Failover"),
     "Start with 8 GB after `kill -9`; Kafka's includes that timeout": ("restart", "Start with 8 GB, after `kill -9`"),
     "Memory per partition, with 10,000 partitions": ("partitions", "Memory per partition"),
+}
+
+# For each figure of the README's table of follower reads, its table, row and column.
+FOLLOWER_READS = {
+    "Fetch of one record at a follower, p50": ("read-latency", "Fetch of one record at a follower, p50", CHRONIK),
+    "The same at the leader": ("read-latency", "Fetch of one record at the leader, p50", CHRONIK),
+    "Round trips between nodes per read": ("distance", "Round trips of a read at a follower", CHRONIK),
+    "Messages between nodes while a consumer polls 10,000 idle partitions": (
+        "idle-consumer",
+        "Peer messages, 10,000 partitions",
+        LIBRDKAFKA,
+    ),
+    "Broker CPU time per record, with one busy partition among 1,000": (
+        "hot-partition",
+        "Broker CPU time per record",
+        LIBRDKAFKA,
+    ),
+    "Reading one partition's backlog, with a round trip of 30 ms": ("backlog", "RTT of 30 ms", LINEARIZABLE),
+    "The same with the weaker consistency `tail`": ("backlog", "RTT of 30 ms", TAIL),
 }
 
 # For each pair of bars, its table and its row. A lower figure must be the better one.
@@ -58,6 +78,7 @@ def derived_files(page: str) -> dict[Path, str]:
     ]
     readme = _with_alternatives(README.read_text(), tables["startup"])
     readme = readme.replace(_table_under(readme, "Performance"), to_markdown(_headlines(tables), ""))
+    readme = readme.replace(_table_under(readme, "Follower reads"), to_markdown(_follower_reads(tables), ""))
     comparison = chart.render("Shorter is better. Each pair of bars has its own scale.", (CHRONIK, KAFKA), bars)
     return {README: readme, CHART: comparison, BACKLOG_CHART: _backlog_chart(tables["backlog"])}
 
@@ -92,13 +113,20 @@ def _headlines(tables: dict[str, Table]) -> Cells:
     return cells
 
 
+def _follower_reads(tables: dict[str, Table]) -> Cells:
+    return {
+        title: {CHRONIK: tables[name].median(row, column), "Measured with": tables[name].origin}
+        for title, (name, row, column) in FOLLOWER_READS.items()
+    }
+
+
 def _span(figures: list[str]) -> str:
     low, high = min(figures, key=chart.quantity), max(figures, key=chart.quantity)
     return low if low == high else f"{low.removesuffix(' ' + high.split()[-1])} to {high}"
 
 
 def _table_under(readme: str, heading: str) -> str:
-    match = re.search(r"^(\|.*\n)+", readme.partition(f"\n## {heading}\n")[2], re.MULTILINE)
+    match = re.search(r"^(\|.*\n)+", readme.partition(f"## {heading}\n")[2], re.MULTILINE)
     if match is None:
         raise LookupError(f'{README} has no table under the heading "{heading}"')
     return match[0]
