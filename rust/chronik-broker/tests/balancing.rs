@@ -142,6 +142,26 @@ fn a_new_node_gets_replicas_and_leaders_once_continuous_balancing_is_enabled() {
 }
 
 #[test]
+fn partitions_without_a_leader_do_not_make_a_balanced_cluster_move_replicas() {
+    let mut cluster = start(3, &[CHECK_EVERY_SECOND, CONTINUOUS]);
+    cluster.add_node(FOUR);
+    cluster
+        .wait_for("balance", |cluster| (replica_counts(cluster), leader_counts(cluster)) == ([9; 4], [3; 4]));
+    let before = assignments(&cluster, "t");
+    // Without these three, node 4 has more replicas than each of the others.
+    for (index, _) in (0..).zip(&before).filter(|(_, known)| !known.replicas.contains(&FOUR)) {
+        let key = cluster.partition_key("t", index);
+        cluster.cut_raft_group(key);
+        // A hibernating group would not notice the cut.
+        let leader = cluster.leader(key).expect("a leader");
+        cluster.call(leader, PRODUCE_VERSION, &produce_request("t", index, single_record("lost"), -1, 100));
+    }
+    cluster.advance_ms(9_000);
+    assert_eq!(leader_counts(&cluster).iter().sum::<usize>(), 9);
+    assert_eq!(assignments(&cluster, "t"), before);
+}
+
+#[test]
 fn replicas_leave_a_dead_node_after_the_timeout_and_come_back_with_it() {
     let mut cluster = start(3, &[CONTINUOUS, DEAD_AFTER_5_SECONDS]);
     cluster.add_node(FOUR);

@@ -206,7 +206,8 @@ fn choose_targets(
     let nodes: planner::Nodes =
         available.map(|broker| (NodeId(broker.node_id), broker.rack.clone())).collect();
     let mut partitions = Vec::new();
-    for (key, partition) in snapshot.movable.iter().chain(&snapshot.other_topics) {
+    let stuck = snapshot.stuck.iter().filter(|_| resize.is_none());
+    for (key, partition) in snapshot.movable.iter().chain(&snapshot.other_topics).chain(stuck) {
         let resize = resize.filter(|resize| resize.topics.contains(&key.topic));
         partitions.push(planner::Partition {
             topic: key.topic.clone(),
@@ -220,7 +221,9 @@ fn choose_targets(
             resize.check_fits(nodes.len())?;
             planner::plan_resize(&nodes, &partitions, &resize.topics)
         }
-        None => planner::plan_rebalance(&nodes, &partitions),
+        None => planner::plan_rebalance_around(&nodes, &partitions, |partition| {
+            snapshot.stuck.contains_key(&TopicPartition::new(&partition.topic, partition.index.0))
+        }),
     };
     let moves = moves.map_err(|error| Error::Failed(format!("cannot rebalance: {error}")))?;
     let to_entry = |planner::Move { partition, target }| {

@@ -91,6 +91,19 @@ pub fn plan_rebalance(nodes: &Nodes, partitions: &[Partition]) -> Result<Vec<Mov
     plan(nodes, partitions, |_| Freedom::Any)
 }
 
+/// Like [`plan_rebalance`], but does not move the partitions for which `is_fixed` is true. They still count toward the
+/// balance, or the plan would make up for their replicas with moves that the next plan undoes.
+///
+/// # Errors
+/// [`PlanError`] if the replicas of the other partitions cannot be placed on `nodes`.
+pub fn plan_rebalance_around(
+    nodes: &Nodes,
+    partitions: &[Partition],
+    is_fixed: impl Fn(&Partition) -> bool,
+) -> Result<Vec<Move>, PlanError> {
+    plan(nodes, partitions, |partition| if is_fixed(partition) { Freedom::Fixed } else { Freedom::Any })
+}
+
 /// Like [`plan_rebalance`], but only adds the missing replicas, and keeps the existing ones on `nodes`.
 ///
 /// # Errors

@@ -58,7 +58,7 @@ pub(super) fn grow_internal_topics(image: &MetaImage, config: &BrokerConfig, nod
 /// while a reassignment is making progress; one that waits for a dead node is replaced.
 pub(super) fn plan_balance(image: &MetaImage, Availability { nodes, leaderless }: &Availability) -> Batch {
     let is_intact = |partition: &Partition| partition.replicas.iter().all(|node| nodes.contains_key(node));
-    let (mut partitions, mut obstacle) = (Vec::new(), None);
+    let (mut partitions, mut fixed, mut obstacle) = (Vec::new(), BTreeSet::new(), None);
     for topic in image.topics() {
         for (key, assignment) in topic.keyed_partitions() {
             let partition = to_partition(topic, key, assignment);
@@ -69,16 +69,19 @@ pub(super) fn plan_balance(image: &MetaImage, Availability { nodes, leaderless }
                         "partition {name} has no leader; start a majority of its replicas"
                     ));
                 }
+                fixed.insert((&*topic.name, key.partition));
             } else if assignment.is_reassigning() && is_intact(&partition) {
                 return Batch::default();
             } else if let Err(error) = partition.check_fits(nodes) {
                 obstacle.get_or_insert_with(|| error.to_string());
-            } else {
-                partitions.push(partition);
+                fixed.insert((&*topic.name, key.partition));
             }
+            partitions.push(partition);
         }
     }
-    let mut moves = planner::plan_rebalance(nodes, &partitions).expect("every partition fits");
+    let is_fixed = |partition: &Partition| fixed.contains(&(&*partition.topic, partition.index));
+    let mut moves =
+        planner::plan_rebalance_around(nodes, &partitions, is_fixed).expect("every movable partition fits");
     moves.sort_by_key(|planned| is_intact(&planned.partition));
     Batch { moves, obstacle }
 }
