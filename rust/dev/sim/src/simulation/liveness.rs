@@ -1,6 +1,6 @@
 //! Background work that must finish by itself once the faults are over, without any request from a client.
 
-use chronik_metadata::MetaImage;
+use chronik_metadata::{MetaImage, planner};
 use chronik_wire::types::PartitionKey;
 
 use super::report::describe_replicas;
@@ -38,10 +38,30 @@ fn describe_imbalance(servers: &Servers, image: &MetaImage) -> Option<String> {
             assignment.designated
         ));
     }
+    if balancing != Balancing::LeadersAndReplicas {
+        return None;
+    }
     let counts: Vec<usize> = image.brokers.keys().map(|id| image.partitions_on_node(*id).count()).collect();
     let spread = counts.iter().max()? - counts.iter().min()?;
-    (balancing == Balancing::LeadersAndReplicas && spread > 1)
-        .then(|| format!("the nodes have {counts:?} replicas"))
+    if spread > 1 {
+        return Some(format!("the nodes have {counts:?} replicas"));
+    }
+    next_move(image).map(|planned| format!("balancing has not made the move {planned:?}"))
+}
+
+/// Returns a move that is left although the nodes have equally many replicas, such as one that evens out a topic.
+fn next_move(image: &MetaImage) -> Option<planner::Move> {
+    let nodes = image.brokers.iter().map(|(id, broker)| (*id, broker.rack.clone())).collect();
+    let mut partitions = Vec::new();
+    for topic in image.topics() {
+        partitions.extend(topic.keyed_partitions().map(|(key, assignment)| planner::Partition {
+            topic: topic.name.to_string(),
+            index: key.partition,
+            replicas: assignment.replicas.clone(),
+            replication_factor: assignment.replicas.len(),
+        }));
+    }
+    planner::plan_rebalance(&nodes, &partitions).ok()?.into_iter().next()
 }
 
 /// Describes a node whose Metadata responses omit a healthy replica from the ISR, if there is one.

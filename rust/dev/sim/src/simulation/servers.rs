@@ -143,9 +143,10 @@ impl Servers {
             self.auditor.check_node(id, incarnation, &node.host.borrow(), &node.broker.node().image());
         self.auditor.check_stopped_replicas(server.disk.has_ever_failed());
         for deleted in self.auditor.last_copies.take_deleted(id, &node.host.borrow(), server.disk.files()) {
-            // A stale image may still have a topic that was deleted before the node restarted.
+            // A stale image may still have a topic whose other replicas are already deleted.
             let image = node.broker.node().image();
-            if !node.broker.node().membership.has_caught_up() || image.assignment(deleted.key).is_none() {
+            let exists = self.newest_image().is_some_and(|newest| newest.assignment(deleted.key).is_some());
+            if !node.broker.node().membership.has_caught_up() || !exists {
                 continue;
             }
             self.env.coverage.record_rare_path("deletions_checked");

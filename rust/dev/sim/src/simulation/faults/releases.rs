@@ -56,7 +56,9 @@ pub(in crate::simulation) fn check_release_compatibility(
     let has_run_without_data_loss = servers.node(previous).is_some()
         && servers.get(previous).is_some_and(|server| !server.disk.has_ever_failed());
     let max_level = servers.plan().previous_max_level();
-    if levels.active > max_level && has_run_without_data_loss {
+    // A removed node runs until the operator stops it.
+    let is_removed = servers.newest_image().is_some_and(|image| image.is_removed_from_cluster(previous));
+    if levels.active > max_level && has_run_without_data_loss && !is_removed {
         servers
             .auditor
             .report_violation(format!("the level rose although node {previous} runs the previous release"));
