@@ -56,7 +56,7 @@ install_build_tools() {
   install_conda_packages "$RUST_DIR" \
     {rust,rust-src,rust-std-aarch64-apple-darwin,rust-std-aarch64-unknown-linux-gnu}"=$RUST_VERSION"
   if [ ! -e "$HOST_VENV/bin/pip" ]; then "${PYTHON:-python3}" -m venv "$HOST_VENV"; fi
-  pip install --quiet --constraint tests/requirements.txt maturin mypy pytest
+  pip install --quiet --constraint tests/requirements.txt maturin mypy pytest confluent-kafka
 }
 
 # Installs wheels for the other platform's interpreter, unless the folder already has the same selection.

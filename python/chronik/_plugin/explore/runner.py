@@ -128,7 +128,8 @@ class ProcessRunner:
         return _Process(job, group, lambda blocks: process.wait() if blocks else process.poll())
 
     def _fork(self, job: Job, replay: ReplayPlugin) -> _Process:
-        assert sys.platform == "linux"
+        if sys.platform != "linux":
+            raise AssertionError("runs are forked only on Linux")
         for stream in (sys.stdout, sys.stderr):
             stream.flush()
         pid = os.fork()
