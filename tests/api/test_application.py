@@ -12,7 +12,7 @@ import chronik
 from chronik._cluster import supervisor
 from chronik._cluster.members import groups_with_members
 from chronik.testing import wait_for
-from tests.support.platforms import is_alive, needs_signals
+from tests.support.platforms import is_alive, needs_signals, needs_socket_owners
 
 SECONDS = 60
 IDLE = "import time; time.sleep(600)"
@@ -79,6 +79,7 @@ def test_kill_ends_the_descendants_and_starts_a_new_process(chronik_cluster):
     assert not is_alive(application.pid)
 
 
+@needs_socket_owners
 @pytest.mark.parametrize("protocol", ["classic", "consumer"])
 def test_only_the_members_of_the_killed_process_are_evicted(chronik_cluster, protocol):
     def members():

@@ -35,9 +35,7 @@ def test_a_single_node_is_described_and_configured(tmp_path):
     with single_server(tmp_path / "data") as server:
         cli.run(server.address, "topics create orders --partitions 2")
         assert run(server, "describe").lines[1] == "1 topic, 2 partitions: all in sync"
-        assert (
-            run(server, "rebalance --dry-run").output == cli.run(server.address, "cluster rebalance --dry-run").output
-        )
+        assert run(server, "rebalance --dry-run").lines == cli.run(server.address, "cluster rebalance --dry-run").lines
         assert run(server, "configs set message.max.bytes=4096 log.retention.ms=5000").lines == [
             "set message.max.bytes, log.retention.ms for all brokers"
         ]

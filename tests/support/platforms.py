@@ -43,6 +43,9 @@ def skip_on_windows(reason: str) -> pytest.MarkDecorator:
 needs_fork = skip_on_windows("Windows has no fork")
 needs_signals = skip_on_windows("Windows has no POSIX signals; tests/windows covers Ctrl-C and termination")
 needs_file_modes = skip_on_windows("Windows has inherited access control lists instead of file modes")
+needs_socket_owners = pytest.mark.skipif(
+    IS_WINDOWS and hasattr(ctypes.windll.ntdll, "wine_get_version"), reason="Wine lists no sockets of processes"
+)
 needs_proc = pytest.mark.skipif(sys.platform != "linux", reason="reads /proc, which only Linux has")
 
 
