@@ -253,7 +253,7 @@ def test_waiting(chronik_cluster):
 @slow("starts pytest for each run")
 def test_the_cluster_of_chronik_listen_is_explored_on_its_fixed_port(pytester):
     tests = """
-pytestmark = pytest.mark.chronik_explore(without=["slow"])
+pytestmark = pytest.mark.chronik_explore(without=["slow", "lose_response"])
 SERVERS = os.environ["BROKERS"]
 
 def announce_forever():

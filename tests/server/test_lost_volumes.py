@@ -82,7 +82,10 @@ def test_a_volume_that_was_given_up_is_set_aside_until_the_operator_removes_it(p
 def test_the_records_of_a_volume_that_was_given_up_can_be_elected(processes):
     node = with_joining_node(processes)
     join, always = node.command[-1], "--auto-readmit=always"
-    # After a kill, the disk may not record that the topic's creation is committed, and the node reports that it starts.
+    # Unless the disk records that the topic's creation is committed, the node only reports that it is starting. A
+    # restart appends later metadata entries, which gives it another occasion to.
+    assert node.terminate() == 0
+    node.start()
     assert node.terminate() == 0
     volume = unmount(node)
     node.command.append(always)
