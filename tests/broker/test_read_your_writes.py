@@ -22,7 +22,7 @@ ONCE_AND_REPEATEDLY = pytest.mark.parametrize(
 )
 
 
-def produce_and_read_at_every_replica(replicas: Replicas, history: History, loops: int, max_wait_ms: int = 0) -> None:
+def produce_and_read_at_every_replica(replicas: Replicas, history: History, loops: int) -> None:
     """Produces a record, then sends Fetch and ListOffsets to each replica in turn; repeats this `loops` times.
 
     All calls are recorded in `history`.
@@ -33,7 +33,7 @@ def produce_and_read_at_every_replica(replicas: Replicas, history: History, loop
         written = writer.produce(replicas.topic, [b"value-%d" % number])
         assert written.error_code == 0
         for reader in readers:
-            reader.fetch(replicas.topic, written.base_offset, max_wait_ms=max_wait_ms)
+            reader.fetch(replicas.topic, written.base_offset)
             assert reader.list_offsets(replicas.topic).error_code == 0
 
 
@@ -42,8 +42,7 @@ def produce_and_read_at_every_replica(replicas: Replicas, history: History, loop
 )
 def test_every_write_is_read_immediately_at_every_replica(chronik_cluster, replicas: Replicas, loops: int):
     deltas, history = CounterDeltas(chronik_cluster.nodes), History()
-    # The record exists, so the wait only keeps a busy machine from timing out at the read gate.
-    produce_and_read_at_every_replica(replicas, history, loops, max_wait_ms=30_000)
+    produce_and_read_at_every_replica(replicas, history, loops)
     verdict = history.check()
     assert verdict.events == loops * (1 + 2 * len(replicas.nodes))
     for node in replicas.nodes:
