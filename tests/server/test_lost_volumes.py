@@ -82,11 +82,6 @@ def test_a_volume_that_was_given_up_is_set_aside_until_the_operator_removes_it(p
 def test_the_records_of_a_volume_that_was_given_up_can_be_elected(processes):
     node = with_joining_node(processes)
     join, always = node.command[-1], "--auto-readmit=always"
-    # Unless the disk records that the topic's creation is committed, the node only reports that it is starting. A
-    # restart appends later metadata entries, which gives it another occasion to.
-    assert node.terminate() == 0
-    node.start()
-    assert node.terminate() == 0
     volume = unmount(node)
     node.command.append(always)
     node.start()
@@ -104,6 +99,16 @@ def test_the_records_of_a_volume_that_was_given_up_can_be_elected(processes):
     wait_for(lambda: any(text in node.log()[logged:] for text in settled), node.timeout)
     assert b"Rebuilt from a set-aside replica" in cli.run(node.address, "cluster elect --unclean --yes").output
     assert values(node.address, "single") == [b"acknowledged"]
+
+
+@LONG
+def test_a_replica_that_waits_for_metadata_does_not_hide_why_the_node_is_unready(processes):
+    for node in (1, 2, 3):
+        assert processes[node].terminate() == 0
+    # A node can create this directory before its disk records that the topic's creation is committed.
+    (processes[3].data / f"{'ab' * 16}-0").mkdir()
+    processes[3].spawn()
+    processes[3].wait_for_log("node 3 is still waiting for enough peers (node 3 has no controller")
 
 
 @LONG

@@ -22,9 +22,11 @@ use crate::state::node_state::NodeState;
 /// Returns why the node cannot serve clients, or `None` if it can. Its replicas may still be catching up.
 pub fn not_serving_reason(node: &NodeState) -> Option<String> {
     let id = node.config.node;
+    // A replica that no shard is reading waits for metadata. The cause is then whatever keeps the metadata away.
+    let is_opening = node.background_tasks.is_reading_logs() || node.membership.has_caught_up();
     if let Some(error) = node.undecodable.error() {
         Some(format!("node {id} has stopped a replica: {error}"))
-    } else if let Some((open, all)) = node.background_tasks.opening_progress() {
+    } else if let Some((open, all)) = node.background_tasks.opening_progress().filter(|_| is_opening) {
         Some(format!("node {id} is starting: {open} of {all} replicas are open"))
     } else if !has_or_is_electing_controller(node) {
         let requirement = match node.membership.startup.has_stopped_uncleanly() {
