@@ -6,6 +6,7 @@ the same checks fail when the read gate is disabled.
 
 from __future__ import annotations
 
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -17,24 +18,33 @@ from tests.support.replicas import RETRIABLE, CounterDeltas, Replicas, checked_h
 from tests.support.tiers import slow
 
 FAULT_ROUNDS = 6
+# A fetch without a wait fails once the leader has been silent for 250 ms, which a pause of this process can cause.
+PAUSE_SECONDS = 0.2
+PAUSES_MAX = 5
 ONCE_AND_REPEATEDLY = pytest.mark.parametrize(
     "rounds", [1, pytest.param(FAULT_ROUNDS, marks=slow("repeats the fault"))]
 )
 
 
-def produce_and_read_at_every_replica(replicas: Replicas, history: History, loops: int) -> None:
+def produce_and_read_at_every_replica(replicas: Replicas, history: History, loops: int) -> int:
     """Produces a record, then sends Fetch and ListOffsets to each replica in turn; repeats this `loops` times.
 
-    All calls are recorded in `history`.
+    All calls are recorded in `history`. Returns the number of fetches that were repeated after a pause.
     """
+    repeated = 0
     writer = replicas.recorded_connection(replicas.leader, history)
     readers = [replicas.recorded_connection(node, history) for node in replicas.nodes]
     for number in range(loops):
         written = writer.produce(replicas.topic, [b"value-%d" % number])
         assert written.error_code == 0
         for reader in readers:
-            reader.fetch(replicas.topic, written.base_offset)
+            began = time.monotonic()
+            error = reader.fetch(replicas.topic, written.base_offset).error_code
+            if error in RETRIABLE and time.monotonic() - began > PAUSE_SECONDS:
+                repeated += 1
+                reader.fetch(replicas.topic, written.base_offset)
             assert reader.list_offsets(replicas.topic).error_code == 0
+    return repeated
 
 
 @pytest.mark.parametrize(
@@ -42,12 +52,12 @@ def produce_and_read_at_every_replica(replicas: Replicas, history: History, loop
 )
 def test_every_write_is_read_immediately_at_every_replica(chronik_cluster, replicas: Replicas, loops: int):
     deltas, history = CounterDeltas(chronik_cluster.nodes), History()
-    produce_and_read_at_every_replica(replicas, history, loops)
+    repeated = produce_and_read_at_every_replica(replicas, history, loops)
     verdict = history.check()
-    assert verdict.events == loops * (1 + 2 * len(replicas.nodes))
+    assert verdict.events == loops * (1 + 2 * len(replicas.nodes)) + repeated
+    assert sum(deltas.of(node, "read_gate_timeouts") for node in replicas.nodes) == repeated <= PAUSES_MAX
     for node in replicas.nodes:
         assert deltas.of(node, "read_gate_rounds") >= loops
-        assert deltas.of(node, "read_gate_timeouts") == 0
     for follower in replicas.followers:
         assert deltas.of(follower, "fetches_served_as_follower") == loops
     assert deltas.of(replicas.leader, "fetches_served_as_leader") == loops

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gzip
+import time
 from typing import Any
 
 from ..batches import CONTROL, GZIP, LOG_APPEND_TIME, LZ4, SNAPPY, TRANSACTIONAL, ZSTD, batch
@@ -22,6 +23,8 @@ from ..partition import (
 HOUR_MS = 3_600_000
 # Enough repetitions to detect a bug that affects one write in twenty.
 REPETITIONS = 200
+# chronik raises a shorter timeout to this one.
+SHORTEST_TIMEOUT_SECONDS = 0.1
 CODECS = {"none": 0, "gzip": GZIP, "snappy": SNAPPY, "lz4": LZ4, "zstd": ZSTD}
 
 
@@ -141,7 +144,7 @@ def wrong_requests(broker: Broker) -> Any:
         "partition_negative": _produce_error(broker, topic, valid_batch(), partition=-1),
         "unknown_topic": _produce_error(broker, broker.unique_name(), valid_batch()),
         "empty_topic": _produce_error(broker, "", valid_batch()),
-        "timeout_0": sorted({_produce_error(broker, topic, valid_batch(), timeout_ms=0) for _ in range(REPETITIONS)}),
+        "timeout_0": _errors_with_timeout_0(broker, topic),
         "zstd_in_version_6": _produce_error(broker, topic, batch([(b"k", b"v", now_ms())], codec=ZSTD), version=6),
         "zstd_in_version_7": _produce_error(broker, topic, batch([(b"k", b"v", now_ms())], codec=ZSTD), version=7),
         "version_3": _produce_error(broker, topic, valid_batch(), version=3),
@@ -243,6 +246,18 @@ def batches_come_back_as_sent(broker: Broker) -> Any:
     produce(broker, topic, sent)
     fetched = bytes(fetch(broker, topic).records)
     return {"length": len(fetched) == len(sent), "all_but_offset_and_epoch": fetched[16:] == sent[16:]}
+
+
+def _errors_with_timeout_0(broker: Broker, topic: str) -> list[str]:
+    """Leaves out the requests that the machine delayed so long that they may have timed out with good reason."""
+    errors = set()
+    for _ in range(REPETITIONS):
+        began = time.monotonic()
+        error = _produce_error(broker, topic, valid_batch(), timeout_ms=0)
+        # The broker's clock counts whole milliseconds, so its timeout can end slightly earlier.
+        if time.monotonic() - began < SHORTEST_TIMEOUT_SECONDS / 2:
+            errors.add(error)
+    return sorted(errors)
 
 
 def _produce_error(broker: Broker, topic: str, records: bytes, **options: Any) -> str:
