@@ -170,6 +170,19 @@ fn a_hibernating_leader_that_loses_its_majority_steps_down() {
     world.tick_until("the leader stepped down", |world| world.established_leader(KEY).is_none());
 }
 
+/// Followers outside the ISR do not keep a group awake, and an unused group hibernates before Raft's quorum check.
+#[test]
+fn a_leader_whose_followers_have_all_left_the_isr_steps_down_instead_of_hibernating() {
+    for certain in [true, false] {
+        let mut world = hibernating_world();
+        for node in [2, 3] {
+            world.crash(node, UnsyncedPolicy::Keep);
+            world.notify_peer_down(node, certain);
+        }
+        world.tick_until("the leader stepped down", |world| world.established_leader(KEY).is_none());
+    }
+}
+
 #[test]
 fn a_briefly_unresponsive_follower_stays_in_the_isr_and_allows_hibernation() {
     let mut world = hibernating_world();

@@ -1,7 +1,7 @@
 //! Hibernation: an idle Raft group gets no ticks, so it sends no heartbeats and holds no elections. This lets
 //! a node host thousands of idle partitions at almost no CPU cost.
 //!
-//! A group is *quiet* when its leader has no pending work and its live followers have the whole log
+//! A group is *quiet* when its leader has a majority and no pending work, and its live followers have the whole log
 //! (`is_quiet` has the exact rule). A group hibernates as follows:
 //!
 //! 1. The leader counts consecutive quiet ticks up to `hibernate_after_ticks`. A group that no client has
@@ -115,7 +115,7 @@ impl Replica {
     }
 
     /// Whether this leader has no pending work and no follower needs it to stay awake. In general, that means
-    /// that every live follower has the whole log and no in-sync voter is unresponsive.
+    /// that a majority responds, every live follower has the whole log and no in-sync voter is unresponsive.
     fn is_quiet(&self, env: &Environment, queues: &WorkQueues) -> bool {
         let Replica { member, followers, .. } = self;
         let last = member.last_index();
@@ -126,8 +126,14 @@ impl Replica {
             || self.reassignment.is_completion_unreported()
             || member.is_sending_snapshots()
             || self.successor_with_better_disk(env, queues).is_some();
+        let is_responsive =
+            |node: &NodeId| followers.isr.has_responded_within(*node, contact_timeout_ms, env.now_ms);
+        // A leader without a majority must stay awake until Raft's quorum check deposes it.
+        let has_majority =
+            member.other_voters().filter(is_responsive).count() >= member.members().voters().len() / 2;
         self.is_drained_at(last)
             && member.is_established_leader()
+            && has_majority
             && member.transferee().is_none()
             && !has_pending_work
             && member.other_members().all(|node| {
@@ -147,13 +153,11 @@ impl Replica {
                     return progress
                         .is_none_or(|progress| !progress.recent_active || progress.matched == last.0);
                 }
-                let isr = &followers.isr;
-                if env.down.contains(&node) || !isr.has_responded_within(node, contact_timeout_ms, env.now_ms)
-                {
+                if env.down.contains(&node) || !is_responsive(&node) {
                     // An unresponsive in-sync voter may only be partitioned from this node, and could win an
                     // election among hibernating followers. Stay awake until it is expelled or its allowed
                     // lag has passed.
-                    !isr.is_in_sync_or_suspected(node, lag_max_ms, env.now_ms)
+                    !followers.isr.is_in_sync_or_suspected(node, lag_max_ms, env.now_ms)
                 } else {
                     member.matched_index(node) == last
                 }
