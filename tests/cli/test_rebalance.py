@@ -85,6 +85,20 @@ def test_a_partition_without_a_leader_does_not_block_the_others(cluster):
     assert run(survivor, "cluster rebalance").lines[-1] == "the cluster is balanced"
 
 
+def test_replicas_of_partitions_without_a_leader_count_towards_the_balance():
+    with chronik.Cluster(4) as cluster:
+        survivor = cluster.node(1)
+        placement = enumerate([[1, 4], [1, 4], [2, 3], [3, 2]])
+        topic = {"name": "pairs", "num_partitions": -1, "replication_factor": -1}
+        topic["assignments"] = [{"partition_index": index, "broker_ids": nodes} for index, nodes in placement]
+        with Connection(survivor.bootstrap_servers, timeout=30) as connection:
+            connection.ask("CreateTopics", 4, topics=[topic], timeout_ms=30_000)
+        cluster.node(4).kill()
+        wait_for(lambda: counts(survivor, "state")[4] == "down", 30)
+        wait_for(lambda: len(run_json(survivor, "cluster rebalance --dry-run")["stuck"]) == 2, 30)
+        assert run_json(survivor, "cluster rebalance --dry-run")["moves"] == []
+
+
 @slow("waits for the timeout")
 def test_a_move_to_a_dead_node_does_not_block_the_others(cluster):
     cluster.create_topic("single", replication_factor=1)
