@@ -109,6 +109,8 @@ def writes(broker: Broker) -> Any:
         "ended": producer.end(),
     }
     producer.wait_for_marker(topic)
+    # Kafka's coordinator completes the transaction after the marker, and rejects writes differently until then.
+    _end_with_retries(producer, committed=True)
     return results | {"after_the_end": producer.send(topic)}
 
 
