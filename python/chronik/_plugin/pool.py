@@ -99,6 +99,9 @@ class Pool:
             return
         has_clients = _has_clients(cluster)
         groups = groups_with_members(cluster) if has_clients else []
+        # On a busy machine, the broker may have noticed the closed connections only when it served those requests.
+        if has_clients and not _has_clients(cluster):
+            has_clients, groups = False, []
         self.leaked_members += [f"{test}: {member}" for member in describe_members(groups)]
         self._left_by[cluster] = test, groups
         if options.get("data_dir") is not None:
