@@ -159,6 +159,21 @@ fn a_hibernating_group_replaces_a_dead_leader_after_a_peer_event_or_a_read() {
     assert!(world.pass_gate(2).is_ok(), "the read wakes the replica, which starts an election");
 }
 
+/// A node whose first shard is blocked counts as down, while its other shards still lead. No second notification
+/// follows when they block too.
+#[test]
+fn followers_stay_awake_while_their_leader_counts_as_down() {
+    let mut world = World::with_leader();
+    for node in [2, 3] {
+        world.host(node).on_peer_down(NodeId(1), false);
+    }
+    world.tick_until("the leader hibernates", |world| {
+        !world.nodes[&NodeId(1)].host.as_ref().unwrap().needs_ticks()
+    });
+    world.crash(1, UnsyncedPolicy::Keep);
+    world.tick_until("another leader", |world| world.established_leader(KEY).is_some());
+}
+
 /// Other components assume that a partition with a leader has a majority, so the leader must step down.
 #[test]
 fn a_hibernating_leader_that_loses_its_majority_steps_down() {

@@ -9,9 +9,9 @@
 //! 2. At the end of its next turn, the leader checks again that the group is quiet and pauses the ISR's lag
 //!    timers. It sends `Hibernate` with its term and last index to all followers except voters outside the
 //!    ISR, and hibernates.
-//! 3. A follower hibernates if the message is from its current leader and it has applied exactly that index;
-//!    a learner may also lag. Otherwise, or if the message is lost, a voter stays awake until its election
-//!    timeout expires, and its pre-vote request wakes the leader.
+//! 3. A follower hibernates if the message is from its current leader, whose node is not down, and it has applied
+//!    exactly that index; a learner may also lag. Otherwise, or if the message is lost, a voter stays awake until
+//!    its election timeout expires, and its pre-vote request wakes the leader.
 //!
 //! A replica wakes for an append or other work for its leader, a read that needs a ReadIndex round, any Raft
 //! message but a heartbeat response, or a notification that a relevant node went down or came back. Without
@@ -197,8 +197,13 @@ impl Replica {
     ) {
         let member = &self.member;
         let is_from_leader = member.leader() == Some(from) && !member.is_leader() && member.term() == term;
+        // If the leader's node already counts as down, no notification would report that the leader has stopped.
+        let is_watched = !shared.env.down.contains(&from);
         // Long polls do not keep a follower awake, because new records arrive in a message that wakes it.
-        if is_from_leader && (self.is_drained_at(index) || self.is_idle_lagging_learner(index, &shared.env)) {
+        if is_from_leader
+            && is_watched
+            && (self.is_drained_at(index) || self.is_idle_lagging_learner(index, &shared.env))
+        {
             self.hibernate(&shared.env, &mut shared.queues);
             self.member.report_changed_space(&shared.env, &mut shared.outbox);
         }
