@@ -173,9 +173,9 @@ def test_the_controller_and_the_coordinators_leave_a_stalled_disk(start, operati
 @slow("waits for hibernation and for a stall")
 @pytest.mark.parametrize(
     ("shards", "written"),
-    # Consecutive partitions have consecutive shards, so the cases with two shards block each of them.
+    # A partition's shard depends on the random topic id, so the blocked shards vary between runs.
     [(1, [0]), (2, [0]), (2, [1]), (4, [0, 1, 2, 3])],
-    ids=["the only shard", "one of two shards", "the other of two shards", "all four shards"],
+    ids=["the only shard", "one of two shards", "two shards again", "up to four shards"],
 )
 def test_hibernating_partitions_leave_a_node_whose_writes_hang(start, shards, written):
     cluster = start(WRITE, shards=[shards] * 3)
