@@ -12,9 +12,13 @@ import pytest
 import chronik
 from chronik._common import clock
 from chronik._explore import limits, report
+from chronik._explore.actions import Release
 from chronik._explore.conductor import Conductor
+from chronik._explore.counting import Progress
 from chronik._explore.defects import DEFECTS, find_defect
-from chronik._explore.groups import Groups
+from chronik._explore.groups import Groups, Member
+from chronik._explore.injection import Injector
+from chronik._explore.messages import Message
 from chronik._explore.tokens import parse_token
 from chronik._explore.trace import Failure
 from chronik.testing import Connection, encode_batch, wait_for
@@ -171,6 +175,23 @@ def test_the_partition_of_an_evicted_member_moves_to_another_member(chronik_clus
         # A late response may still repeat the earlier assignment.
         assert any(owner in members and count == 2 for owner, count in assigned[before:])
         conductor.close()
+
+
+def test_an_eviction_notices_the_assignment_in_a_heartbeat_that_was_already_in_flight():
+    wide = [("wide", 0), ("wide", 1)]
+    members = [Member("billing", id, id, frozenset([wide[index]])) for index, id in enumerate(["evicted", "survivor"])]
+    injector = Injector(Progress(parse_token("test", "evict@Fetch:wide/0#1")), Groups(members), lambda _: True)
+
+    def send(id, api, client, **fields):
+        return injector.on_message(Message(id, (1, id), api, client, **fields), 0.0)
+
+    heartbeat = {"subject": "billing", "members": ["survivor"]}
+    send(1, "ConsumerGroupHeartbeat", "survivor", is_served=False, **heartbeat)
+    send(2, "Fetch", "evicted", is_served=True, partitions={wide[0]: [0]})
+    send(1, "ConsumerGroupHeartbeat", "survivor", is_served=True, assignment=frozenset(wide), **heartbeat)
+    send(3, "ConsumerGroupHeartbeat", "evicted", is_served=False, subject="billing", members=["evicted"], joins=True)
+    injector.on_time(0.0)
+    assert send(4, "Fetch", "survivor", is_served=True, partitions={wide[0]: [0]}) == [Release(4)]
 
 
 def test_a_fault_reaches_a_member_that_joined_before_the_test(chronik_cluster, inject):

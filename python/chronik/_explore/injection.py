@@ -37,7 +37,7 @@ class _Pause:
 
     Attributes:
         until: When it ends at the latest.
-        after_request: Only later requests can end it sooner.
+        after_request: Only later requests, and those of ``survivors``, can end it sooner.
         partitions: The partitions whose records are withheld.
         clients: The client IDs from which they are withheld.
         group: With ``awaited``, the group whose assignments end it.
@@ -312,7 +312,9 @@ class Injector:
 
     def _end_pauses(self, message: Message) -> None:
         for pause in self._pauses:
-            if message.id <= pause.after_request:
+            # A survivor's request may have arrived before the eviction and been served after it. Under KIP-848, no
+            # later response repeats the assignment.
+            if message.id <= pause.after_request and pause.survivors.isdisjoint(message.members):
                 continue
             if pause.group == message.subject:
                 pause.awaited -= message.assignment or frozenset()
