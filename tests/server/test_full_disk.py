@@ -254,6 +254,9 @@ def test_a_removal_that_would_fill_a_disk_is_rejected_until_there_is_space(volum
 
 def test_a_recovery_from_other_disks_is_rejected_until_the_copies_fit(volume, processes):
     processes[1].kill()
+    # kafka-python's admin client does not retry if it picks the killed node.
+    for node in (processes[2], processes[3]):
+        wait_for(lambda node=node: (listed := node.metadata()) and len(listed.brokers) == 2, node.timeout)
     with admin_client(processes[2]) as admin:
         admin.create_topics([NewTopic("orders", -1, -1, replica_assignments={0: [2]})])
     run(processes[2].address, "produce orders", input=b"first\n")
