@@ -87,7 +87,8 @@ def test_all_registry_ports_share_one_thread_that_serves_nothing_else():
         assert registry_threads() <= others
     with chronik.Cluster(3, schema_registry=True) as cluster:
         assert subjects(cluster) == subjects(cluster.node(2)) == []
-        assert len(registry_threads() - others) == 1
+        # A new thread has the name of its parent until it sets its own.
+        wait_for(lambda: len(registry_threads() - others) == 1, 60)
     wait_for(lambda: registry_threads() <= others, 60)
 
 

@@ -18,9 +18,16 @@ VALUE = b"a value that occurs in one file"
 def write_and_corrupt(cluster: chronik.Cluster, node: chronik.Node, data_dir: Path) -> Path:
     produce("confluent-kafka", cluster.bootstrap_servers, "orders", [(b"key", VALUE)])
     wait_for(lambda: fetch_at(node, "orders").values == [VALUE], SECONDS)
-    (segment,) = (path for path in data_dir.glob(f"node-{node.id}/*/*.log") if VALUE in path.read_bytes())
+    (segment,) = (path for path in data_dir.glob(f"node-{node.id}/*/*.log") if has_value(path))
     overwrite_value(segment)
     return segment
+
+
+def has_value(segment: Path) -> bool:
+    try:
+        return VALUE in segment.read_bytes()
+    except FileNotFoundError:  # the node has just deleted a segment without records
+        return False
 
 
 def overwrite_value(segment: Path) -> None:
