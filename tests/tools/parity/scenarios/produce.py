@@ -23,8 +23,10 @@ from ..partition import (
 HOUR_MS = 3_600_000
 # Enough repetitions to detect a bug that affects one write in twenty.
 REPETITIONS = 200
-# chronik raises a shorter timeout to this one.
-SHORTEST_TIMEOUT_SECONDS = 0.1
+# chronik gives a request at least 100 ms, by a clock that counts whole milliseconds.
+PAUSE_SECONDS = 0.095
+PAUSES_MAX = 5
+TIMEOUT_ERRORS = ("NOT_LEADER_FOR_PARTITION", "REQUEST_TIMED_OUT")
 CODECS = {"none": 0, "gzip": GZIP, "snappy": SNAPPY, "lz4": LZ4, "zstd": ZSTD}
 
 
@@ -249,13 +251,14 @@ def batches_come_back_as_sent(broker: Broker) -> Any:
 
 
 def _errors_with_timeout_0(broker: Broker, topic: str) -> list[str]:
-    """Leaves out the requests that the machine delayed so long that they may have timed out with good reason."""
-    errors = set()
+    """Returns the distinct results, except for a few timeouts that a pause of the machine explains."""
+    errors, pauses = set(), 0
     for _ in range(REPETITIONS):
         began = time.monotonic()
         error = _produce_error(broker, topic, valid_batch(), timeout_ms=0)
-        # The broker's clock counts whole milliseconds, so its timeout can end slightly earlier.
-        if time.monotonic() - began < SHORTEST_TIMEOUT_SECONDS / 2:
+        if error in TIMEOUT_ERRORS and time.monotonic() - began > PAUSE_SECONDS and pauses < PAUSES_MAX:
+            pauses += 1
+        else:
             errors.add(error)
     return sorted(errors)
 
