@@ -182,10 +182,11 @@ impl Environment {
         self.tasks.borrow().spawn(TaskOwner::Client, future);
     }
 
-    /// Drops the futures of all clients.
+    /// Drops the futures of all clients, and their requests in flight.
     pub(crate) fn stop_clients(&self) {
         let tasks = self.tasks.borrow_mut().remove_tasks_of(TaskOwner::Client);
         drop(tasks);
+        self.calls.take();
     }
 
     /// Sleeps for `for_us` of simulated time, independently of any node's clock.
