@@ -4,7 +4,7 @@
 use std::time::Instant;
 
 use chronik_mutants::{Mutant, inject};
-use chronik_sim::{Campaign, Plan};
+use chronik_sim::{Campaign, OutputMode, Plan, run};
 
 use super::report::{print_findings, print_totals};
 use super::{available_cores, silence_panics};
@@ -93,7 +93,17 @@ impl Mutants {
             ),
             None => println!("{:<28} SURVIVED {} schedules, {seconds:.0} s", mutant.name(), totals.schedules),
         }
-        first_failure.is_some()
+        first_failure.is_some_and(|(seed, _)| self.passes_without_mutant(*seed))
+    }
+
+    /// A schedule that fails anyway says nothing about the mutant.
+    fn passes_without_mutant(&self, seed: u64) -> bool {
+        let outcome = run(&Plan::draw(seed, self.seconds * 1_000), OutputMode::Quiet);
+        if !outcome.findings.is_empty() {
+            println!("seed {seed} also FAILED without the mutant:");
+            print_findings(&outcome);
+        }
+        outcome.findings.is_empty()
     }
 
     fn run_schedules_without_mutant(&self) -> usize {
