@@ -99,7 +99,6 @@ SIM := $(CARGO) run --locked --quiet --profile sim -p chronik-sim
 REGRESSIONS := rust/dev/sim/regressions
 SIM_ARGS ?= --seeds 2000 --coverage 1
 LIVENESS_ARGS ?= --seeds 200
-MUTANTS_ARGS ?= --seeds 1000
 
 .PHONY: sim
 sim: check-tools ## simulate 2,000 one-minute schedules and check coverage of rare paths; SIM_ARGS="--seeds 100 --from 7"

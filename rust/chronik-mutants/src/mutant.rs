@@ -390,6 +390,7 @@ impl Mutant {
         matches!(
             self,
             Mutant::TermsNotTruncated
+                | Mutant::ContextReused
                 | Mutant::BackupUngated
                 | Mutant::BackupIgnoresCommits
                 | Mutant::StatusVotersIgnored
