@@ -103,10 +103,18 @@ fn decompress(file: File) -> Result<Bytes, FormatError> {
     let declared = zstd::zstd_safe::get_frame_content_size(&header).ok().flatten();
     let bytes = declared.ok_or("its Zstandard frame does not declare a size")?;
     check_size(bytes)?;
-    let mut content = Vec::new();
-    content.try_reserve_exact(usize::try_from(bytes)?).map_err(|_| TooLarge::ForMemory(bytes))?;
-    zstd::Decoder::new(header.as_slice().chain(file))?.take(bytes + 1).read_to_end(&mut content)?;
-    if content.len() as u64 != bytes {
+    let (size, mut content) = (usize::try_from(bytes)?, Vec::new());
+    let mut decoder = zstd::Decoder::new(header.as_slice().chain(file))?;
+    // A corrupt file can declare any size, so the buffer grows with the content that is really there.
+    while content.len() < size {
+        let step = content.len().max(BLOCK_BYTES).min(size - content.len());
+        content.try_reserve_exact(step).map_err(|_| TooLarge::ForMemory(bytes))?;
+        if decoder.by_ref().take(step as u64).read_to_end(&mut content)? < step {
+            break;
+        }
+    }
+    // Reading past the end verifies the checksum.
+    if content.len() != size || decoder.read(&mut [0])? != 0 {
         return Err(format!("its content does not have the declared size of {bytes} bytes").into());
     }
     Ok(content.into())
