@@ -2,7 +2,8 @@
 //! yield a snapshot or an error that names the file, and a snapshot that was read can be saved and read
 //! again.
 
-use std::fs;
+use std::io::Read;
+use std::{fs, iter};
 
 use chronik_node::Snapshot;
 
@@ -31,20 +32,15 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     let rest = input.rest();
     let directory = tempfile::tempdir().expect("a temporary directory");
     let path = directory.path().join("snapshot");
-    let read = if is_raw {
-        fs::write(&path, rest).expect("the file is written");
-        // Memory use is not checked here, because a raw file may decompress up to the reader's size limit,
-        // which is too large for a useful assertion.
-        Snapshot::read(&path)
+    let file = if is_raw {
+        rest.to_vec()
     } else {
-        let packed = zstd::encode_all(rest, 1).expect("compression in memory");
-        fs::write(&path, [&RELEASED[..HEADER_BYTES], &packed].concat()).expect("the file is written");
-        with_memory_limit(
-            "reading a snapshot file",
-            BYTES_PER_CONTENT_BYTE * rest.len() + SLACK_BYTES,
-            || Snapshot::read(&path),
-        )
+        // Unlike the streaming encoder, this one declares the size, as the reader requires.
+        [&RELEASED[..HEADER_BYTES], &zstd::bulk::compress(rest, 1).expect("compression in memory")].concat()
     };
+    fs::write(&path, &file).expect("the file is written");
+    let allowed = BYTES_PER_CONTENT_BYTE * count_content_bytes(&file) + SLACK_BYTES;
+    let read = with_memory_limit("reading a snapshot file", allowed, || Snapshot::read(&path));
     match read {
         Ok(snapshot) => {
             snapshot.save(&path).expect("a snapshot that was read can be saved");
@@ -63,8 +59,25 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     }
 }
 
+/// Returns how many bytes a file decompresses to before it ends or turns out to be corrupt.
+fn count_content_bytes(file: &[u8]) -> usize {
+    let mut decoder = zstd::Decoder::new(file.get(HEADER_BYTES..).unwrap_or_default()).expect("a decoder");
+    let mut buffer = [0; 4096];
+    iter::from_fn(|| decoder.read(&mut buffer).ok().filter(|count| *count > 0)).sum()
+}
+
 /// Returns the snapshot file of release 0.1, in both modes.
 pub fn seeds() -> Vec<Vec<u8>> {
     let content = zstd::decode_all(&RELEASED[HEADER_BYTES..]).expect("the released file is intact");
     vec![[&[RAW], RELEASED].concat(), [&[CONTENT], content.as_slice()].concat()]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn both_modes_reach_the_decoder() {
+        assert!(seeds().iter().all(|seed| run(seed) == FuzzOutcome::Accepted));
+    }
 }
