@@ -1,4 +1,4 @@
-"""The files in packaging/: the container image, the compose file and the systemd unit.
+"""The files in packaging/: the static binary, the container image, the compose file and the systemd unit.
 
 The tests need neither a Docker engine nor a running systemd. They replay the last stage of the Dockerfile in a folder
 and run its entry point there as PID 1 of a new namespace. The nodes of the compose file run on local ports.
@@ -24,6 +24,10 @@ import yaml
 from chronik.testing import Connection, wait_for
 from tests.support.paths import ROOT
 from tests.support.ports import free_ports
+from tests.support.servers import server_cluster
+from tests.tools.bench.brokers import create_topic
+from tests.tools.bench.clients import fill
+from tests.tools.bench.machine import resident_bytes
 
 PACKAGING = ROOT / "packaging"
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target"))
@@ -82,6 +86,22 @@ def run_in_background(command: list[str | Path], environment: dict[str, str], lo
 
 def run(command: list[str | Path], environment: dict[str, str]) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, env=environment, capture_output=True, text=True, timeout=30, check=False)
+
+
+# The static binary.
+
+
+def test_the_static_binary_returns_memory_when_the_load_ends(static_binary, tmp_path):
+    with server_cluster(tmp_path, lambda _: {"durability": "os"}, binary=static_binary) as servers:
+
+        def memory():
+            return sum(resident_bytes(server.process.pid) for server in servers.values())
+
+        create_topic(servers, "orders", partitions=20)
+        idle = memory()
+        fill(servers.bootstrap_servers, "orders", gigabytes=0.3, partitions=20)
+        growth = memory() - idle
+        wait_for(lambda: memory() - idle < growth / 4, 30, f"most of {growth} bytes to be returned")
 
 
 # The image.

@@ -37,6 +37,11 @@ ALLOWED = [
         reason="CI does not install fish; the same test runs with bash",
     ),
     AllowedSkip(
+        test="tests/packaging/test_deployment.py::test_the_static_binary_*",
+        message="target/server/chronik-server is *",
+        reason="only `make server` builds the static binary",
+    ),
+    AllowedSkip(
         test="tests/packaging/test_deployment.py::test_the_image_is_healthy_*static_binary*",
         message="target/server/chronik-server is *",
         reason="only `make server` builds the static binary; the same test runs with the dynamically linked one",

@@ -1,0 +1,33 @@
+//! The memory allocator of the static binary.
+
+use std::thread;
+use std::time::Duration;
+
+/// The interval between two checks for free memory. It equals the time for which mimalloc keeps such memory.
+const PURGE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// musl's allocator returns the memory of every large batch to the kernel and then requests it again, which
+/// costs more than the rest of the produce path.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+// SAFETY: this is the signature in `mimalloc.h`. The function is thread-safe, and changes no allocated memory.
+#[expect(unsafe_code, reason = "the mimalloc crate does not wrap mi_collect")]
+unsafe extern "C" {
+    safe fn mi_collect(force: bool);
+}
+
+/// Starts a thread that returns free memory to the operating system. By itself, mimalloc does that only
+/// during allocations, so a server that has become idle would keep the memory of its last load.
+pub(crate) fn return_free_memory_periodically() {
+    let purge = || {
+        loop {
+            thread::sleep(PURGE_INTERVAL);
+            // `mi_collect` does nothing on a thread that has never allocated.
+            drop(std::hint::black_box(Box::new(0_u8)));
+            mi_collect(false);
+        }
+    };
+    // The server also works without this thread, and reports the error if it cannot start its own threads.
+    let _ = thread::Builder::new().name("chronik-purge".to_owned()).spawn(purge);
+}
