@@ -17,7 +17,7 @@ IMPORT = "import chronik, chronik.testing\nfrom chronik import Cluster\n"
 
 # After the patch, the application's thread is a greenlet, which runs only while the test's greenlet yields.
 SCENARIO = """
-import logging, threading, time
+import logging, threading
 from kafka import KafkaConsumer
 
 def bill(address, stop):
@@ -33,17 +33,18 @@ def bill(address, stop):
 def scenario(cluster):
     cluster.create_topic("orders")
     cluster.create_topic("bills")
-    stop = threading.Event()
+    stop, waiting = threading.Event(), threading.Event()
 
     def application():
         for order in bill(cluster.bootstrap_servers, stop):
-            time.sleep(0.05)  # so that the test is already waiting
+            waiting.wait()
             cluster.produce("bills", order)
 
     thread = threading.Thread(target=application, daemon=True)
     thread.start()
     cluster.wait_for_members("billing", timeout=3600)
     cluster.produce("orders", "first")
+    waiting.set()  # does not yield, so the bill is written only if the next call does
     assert cluster.wait_for_records("bills", timeout=3600)[0].text == "first"
     cluster.wait_for_group("billing", timeout=3600)
     cluster.leader("orders").kill()
