@@ -32,7 +32,8 @@ pub struct Snapshot {
     pub term: Term,
     /// The log end offset after that entry.
     pub next_offset: Offset,
-    /// The log start offset as of that entry.
+    /// The log start offset when the snapshot was taken. It can exceed `next_offset`, because a replica that
+    /// replays its log after a restart already has the offset from a later entry.
     pub log_start: Offset,
     /// The encoded membership of the Raft group; opaque to the log.
     pub conf_state: Bytes,

@@ -126,5 +126,25 @@ fn log_start_after_install(snapshot: &Snapshot, log_start: Offset, prefix: Optio
         }
         _ => snapshot.next_offset,
     };
-    log_start.max(snapshot.log_start).max(oldest)
+    log_start.max(snapshot.log_start.min(snapshot.next_offset)).max(oldest)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Term;
+
+    #[test]
+    fn the_log_does_not_start_after_the_end_of_the_snapshot() {
+        let snapshot = Snapshot {
+            index: Index(203),
+            term: Term(8),
+            next_offset: Offset(294),
+            log_start: Offset(311),
+            conf_state: Bytes::new(),
+            state_machine: Bytes::new(),
+            prefix: Bytes::new(),
+        };
+        assert_eq!(log_start_after_install(&snapshot, Offset::ZERO, None), Offset(294));
+    }
 }
