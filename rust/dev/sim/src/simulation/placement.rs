@@ -50,6 +50,14 @@ impl Servers {
         self.healthy_nodes().into_iter().filter(|id| self.is_assigned_to(key, *id)).collect()
     }
 
+    /// Whether a partition has been deleted, and only nodes with corrupt disks still host it. Such a node may be
+    /// outside the metadata group, and then never learns of the deletion.
+    pub(super) fn is_left_over_on_corrupt_disks(&self, key: PartitionKey) -> bool {
+        let is_hosted = |id| self.node(id).is_some_and(|node| node.host.borrow().replica(key).is_some());
+        self.newest_image().is_some_and(|image| image.assignment(key).is_none())
+            && !self.healthy_nodes().into_iter().any(is_hosted)
+    }
+
     /// Whether a partition is assigned to a node, according to that node's own metadata. Also true if the
     /// metadata has no assignment for it, as for the metadata partition itself.
     fn is_assigned_to(&self, key: PartitionKey, id: NodeId) -> bool {

@@ -119,10 +119,21 @@ impl Servers {
 
     /// Starts a node that is down.
     pub(super) fn start(&mut self, id: NodeId) {
+        self.spare_needed_journal(id);
         let random = self.random.fork(id.0 as u64);
         let contacts = self.iter().filter(|(_, server)| !server.is_removed()).map(|(id, _)| id).collect();
         if let Some(server) = self.by_id.get_mut(&id) {
             server.start(id, contacts, &self.plan, &self.env, random);
+        }
+    }
+
+    /// Cancels the pending disk errors of a stopped node that the majority needs because another disk is corrupt.
+    /// Read errors during the replay would make it discard its journal, which is the loss of a second disk.
+    fn spare_needed_journal(&self, id: NodeId) {
+        let Some(server) = self.get(id).filter(|server| server.node().is_none()) else { return };
+        let is_other_corrupt = self.iter().any(|(other, server)| other != id && server.disk.is_corrupt());
+        if self.plan.journal_bytes.is_some() && is_other_corrupt && !self.can_lose_disk(id) {
+            server.disk.files().clear_faults();
         }
     }
 
