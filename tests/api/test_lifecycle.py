@@ -53,6 +53,30 @@ def test_stopped_clusters_leak_no_threads_descriptors_or_memory(clusters: int):
 
 
 @needs_proc
+def test_stopped_cluster_returns_the_memory_of_its_records(monkeypatch):
+    # By itself, glibc returns only the end of a heap. With a single heap, the program's own objects pin that end.
+    monkeypatch.setenv("MALLOC_ARENA_MAX", "1")
+    done = run_python(
+        """
+        import chronik
+        from tests.support.resources import resident_kib
+
+        with chronik.Cluster(3) as cluster:
+            cluster.create_topic("t")
+            before, objects = resident_kib(), []
+            for _ in range(100):
+                cluster.produce_many("t", [bytes(50_000)] * 30)
+                objects.append(bytes(60_000))
+            held = resident_kib() - before
+        kept = resident_kib() - before
+        assert kept < held / 4, (kept, held)
+        """,
+        timeout=150,
+    )
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
+@needs_proc
 def test_stopped_cluster_has_no_open_files_in_its_data_directory(tmp_path: Path):
     def open_data_files() -> list[Path]:
         targets = (Path(os.path.realpath(link)) for link in Path("/proc/self/fd").iterdir())

@@ -222,6 +222,9 @@ pub const BLOCKING_THREADS_MAX: usize = 8 + 2 * chronik_broker::limits::VALIDATI
 /// The size that a shard's log caches must have reached for their memory to be returned to the operating system
 /// after they shrink.
 pub const RETURNED_CACHE_BYTES_MIN: usize = 4 << 20;
+/// The size from which an in-memory disk returns its memory to the operating system when it is released. That takes
+/// milliseconds, and the next cluster can reuse the memory of a smaller disk.
+pub const RETURNED_DISK_BYTES_MIN: u64 = 16 << 20;
 /// The maximum number of threads that sync the logs of one sync job in parallel.
 pub const SYNC_THREADS_MAX: usize = 16;
 /// The same limit while the disk is slow. Each further round of syncs then delays all writes and elections of the shard.

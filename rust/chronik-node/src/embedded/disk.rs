@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use super::error::ClusterError;
 use super::options::Unsynced;
 use crate::system::data_dir::{DataDirLock, open_data_dir};
+use crate::{limits, platform};
 
 /// A node's disk, which outlives the node's restarts.
 pub(crate) enum NodeDisk {
@@ -47,7 +48,13 @@ impl NodeDisk {
     /// Called when the cluster stops or the node is removed.
     pub(crate) fn release(&self) {
         match self {
-            NodeDisk::Memory(disk) => disk.wipe(),
+            NodeDisk::Memory(disk) => {
+                let is_large = disk.used_bytes() >= limits::RETURNED_DISK_BYTES_MIN;
+                disk.wipe();
+                if is_large {
+                    platform::return_free_memory();
+                }
+            }
             NodeDisk::Files { disk, lock } => {
                 disk.wait_for_removals();
                 lock.lock().take().iter().for_each(DataDirLock::record_clean_stop);
