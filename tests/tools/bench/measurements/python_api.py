@@ -34,9 +34,10 @@ HELD_GIGABYTES = 2
 
 
 def measure(run: Run) -> Samples:
-    for part in (_record_helpers, _scopes, _new_groups, _reactions, _memory):
+    for part in (_record_helpers, _scopes, _new_groups, _reactions):
         for _ in range(run.rounds):
             yield from part(run)
+    yield from _memory(run)
     for wheel in (ROOT / "target" / "wheels").glob("*.whl"):
         yield Sample("Size of the wheel", CHRONIK, wheel.stat().st_size / 1e6, "MB", limit=20)
 
@@ -198,13 +199,15 @@ def _time_interrupt() -> float:
 
 def _memory(run: Run) -> Samples:
     """Measures the memory of a cluster before and after `stop()`, while it is still referenced."""
+    # All rounds have one baseline, so that memory which one round leaves behind also counts in the next.
     gigabytes, before = HELD_GIGABYTES * run.scale, resident_bytes(os.getpid())
 
     def growth(row: str) -> Sample:
         return Sample(row, CHRONIK, max(0, resident_bytes(os.getpid()) - before) // 1_000_000, "MB")
 
-    with Cluster(3) as cluster:
-        cluster.create_topic("large")
-        fill(cluster.bootstrap_servers, "large", gigabytes / len(cluster.nodes))
-        yield growth(f"Memory of a cluster whose replicas hold {gigabytes:g} GB together")
-    yield growth("Memory that remains after its `stop()`")
+    for _ in range(run.rounds):
+        with Cluster(3) as cluster:
+            cluster.create_topic("large")
+            fill(cluster.bootstrap_servers, "large", gigabytes / len(cluster.nodes))
+            yield growth(f"Memory of a cluster whose replicas hold {gigabytes:g} GB together")
+        yield growth("Memory that remains after its `stop()`")
