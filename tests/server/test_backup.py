@@ -283,6 +283,8 @@ def test_node_that_is_stopped_or_behind_gives_a_complete_backup(tmp_path):
         produce(servers[1], "orders", *records)
         assert "secret or certificate" in command(behind.data, "backup", tmp_path / "stopped", code=1)
         command(behind.data, "backup", tmp_path / "stopped", f"--set=chronik.raft.secret={SECRET}")
+        # The throttle applies only to a replica outside the ISR.
+        wait_for(lambda: set(servers[1].metadata(["orders"]).topics[0].partitions[0].in_sync) == {1, 2}, TIMEOUT)
         behind.spawn()
         wait_for(lambda: behind.metadata() and (behind.data / "backup.endpoint").exists(), TIMEOUT)
         command(behind.data, "backup", tmp_path / "behind")
