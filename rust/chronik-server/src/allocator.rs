@@ -18,7 +18,7 @@ unsafe extern "C" {
 }
 
 /// Starts a thread that returns free memory to the operating system. By itself, mimalloc does that only
-/// during allocations, so a server that has become idle would keep the memory of its last load.
+/// when a thread allocates or exits, so an idle server would return the memory of its last load late.
 pub(crate) fn return_free_memory_periodically() {
     let purge = || {
         loop {
