@@ -194,13 +194,17 @@ def test_reassignment_and_catch_up_report_progress(capfd):
         move = {"name": "moved", "partitions": [{"partition_index": 0, "replicas": [1, 3]}]}
         connection.ask("AlterPartitionReassignments", 0, timeout_ms=2000, topics=[move])
 
-        def unfinished_tasks():
-            progress = connection.ask("DescribeLogDirs", 4, topics=[], include_progress=True)["progress"]
-            return {(task["kind"], task["topic"], task["node"]) for task in progress if task["done"] < task["total"]}
+        def unfinished(tasks):
+            return {(task["kind"], task["topic"], task["node"]) for task in tasks if task["done"] < task["total"]}
 
-        wait_for(lambda: unfinished_tasks() == {("moving", "moved", 3), ("catching_up", "behind", 3)}, 30)
+        def tasks_of_node_1():
+            return connection.ask("DescribeLogDirs", 4, topics=[], include_progress=True)["progress"]
+
+        expected = {("moving", "moved", 3), ("catching_up", "behind", 3)}
+        wait_for(lambda: unfinished(tasks_of_node_1()) == expected, 30)
         assert connection.ask("DescribeLogDirs", 4, topics=[])["progress"] == []
-        assert {task["kind"] for task in web.api("progress")["work"]} == {"moving", "catching_up"}
+        # The web API lists the tasks of all nodes, and node 3 may still be opening its replicas after the restart.
+        assert unfinished(web.api("progress")["work"]) - {("opening", None, 3)} == expected
         assert web.scrape().values("chronik_work_in_progress", kind="moving", node_id=1) == [1]
         assert cli.main(["cluster", "describe", "-b", connection.address]) == 0
         assert re.search(r"catching up.*behind.*%", capfd.readouterr().out)
