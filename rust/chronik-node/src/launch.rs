@@ -154,6 +154,7 @@ impl NodeSetup {
                 tick_ms: self.profile.tick_ms,
                 election_ticks: self.profile.election_ticks,
                 heartbeat_ticks: self.profile.heartbeat_ticks,
+                peer_timeout_ms: self.profile.peer_timeout_ms,
                 gate_cap_ms: self.gate_cap_ms,
                 hibernate_after_ticks: self.profile.hibernate_after_ticks,
                 sync: self.sync,

@@ -82,6 +82,8 @@ pub struct HostConfig {
     pub election_ticks: usize,
     /// Ticks between a leader's heartbeats; less than `election_ticks`.
     pub heartbeat_ticks: usize,
+    /// How long a node has been silent when the I/O layer reports it as unresponsive, in milliseconds.
+    pub peer_timeout_ms: u64,
     /// Maximum time that a request waits at the read gate, in milliseconds.
     pub gate_cap_ms: u64,
     /// Number of ticks without activity after which a group hibernates; 0 disables hibernation.
@@ -111,6 +113,7 @@ impl HostConfig {
             tick_ms: 10,
             election_ticks: 15,
             heartbeat_ticks: 3,
+            peer_timeout_ms: 160,
             gate_cap_ms: 5_000,
             hibernate_after_ticks: 45,
             sync: SyncMode::Inline,

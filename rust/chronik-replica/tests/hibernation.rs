@@ -159,6 +159,52 @@ fn a_hibernating_group_replaces_a_dead_leader_after_a_peer_event_or_a_read() {
     assert!(world.pass_gate(2).is_ok(), "the read wakes the replica, which starts an election");
 }
 
+fn ticks_until_a_campaign(world: &mut World) -> usize {
+    let campaigns = |world: &World| world.counters(2).campaigns.get() + world.counters(3).campaigns.get();
+    let before = campaigns(world);
+    world.tick_until("a campaign", |world| campaigns(world) > before)
+}
+
+#[test]
+fn the_node_timeout_counts_toward_the_election_timeout_of_a_hibernating_group() {
+    // Node 3 may detect the failure later, when the pre-vote of node 2 has already woken it.
+    for is_detected_together in [true, false] {
+        let mut world = hibernating_world();
+        let election_ticks = world.host(2).config().election_ticks;
+        world.crash(1, UnsyncedPolicy::Keep);
+        world.host(2).on_peer_down(NodeId(1), false);
+        if !is_detected_together {
+            ticks_until_a_campaign(&mut world);
+        }
+        world.host(3).on_peer_down(NodeId(1), false);
+        let ticks = world.tick_until("another leader", |world| world.established_leader(KEY).is_some());
+        assert!(ticks < election_ticks, "{ticks} ticks; detected together: {is_detected_together}");
+    }
+}
+
+#[test]
+fn a_hibernating_group_waits_for_an_election_timeout_that_exceeds_the_node_timeout() {
+    let mut world =
+        World::with_config(3, |config| HostConfig { peer_timeout_ms: 2 * config.tick_ms, ..config });
+    world.create_on_all_nodes(KEY, TopicSettings::default());
+    world.tick_until("the group hibernates", are_all_hibernating);
+    world.crash(1, UnsyncedPolicy::Keep);
+    world.notify_peer_down(1, false);
+    let ticks = ticks_until_a_campaign(&mut world);
+    assert!(2 + ticks >= world.host(2).config().election_ticks, "{ticks} ticks");
+}
+
+/// The node may count as down only because its first shard is blocked.
+#[test]
+fn a_follower_that_has_heard_from_its_leader_since_hibernating_waits_for_a_whole_election_timeout() {
+    let mut world = hibernating_world();
+    world.produce(1, batch(&["b"])).unwrap();
+    world.crash(1, UnsyncedPolicy::Keep);
+    world.notify_peer_down(1, false);
+    let ticks = ticks_until_a_campaign(&mut world);
+    assert!(ticks >= world.host(2).config().election_ticks, "{ticks} ticks");
+}
+
 /// A node whose first shard is blocked counts as down, while its other shards still lead. No second notification
 /// follows when they block too.
 #[test]

@@ -15,8 +15,9 @@
 //!
 //! A replica wakes for an append or other work for its leader, a read that needs a ReadIndex round, any Raft
 //! message but a heartbeat response, or a notification that a relevant node went down or came back. Without
-//! heartbeats, hibernating followers depend on that notification to replace a failed leader. A follower that
-//! is down keeps the group awake only until it is expelled from the ISR or its allowed lag has passed.
+//! heartbeats, hibernating followers depend on that notification to replace a failed leader. The silence that
+//! led to the notification counts toward their election timeout. A follower that is down keeps the group
+//! awake only until it is expelled from the ISR or its allowed lag has passed.
 //!
 //! Reads never rely on hibernation as proof that nothing has changed. They are confirmed by the statuses that the
 //! nodes exchange on behalf of their replicas, which wakes none of them (see `gate`).

@@ -11,6 +11,8 @@ pub(super) struct HibernationState {
     in_use: bool,
     /// Whether the group has been quiet for long enough to hibernate at the end of the next turn.
     due: bool,
+    /// Whether the election timer has missed the ticks of a hibernation, and no leader has restarted it since.
+    is_election_timer_behind: bool,
 }
 
 impl HibernationState {
@@ -62,7 +64,15 @@ impl HibernationState {
         std::mem::take(&mut self.due)
     }
 
+    pub(super) fn is_election_timer_behind(&self) -> bool {
+        self.is_election_timer_behind
+    }
+
+    pub(super) fn mark_election_timer_current(&mut self) {
+        self.is_election_timer_behind = false;
+    }
+
     pub(super) fn hibernate(&mut self) {
-        *self = HibernationState { is_hibernating: true, ..HibernationState::default() };
+        *self = HibernationState { is_hibernating: true, is_election_timer_behind: true, ..Self::default() };
     }
 }

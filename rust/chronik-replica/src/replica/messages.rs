@@ -229,6 +229,9 @@ impl Replica {
 /// Wakes the replica for any message but a heartbeat response, which may belong to the last heartbeat before
 /// hibernation.
 fn wake_for_message(member: &mut RaftMember, message: &Message, env: &Environment, queues: &mut WorkQueues) {
+    if matches!(message.get_msg_type(), MessageType::MsgAppend | MessageType::MsgHeartbeat) {
+        member.hibernation.mark_election_timer_current();
+    }
     if message.get_msg_type() != MessageType::MsgHeartbeatResponse {
         member.resume_ticks(env, queues);
     }

@@ -261,6 +261,7 @@ impl Node {
             tick_ms: timers.tick_ms,
             election_ticks: timers.election_ticks.into(),
             heartbeat_ticks: timers.heartbeat_ticks.into(),
+            peer_timeout_ms: timers.peer_timeout_ms,
             hibernate_after_ticks: timers.hibernate_after_ticks.into(),
             sync: match plan.durability {
                 SyncPlan::Fsync => SyncMode::Deferred,

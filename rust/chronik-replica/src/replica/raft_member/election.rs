@@ -209,6 +209,20 @@ impl RaftMember {
         }
     }
 
+    /// Advances the election timer of a follower that was hibernating while its leader's node went silent. Otherwise the
+    /// group would wait for a whole election timeout after the node timeout. The timer advances at most to the minimum
+    /// timeout, so that the randomized remainder still separates the candidates.
+    pub(super) fn count_silence_during_hibernation(&mut self, env: &Environment) {
+        if self.hibernation.is_election_timer_behind()
+            && self.remote_leader().is_some_and(|leader| env.down.contains(&leader))
+        {
+            self.hibernation.mark_election_timer_current();
+            let silent_ticks = (env.config.peer_timeout_ms / env.config.tick_ms) as usize;
+            let elapsed = &mut self.raw.raft.election_elapsed;
+            *elapsed = silent_ticks.min(env.config.election_ticks).max(*elapsed);
+        }
+    }
+
     /// Wakes the other members, which would not notice during hibernation that this one has stopped. The
     /// message is a pre-vote rejection, because that grants nothing and wakes a replica of any release.
     pub(in crate::replica) fn wake_others(&self, env: &Environment, outbox: &mut Outbox) {

@@ -306,6 +306,7 @@ impl RaftMember {
         if self.hibernation.wake() {
             env.counters.group_wakes.increment();
         }
+        self.count_silence_during_hibernation(env);
     }
 
     /// Whether Raft has anything to write, send or apply.
