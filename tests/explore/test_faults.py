@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import logging
 
 import aiokafka
 import confluent_kafka
@@ -271,9 +272,11 @@ def test_librdkafka_stops_after_not_coordinator_on_offset_fetch(chronik_cluster,
         assert find_defect(conductor.finish(TIMEOUT), "stall") is DEFECTS[0]
 
 
-def test_librdkafka_reuses_a_sequence_number_after_an_abort(chronik_cluster, inject):
+def test_librdkafka_reuses_a_sequence_number_after_an_abort(chronik_cluster, inject, caplog):
     conductor = inject("timeout_after_append@Produce:orders/0#2")
-    settings = {"transactional.id": "billing", "retry.backoff.ms": 1000}
+    logger = logging.getLogger("librdkafka")
+    caplog.set_level(logging.DEBUG, logger.name)
+    settings = {"transactional.id": "billing", "retry.backoff.ms": 1000, "debug": "msg", "logger": logger}
     producer = confluent_kafka.Producer({"bootstrap.servers": chronik_cluster.bootstrap_servers, **settings})
     producer.list_topics("orders", SECONDS)
     producer.init_transactions(SECONDS)
@@ -281,7 +284,8 @@ def test_librdkafka_reuses_a_sequence_number_after_an_abort(chronik_cluster, inj
         producer.begin_transaction()
         producer.produce("orders", value)
         if value == "aborted":
-            wait_for(lambda: conductor.trace.fired and conductor.trace.fired[0].step.is_served, SECONDS)
+            # An abort does not purge a message in flight, and times out if that message is then queued for a retry.
+            wait_for(lambda: producer.poll(0) >= 0 and "encountered error" in caplog.text, SECONDS)
             producer.abort_transaction(SECONDS)
         else:
             producer.commit_transaction(SECONDS)
