@@ -211,7 +211,7 @@ def run_transactions(server, done, stop):
             done.append(number)
 
 
-def move_and_purge(server, stop):
+def move_and_purge(server, has_purged, stop):
     """Moves record n from one topic to another, without a transaction."""
     admin = AdminClient({"bootstrap.servers": server.address})
     with Producer({"bootstrap.servers": server.address, "linger.ms": 0}) as producer:
@@ -220,6 +220,7 @@ def move_and_purge(server, stop):
             producer.flush(TIMEOUT)
             for purge in admin.delete_records([TopicPartition("purged", 0, number + 1)]).values():
                 purge.result(TIMEOUT)
+            has_purged.set()
 
 
 def create_and_delete_topics(server, stop):
@@ -231,7 +232,7 @@ def create_and_delete_topics(server, stop):
 
 @pytest.mark.extended(reason="runs five servers under load, and restores several backups")
 def test_five_nodes_under_transactions_purges_compaction_and_topic_changes_give_consistent_backups(tmp_path):
-    done, stop, acknowledged = [], threading.Event(), {}
+    done, has_purged, stop, acknowledged = [], threading.Event(), threading.Event(), {}
     with cluster_of(tmp_path, 5) as servers, ThreadPoolExecutor() as pool:
         first = servers[1]
         endpoints = Endpoints(first.address, f"http://127.0.0.1:{first.ports['registry']}")
@@ -247,10 +248,12 @@ def test_five_nodes_under_transactions_purges_compaction_and_topic_changes_give_
             create_on(first, topic, replicas, **config)
         produce(first, "purged", *map(str, range(PURGED_RECORDS)))
         clients = [pool.submit(run_transactions, endpoints, done, stop)]
-        clients += [pool.submit(client, first, stop) for client in (move_and_purge, create_and_delete_topics)]
+        clients.append(pool.submit(move_and_purge, first, has_purged, stop))
+        clients.append(pool.submit(create_and_delete_topics, first, stop))
         # The first commands go through a node, and the last connects to the peer listeners from elsewhere.
         remote = ["--node-id=9", f"--join=127.0.0.1:{servers[3].ports['raft']}", f"--set=chronik.raft.secret={SECRET}"]
         try:
+            wait_for(has_purged.is_set, TIMEOUT)
             wait_for(lambda: len(done) > 10 and any(servers[3].data.glob("*/compacted")), TIMEOUT)
             for data, *flags in ([first.data], [servers[5].data], [tmp_path / "none", *remote]):
                 file = tmp_path / f"backup-{data.name}"
