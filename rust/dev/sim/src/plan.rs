@@ -606,7 +606,7 @@ impl Plan {
     }
 
     /// Like [`Plan::draw`], but without wide readers, idle partitions, distance, weaker read consistency,
-    /// balancing and stalled disks.
+    /// duplication of most messages, balancing and stalled disks.
     pub fn draw_without_read_conditions(seed: u64, duration_ms: u64) -> Plan {
         draw::draw_plan(seed, duration_ms)
     }

@@ -1,5 +1,6 @@
 //! Generates the conditions under which reads are expensive or slow: readers of many partitions, idle
-//! partitions that hibernate under those readers, distant nodes, and the weaker read consistency modes.
+//! partitions that hibernate under those readers, distant nodes, and the weaker read consistency modes. It also
+//! generates networks that deliver old responses to new reads.
 //!
 //! Each condition has its own random generator, so that changing one does not change the others of a known
 //! seed.
@@ -17,11 +18,15 @@ const ROUND_TRIP_MS_MAX: u64 = 300;
 const SERVER_TICK_MS: u64 = 50;
 /// An upper bound of the number of partitions in a plan, from which faults select one.
 const PARTITIONS_MAX: u64 = 32;
+/// The mean latency of a network that duplicates most messages, in microseconds. Followers learn of a commit this
+/// long after the client does, and only during that time can an old response cause a stale read.
+const DUPLICATING_LATENCY_US: u64 = 3_000;
 
 pub(super) fn add_read_conditions(plan: &mut Plan, random: &mut Random) {
     maybe_add_distance(plan, &mut random.fork(1));
     maybe_add_wide_readers(plan, &mut random.fork(2));
     maybe_weaken_consistency(&mut plan.cluster, &mut random.fork(3));
+    maybe_duplicate_most_messages(plan, &mut random.fork(4));
 }
 
 /// In some plans, places all nodes far apart, or one node far from the others.
@@ -115,4 +120,16 @@ fn maybe_weaken_consistency(cluster: &mut ClusterPlan, random: &mut Random) {
     let topics = cluster.topics.len() + usize::from(cluster.idle_partitions > 0);
     let mut draw = || *random.pick(&[Tail, Tail, Local, Local, Linearizable]).unwrap_or(&Tail);
     cluster.consistency = (0..topics).map(|_| draw()).collect();
+}
+
+/// In some plans, delivers most messages a second time, so that old responses arrive while a new read waits.
+fn maybe_duplicate_most_messages(plan: &mut Plan, random: &mut Random) {
+    // Below level 6, every read uses a ReadIndex round. From that level on, rounds are rare.
+    let per_mille = if plan.cluster.previous_release { 300 } else { 50 };
+    // Late duplicates would keep idle partitions awake.
+    if plan.cluster.idle_partitions == 0 && random.chance(per_mille) {
+        let network = &mut plan.network;
+        (network.ordered, network.latency_us) = (false, DUPLICATING_LATENCY_US);
+        network.noise.repeat_per_mille = 950;
+    }
 }
