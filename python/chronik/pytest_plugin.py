@@ -139,6 +139,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 @pytest.hookimpl(tryfirst=True)
 def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
     """Starts the cluster of ``chronik_listen``, because many suites read the broker address at import time."""
+    _exclude_exploring_process()
     _start_listen_cluster(early_config, early_config.known_args_namespace)
 
 
@@ -169,6 +170,7 @@ def pytest_configure(config: pytest.Config) -> None:
         raise pytest.UsageError(f"chronik_snapshot: {error}; expected true or false") from error
     # Also started here, because a plugin that a conftest.py loads with `pytest_plugins` misses the hook
     # `pytest_load_initial_conftests`.
+    _exclude_exploring_process()
     _start_listen_cluster(config, config.option)
 
     def on_cluster_start(cluster: Cluster) -> None:
@@ -550,6 +552,14 @@ def _warn(item: pytest.Item, *texts: str) -> None:
     for text in texts:
         path, line, _ = item.reportinfo()
         warn_of_false_pass(text, location=(str(path), (line or 0) + 1))
+
+
+def _exclude_exploring_process() -> None:
+    # The variable is removed, because a test may start pytest itself.
+    if (pid := os.environ.pop(hooks.EXCLUDED_PROCESS_VARIABLE, None)) is not None:
+        from ._plugin.explore.exclusion import exclude_process
+
+        exclude_process(int(pid))
 
 
 def _start_listen_cluster(config: pytest.Config, arguments: argparse.Namespace) -> None:

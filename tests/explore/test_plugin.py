@@ -260,7 +260,6 @@ def announce_forever():
     while True:
         try:
             with Connection(SERVERS) as connection:
-                connection.api_versions()
                 connection.produce("processes", [b"%d" % os.getpid()])
         except chronik.ChronikError:
             pass
@@ -269,11 +268,12 @@ def announce_forever():
 import threading
 threading.Thread(target=announce_forever, daemon=True).start()
 
-def test_scoped(chronik_scoped_cluster):
+def test_scoped(chronik_scoped_cluster, chronik_session_cluster):
     send(SERVERS, "orders", b"a")
+    chronik_scoped_cluster.wait_for_records("processes", 20, timeout=60)
     # The exploring process has imported this module too, but its client must not reach the run's cluster.
-    records = chronik_scoped_cluster.wait_for_records("processes", 20, timeout=60)
-    assert {record.text for record in records} == {str(os.getpid())}
+    writers = [int(record.text) for record in chronik_session_cluster.records("processes")]
+    assert set(writers[writers.index(os.getpid()):]) == {os.getpid()}
     assert len(chronik_scoped_cluster.records("orders")) >= 1
 """
     options = [f"--chronik-listen={free_ports(1)[0]}", "--chronik-env=BROKERS", "--chronik-topic=orders"]

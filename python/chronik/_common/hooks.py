@@ -1,8 +1,11 @@
 """Callbacks that the pytest plugin registers without importing ``chronik.Cluster``."""
 
 from collections.abc import Callable
-from typing import Any
+from typing import Any, Final
 from weakref import WeakSet
+
+# Gives a run of `--chronik-explore` the ID of the exploring process, whose clients its clusters must reject.
+EXCLUDED_PROCESS_VARIABLE: Final = "PYTEST_CHRONIK_EXCLUDED_PROCESS"
 
 # Called with each cluster after it has started.
 on_start: list[Callable[[Any], None]] = []

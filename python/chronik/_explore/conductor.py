@@ -16,7 +16,6 @@ from .._cluster.members import groups_with_members
 from .._cluster.summaries import offset_ranges
 from .._common import clock
 from .._kafka.exceptions import raise_for_error
-from .._platform import processes
 from ..cluster import Cluster
 from ..errors import ChronikError, ClusterStateError
 from . import actions, contents, limits, report
@@ -35,13 +34,11 @@ _MARKER_PRODUCER_ID: Final = 2**62
 class Conductor:
     """The schedule of one run, and the clusters that it applies to."""
 
-    def __init__(
-        self, schedule: Schedule, on_fault: Callable[[], None] = lambda: None, excluded_process: int | None = None
-    ) -> None:
-        """``on_fault`` is called just before each fault happens. Clients in ``excluded_process`` cannot connect."""
+    def __init__(self, schedule: Schedule, on_fault: Callable[[], None] = lambda: None) -> None:
+        """``on_fault`` is called just before each fault happens."""
         self.schedule = schedule
         self._progress = Progress(schedule)
-        self._on_fault, self._excluded_process = on_fault, excluded_process
+        self._on_fault = on_fault
         self._lock = threading.RLock()
         self._clusters: list[_ConductedCluster] = []
         self._began = clock.monotonic()
@@ -60,8 +57,7 @@ class Conductor:
     def attach(self, cluster: Cluster) -> None:
         """Holds the requests of a running cluster from now on."""
         if not self._is_closed:
-            shared = (self._progress, self._lock, self._on_fault, self._excluded_process)
-            self._clusters.append(_ConductedCluster(cluster, *shared))
+            self._clusters.append(_ConductedCluster(cluster, self._progress, self._lock, self._on_fault))
 
     def close(self) -> None:
         """Releases all requests, and injects no more faults. Idempotent."""
@@ -88,14 +84,8 @@ class _ConductedCluster:
     """The thread and the I/O for one cluster."""
 
     def __init__(
-        self,
-        cluster: Cluster,
-        progress: Progress,
-        lock: threading.RLock,
-        on_fault: Callable[[], None],
-        excluded_process: int | None,
+        self, cluster: Cluster, progress: Progress, lock: threading.RLock, on_fault: Callable[[], None]
     ) -> None:
-        self._excluded_process = excluded_process
         self.cluster = cluster
         self._runtime = runtime_of(cluster)
         self._engine = self._runtime.running_engine()
@@ -147,10 +137,6 @@ class _ConductedCluster:
     def _on_request(self, held: _chronik.HeldRequest) -> None:
         message = read_message(held)
         if held.connection not in self._senders:
-            if self._excluded_process and held.client_port in processes.local_ports(self._excluded_process):
-                # A client begins with ApiVersions, so it gets no further.
-                held.release(drops_response=True)
-                return
             drop_oldest_if_full(self._senders)
             application = self._application_of(held.client_port)
             self._senders[held.connection] = message.library or _guess_library(held.client_id), application

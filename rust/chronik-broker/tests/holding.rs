@@ -75,6 +75,23 @@ fn dropped_response_leaves_the_record_stored() {
 }
 
 #[test]
+fn request_that_is_rejected_and_dropped_on_arrival_reaches_neither_the_log_nor_a_later_holder() {
+    let options = Options::default();
+    let mut cluster = TestCluster::start(1, &options);
+    cluster.create_topic("orders", 1, &[]);
+    let [first, later] =
+        [(); 2].map(|()| options.interceptions.holders.add(vec![ApiKey::Produce], Vec::new()).unwrap());
+    let mut request = pin!(cluster.start_request(NODE, false, 9, &produce("refused")));
+    let code = ErrorCode::NETWORK_EXCEPTION;
+    let error = Some(InjectedError { code, is_after_serving: false, topic: None, partition: None });
+    let held = await_hold(&mut cluster, &first, request.as_mut());
+    held.release(Decision { error, drops_response: true, ..Decision::default() });
+    assert_eq!(cluster.run(request), Err(CloseReason::ResponseDropped));
+    assert!(later.next_request(Duration::ZERO).is_none());
+    assert!(record_values(&cluster.fetch(NODE, "orders", 0, 0)).is_empty());
+}
+
+#[test]
 fn fetch_ends_inside_a_batch_and_keeps_its_watermark() {
     let (mut cluster, holder) = cluster_with_holder(&[], &[ApiKey::Fetch]);
     let batch = single_record("a").record(1, None, Some(b"b")).record(1, None, Some(b"c"));

@@ -4,6 +4,7 @@
 - ``session``: explores the tests. Its process runs none of them, so that it can fork and holds none of their resources;
 - ``runner``: starts a process for each run, and waits for it;
 - ``child``: runs the test once in such a process;
+- ``exclusion``: keeps the clients of the exploring process away from a run's clusters;
 - ``presentation``: turns the result of a search into reports;
 - ``failures``: reduces an exception or a hang to a ``Failure``;
 - ``options``: validates the options and the marker ``chronik_explore``.

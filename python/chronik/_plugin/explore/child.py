@@ -47,7 +47,6 @@ class Job(NamedTuple):
         schedule: The faults.
         seconds: When the run counts as hanging.
         directory: An empty directory for the run's files.
-        excluded_process: The exploring process, if clients that its imports have started can reach the run's cluster.
     """
 
     nodeid: str
@@ -55,7 +54,6 @@ class Job(NamedTuple):
     schedule: Schedule
     seconds: float
     directory: Path
-    excluded_process: int | None
 
     @property
     def outcome_file(self) -> Path:
@@ -178,7 +176,7 @@ class _Run:
     def __init__(self, item: pytest.Item, job: Job, replay: ReplayPlugin) -> None:
         self._item, self._job = item, job
         self._details = Details(job.directory)
-        self._conductor = Conductor(job.schedule, self._save_trace, job.excluded_process)
+        self._conductor = Conductor(job.schedule, self._save_trace)
         self._began = clock.monotonic()
         self._outcome: Outcome | None = None
         self._operands: failures.Operands = None

@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 import pytest
 
 from ..._cluster.summaries import output_lines
-from ..._common import clock
+from ..._common import clock, hooks
 from ..._explore.tokens import Schedule
 from ..._explore.trace import Outcome, Trace
 from ..._platform import processes
@@ -111,8 +111,7 @@ class ProcessRunner:
     def _start(self, schedule: Schedule, seconds: float) -> _Process:
         directory = self._directory / f"run-{next(self._numbers)}"
         directory.mkdir(parents=True)
-        excluded = os.getpid() if self._launch.shares_ports else None
-        job = Job(self._item.nodeid, child.path_of(self._item), schedule, seconds, directory, excluded)
+        job = Job(self._item.nodeid, child.path_of(self._item), schedule, seconds, directory)
         job.output_file.touch()
         replay = self._launch.forked_replay
         return self._spawn(job) if replay is None else self._fork(job, replay)
@@ -123,6 +122,8 @@ class ProcessRunner:
         invocation = self._item.config.invocation_params
         argv = [sys.executable, "-m", "pytest", *map(str, invocation.args)]
         environment = {**os.environ, child.JOB_VARIABLE: str(job_file)}
+        if self._launch.shares_ports:
+            environment[hooks.EXCLUDED_PROCESS_VARIABLE] = str(os.getpid())
         with job.output_file.open("ab") as output:
             process, group = processes.spawn_group(argv, environment, str(invocation.dir), output)
         return _Process(job, group, lambda blocks: process.wait() if blocks else process.poll())

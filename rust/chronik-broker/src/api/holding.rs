@@ -58,8 +58,13 @@ impl Hold {
     pub(crate) async fn before_serving(&self, faults: &mut Faults) {
         let began_ms = self.broker.runtime.now_ms();
         for holder in &self.holders {
-            if let Some(error) = self.await_decision(holder, &Stage::Arrived).await.error {
+            let decision = self.await_decision(holder, &Stage::Arrived).await;
+            if let Some(error) = decision.error {
                 faults.add_error(error);
+            }
+            if decision.drops_response {
+                faults.closes_connection = true;
+                break;
             }
         }
         faults.held_ms = self.broker.runtime.now_ms().saturating_sub(began_ms);

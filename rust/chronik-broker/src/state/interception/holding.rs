@@ -54,7 +54,8 @@ pub enum Stage {
 pub struct Decision {
     /// At [`Stage::Arrived`], an error for the response.
     pub error: Option<InjectedError>,
-    /// At [`Stage::Served`], whether the connection closes instead of delivering the response.
+    /// Whether the connection closes instead of delivering the response. Later holders do not see the request. At
+    /// [`Stage::Arrived`], the request is still served unless `error` prevents that.
     pub drops_response: bool,
     /// At [`Stage::Served`] of a Fetch, the topic, partition and offset from which records are left out.
     pub fetch_ends: Vec<(String, i32, Offset)>,
