@@ -12,6 +12,7 @@ mod compaction;
 mod disk_faults;
 mod divergence;
 mod efficiency;
+mod elections;
 mod full_disk;
 mod gate;
 mod groups;

@@ -6,11 +6,13 @@
 //! the read gate, so that the node is useful and nearly caught up when the group admits it again. It never
 //! votes or campaigns, and it marks its responses so that no leader counts them (see `learners`).
 
+use std::cmp::Ordering;
+
 use chronik_log::{Index, Term};
 use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::types::{NodeId, PartitionKey};
 use raft::eraftpb::{Message, MessageType};
-use raft::{GetEntriesContext, INVALID_ID};
+use raft::{GetEntriesContext, INVALID_ID, StateRole};
 
 use super::RaftMember;
 use super::election_grace::ElectionGrace;
@@ -259,11 +261,7 @@ impl RaftMember {
         if !self.may_campaign(env) {
             return;
         }
-        let mut live: Vec<NodeId> = self.other_voters().filter(|other| !env.down.contains(other)).collect();
-        live.push(self.node);
-        live.sort_unstable();
-        let rotation = self.key.partition.0.unsigned_abs() as usize % live.len();
-        live.rotate_left(rotation);
+        let live = self.campaign_order(env);
         let rank = live.iter().position(|other| *other == self.node).unwrap_or(0);
         let interval_ticks = 2 * live.len();
         let ticks_left = if rank == 0 { 1 } else { 2 * rank };
@@ -271,6 +269,45 @@ impl RaftMember {
         self.elections.urgent = Some(UrgentCampaign { ticks_left, interval_ticks, tries_left });
         if rank == 0 {
             self.campaign(env, queues);
+        }
+    }
+
+    /// Returns this member's node and those of the other live voters, in an order that spreads the leaders of a topic.
+    fn campaign_order(&self, env: &Environment) -> Vec<NodeId> {
+        let mut live: Vec<NodeId> = self.other_voters().filter(|other| !env.down.contains(other)).collect();
+        live.push(self.node);
+        live.sort_unstable();
+        let rotation = self.key.partition.0.unsigned_abs() as usize % live.len();
+        live.rotate_left(rotation);
+        live
+    }
+
+    /// Abandons this member's pre-vote if `message` is the pre-vote request of a preferred rival: one with a newer log,
+    /// or with an equal log and an earlier place in the campaign order.
+    ///
+    /// Raft lets two members whose requests cross grant each other's pre-vote, and then each votes for itself. Among
+    /// distant nodes, that splits most elections. The election timer keeps running, so that a rival that cannot win
+    /// does not delay this member's next attempt.
+    pub(super) fn yield_to_preferred_rival(&mut self, message: &Message, env: &Environment) {
+        let raft = &self.raw.raft;
+        if raft.state != StateRole::PreCandidate
+            || message.get_msg_type() != MessageType::MsgRequestPreVote
+            || message.term <= raft.term
+        {
+            return;
+        }
+        let own_log = (raft.raft_log.last_term(), raft.raft_log.last_index());
+        let is_preferred = match (message.log_term, message.index).cmp(&own_log) {
+            Ordering::Equal => {
+                let mut earlier = self.campaign_order(env).into_iter().take_while(|node| *node != self.node);
+                earlier.any(|node| self.raft_id_of(node) == message.from)
+            }
+            order => order.is_gt(),
+        };
+        if is_preferred {
+            let elapsed = raft.election_elapsed;
+            self.forget_leader(env);
+            self.raw.raft.election_elapsed = elapsed;
         }
     }
 

@@ -43,6 +43,7 @@ impl RaftMember {
 
     /// Passes one message from another member to Raft.
     pub(in crate::replica) fn step(&mut self, message: Message, env: &Environment, queues: &mut WorkQueues) {
+        self.yield_to_preferred_rival(&message, env);
         let from = node_of(message.from);
         self.with_catch_up_limits(from, env, queues, |member| {
             member.commit_updates.step(&mut member.raw, message)
