@@ -208,6 +208,27 @@ fn after_all_nodes_stopped_uncleanly_the_best_log_wins() {
     }
 }
 
+#[test]
+fn suspended_replicas_that_missed_their_leader_stepping_down_vote_again() {
+    let mut cluster = start_without_syncs();
+    let followers = [NodeId(1), NodeId(2)];
+    followers.into_iter().for_each(|node| cluster.kill(node));
+    followers.into_iter().for_each(|node| cluster.restart(node));
+    let is_leader_announced = |cluster: &TestCluster| {
+        let announced =
+            |node| cluster.node(node).broker.node().with_cluster_view(|view| view.live_leader(KEY));
+        followers.into_iter().all(|node| announced(node).is_some())
+    };
+    cluster.wait_for("the announcement of node 3", is_leader_announced);
+    cluster.isolate(NodeId(3));
+    cluster.advance_ms(LONG_MS);
+    cluster.heal_links();
+    cluster.wait_for("all votes", |cluster| {
+        cluster.nodes.values().all(|node| node.host.borrow().is_voting(KEY))
+    });
+    assert_replicated(&mut cluster, &[1, 2, 3], &["a"]);
+}
+
 /// Checks that each scenario fails when its mutant (injected bug) is enabled.
 #[cfg(feature = "mutants")]
 #[test]

@@ -33,7 +33,7 @@ use super::Cluster;
 use crate::limits;
 use crate::state::cluster::standing;
 
-/// Since when each group has had all its voters but no leader.
+/// Since when each group has had all its voters but no announced leader.
 type LeaderlessSince = RefCell<BTreeMap<PartitionKey, u64>>;
 
 /// A replica that the metadata assigns to this node, with the cluster state needed to decide whether it may
@@ -81,11 +81,12 @@ impl ExpectedReplica {
         if (are_all_live || !self.is_rolled_back) && replica.leader().is_some() {
             return RecoveryStep::PassGate;
         }
-        if are_all_live && !self.is_rolled_back && self.leader.is_none() {
-            return RecoveryStep::CompareLogs(voters);
-        }
         if let Some(leader) = self.leader.filter(|_| replica.leader().is_none()) {
             host.wake_leader(self.key, leader);
+        }
+        // An announced leader is no reason to wait, because this node may have missed that it stepped down.
+        if are_all_live && !self.is_rolled_back {
+            return RecoveryStep::CompareLogs(voters);
         }
         RecoveryStep::Wait
     }
@@ -165,7 +166,7 @@ impl Cluster {
     /// Lets one suspended replica vote again if that is safe. Returns true if the replica is not suspended
     /// afterwards.
     async fn try_reinstate_voter(&self, expected: ExpectedReplica, leaderless: &LeaderlessSince) -> bool {
-        let key = expected.key;
+        let (key, has_announced_leader) = (expected.key, expected.leader.is_some());
         let since_ms = leaderless.borrow_mut().remove(&key).unwrap_or(self.runtime.now_ms());
         match self.hosts.run_on_host(key, move |host| expected.next_step(host)).await {
             Ok(RecoveryStep::Done) => return true,
@@ -173,6 +174,9 @@ impl Cluster {
             Ok(RecoveryStep::Reinstate) => {}
             Ok(RecoveryStep::CompareLogs(voters)) => {
                 let Some(is_next) = self.is_next_to_vote(key, voters).await else { return false };
+                if !is_next && has_announced_leader {
+                    return false;
+                }
                 // Replicas that disagree about the voters could otherwise wait for each other permanently.
                 if !is_next && self.runtime.now_ms() < since_ms + limits::BETTER_REPLICAS_WAIT_MS {
                     leaderless.borrow_mut().insert(key, since_ms);
