@@ -18,7 +18,7 @@ from ..._explore.messages import HELD_AFTER
 from ..._platform import processes
 from ...cluster import Cluster
 
-# The error prevents that the request is served. The client does not receive it, because its connection closes.
+# The broker does not serve a request that has an error. The client never sees it, because its connection closes.
 _NETWORK_EXCEPTION: Final = 13
 
 

@@ -174,6 +174,7 @@ impl Cluster {
             Ok(RecoveryStep::Reinstate) => {}
             Ok(RecoveryStep::CompareLogs(voters)) => {
                 let Some(is_next) = self.is_next_to_vote(key, voters).await else { return false };
+                // The announced leader may be real, so the timeout below must not reinstate a lagging replica.
                 if !is_next && has_announced_leader {
                     return false;
                 }
