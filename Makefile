@@ -38,21 +38,25 @@ HOST_TARGET = $(shell rustc -vV | sed -n 's/^host: //p')
 # Hides maturin's harmless warning about the package's custom build backend.
 WITHOUT_WARNING := 2> >(grep --line-buffered -v 'build-backend' >&2)
 
-# The demo has its own environment and an unoptimized build, which is quick to make. Tests and benchmarks use neither.
+# The demo has its own small environment. It compiles only the extension module, with the profile of `make test`, which
+# then reuses third-party crates. It does not use clippy, so that a new lint in a newer Rust cannot break a first build.
 DEMO := target/demo-venv
 
 .PHONY: demo
-demo: check-tools $(DEMO)/.ready crates ## produce to a leader, read from a follower, and show which node served the read
-	@echo "building chronik without optimisation, for a first look; this takes about 4 minutes on two cores ..."
-	@$(DEMO)/bin/maturin build --locked --profile demo --interpreter $(DEMO)/bin/python --out target/demo-wheels \
-	  $(WITHOUT_WARNING)
-	@$(DEMO)/bin/python -m pip install --quiet --no-deps --force-reinstall target/demo-wheels/*.whl
+demo: check-tools $(DEMO)/.ready crates ## build without optimization, read from a lagging follower, and prepare an environment for a first test
+	@echo "building chronik without optimization; the first build takes about 4 minutes on two cores ..."
+	@$(CARGO) build --locked --profile test -p chronik-py
+	@$(DEMO)/bin/python packaging/develop.py "$${CARGO_TARGET_DIR:-target}/debug"
 	@$(DEMO)/bin/python -m chronik demo
-	@echo "This build is not optimised, and its times are not those of the package that \`pip install .\` makes."
+	@echo
+	@echo "This build is not optimized. For servers, large suites and measurements, use \`pip install .\` instead."
+	@echo "To run the README's program and tests with this build, activate its environment:"
+	@echo "    source $(DEMO)/bin/activate"
+	@echo "    pytest examples/test_read_your_writes.py"
 
-$(DEMO)/.ready: tests/requirements.txt
+$(DEMO)/.ready: tests/requirements.txt Makefile
 	@$(PYTHON) -m venv $(DEMO)
-	@$(DEMO)/bin/python -m pip install --quiet --constraint $< maturin kafka-python crc32c || $(NO_PACKAGES)
+	@$(DEMO)/bin/python -m pip install --quiet --constraint $< maturin pytest kafka-python crc32c || $(NO_PACKAGES)
 	@touch $@
 
 # With STRICT_SKIPS=1, as in CI, a check fails instead of being skipped when a program that it needs is missing.
@@ -287,7 +291,7 @@ clients: venv ## build the test clients in other languages, for each toolchain t
 # of them would compile the package and pytest's plugins again.
 unexport PYTHONDONTWRITEBYTECODE
 
-PYTEST := $(BIN)/python -m pytest -n $(PYTEST_WORKERS) $(if $(STRICT_SKIPS),--strict-skips)
+PYTEST := $(BIN)/python -m pytest -n $(PYTEST_WORKERS) --dist worksteal $(if $(STRICT_SKIPS),--strict-skips)
 
 .PHONY: test-python
 test-python: ## run the Python tests that are not marked as extended, against the installed package

@@ -58,7 +58,7 @@ jobs:
       - run: make demo
       - run: cargo test --locked -p chronik-log -p chronik-node -p chronik-server -- --include-ignored
       - run: make install
-      - run: .venv/bin/python -m pytest -n 3 tests/api/test_lifecycle.py tests/broker/test_faults.py tests/server/test_processes.py tests/plugin/test_fixtures.py
+      - run: .venv/bin/python -m pytest -n 3 --dist worksteal tests/api/test_lifecycle.py tests/broker/test_faults.py tests/server/test_processes.py tests/plugin/test_fixtures.py
 
   windows:
     name: demo and tests on Windows
@@ -75,4 +75,4 @@ jobs:
       - run: .venv/Scripts/python -m pip install --requirement tests/requirements.txt .
       - run: .venv/Scripts/python -m chronik demo
       - run: cargo test --locked -p chronik-log --test integration open_files
-      - run: .venv/Scripts/python -m pytest -n 3 -m "not extended or extended(slow=True)" examples tests/api tests/cli tests/plugin tests/server tests/windows
+      - run: .venv/Scripts/python -m pytest -n 3 --dist worksteal -m "not extended or extended(slow=True)" examples tests/api tests/cli tests/plugin tests/server tests/windows

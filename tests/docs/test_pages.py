@@ -4,6 +4,7 @@
   If "It prints:" and a `text` block follow, that must be its output.
   `test_frameworks.py` runs the framework examples, and `test_generated.py` checks the fragments in the API reference.
 - `test_other_languages.py` runs the `curl` commands and the `java`, `go` and `js` blocks.
+- The examples run in place, with `examples/pytest.ini` instead of this suite's configuration.
 - Each `toml` block must pass `chronik-server --check` without a warning. If the block configures pytest instead,
   pytest runs with it on free ports.
 - Each command, in a `sh` block or inline, must exist and accept its flags. `chronik-server` commands run with
@@ -21,7 +22,6 @@ import itertools
 import os
 import re
 import shlex
-import shutil
 import subprocess
 import sys
 from collections.abc import Generator, Iterable
@@ -137,9 +137,15 @@ def test_the_tests_on_a_page_pass(page: Path, tmp_path: Path):
     "example", [pytest.param(path, id=path.name, marks=SLOW_EXAMPLES.get(path.name, ())) for path in EXAMPLES]
 )
 def test_an_example_runs(example: Path, tmp_path: Path):
-    # Run a copy outside the repository, as a user would, so that this suite's pytest configuration does not apply.
-    copy = Path(shutil.copy(example, tmp_path))
-    run_python(copy, tmp_path, is_test=example.name.startswith("test_"))
+    run_python(example, tmp_path, is_test=example.name.startswith("test_"))
+
+
+@pytest.mark.parametrize("path", ["examples/test_read_your_writes.py", "test_billing.py::test_total"])
+def test_the_examples_need_no_pytest_plugin_but_chroniks(path: str):
+    folder = ROOT if path.startswith("examples/") else ROOT / "examples"
+    plugins = ["--disable-plugin-autoload", "-p", "chronik.pytest_plugin", "-p", "no:cacheprovider"]
+    result = run([sys.executable, "-m", "pytest", *plugins, "--collect-only", path], folder)
+    assert result.returncode == 0, result.stdout + result.stderr
 
 
 def can_hang(code: str) -> bool:
@@ -226,6 +232,10 @@ def check_script(words: list[str]) -> None:
     assert os.access(ROOT / words[0], os.X_OK), words[0]
 
 
+def check_source(words: list[str]) -> None:
+    assert f"DEMO := {words[1].removesuffix('/bin/activate')}\n" in (ROOT / "Makefile").read_text(), words[1]
+
+
 def check_sudo(words: list[str]) -> None:
     for word in words[2:]:
         assert not word.startswith("packaging/") or (ROOT / word).is_file(), word
@@ -255,6 +265,7 @@ CHECKS = {
     "pip": check_pip,
     "pytest": lambda words: assert_flags_in_help(words[1:], "pytest"),
     "python": lambda words: assert_flags_in_help(words[3:], *words[:3]),
+    "source": check_source,
     "sudo": check_sudo,
 }
 

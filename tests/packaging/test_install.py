@@ -55,7 +55,7 @@ def build_variables(tmp_path: Path) -> Iterator[dict[str, str]]:
 
 
 def check_package(source: str, variables: dict[str, str]) -> str:
-    """Installs `source`, runs the README's examples and the demo with `.ci/check-package`, and returns the output.
+    """Installs `source`, runs the examples and the demo with `.ci/check-package`, and returns the output.
 
     The same script checks every wheel of a release.
     """

@@ -34,7 +34,7 @@ class OutcomeCollector:
 def run_all() -> list[ClientResult]:
     """Runs every scenario of every client."""
     outcomes = OutcomeCollector()
-    pytest.main([str(CLIENTS), "-q", "-n", str(WORKERS)], plugins=[outcomes])
+    pytest.main([str(CLIENTS), "-q", "-n", str(WORKERS), "--dist", "worksteal"], plugins=[outcomes])
     results: dict[tuple[str, str], ClientResult] = {}
     for test, outcome in outcomes.by_test.items():
         file, client_class, function = test.split("::")
