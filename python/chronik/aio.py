@@ -132,6 +132,7 @@ class AsyncNode(AsyncWrapper[Node], SuggestsAttributes):
         """As :attr:`chronik.Node.has_vote`."""
         return self._blocking.has_vote
 
+    client_config = as_coroutine(Node.client_config)
     stop = as_coroutine(Node.stop)
     kill = as_coroutine(Node.kill)
     crash = as_coroutine(Node.crash)

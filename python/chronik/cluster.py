@@ -741,7 +741,14 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
 
     def _node_for(self, info: _chronik.NodeInfo) -> Node:
         """Returns the same object for a node until the cluster is started again."""
-        return self._nodes.get(info) or self._nodes.setdefault(info, Node(self._runtime, info))
+        return self._nodes.get(info) or self._nodes.setdefault(info, Node(self._runtime, info, self.client_config))
+
+    def _replica_id(self, node: Node | int) -> int:
+        """Returns the ID of the node that must serve a read. The child of a fork cannot check that it is running."""
+        id = self._node_id("node", node)
+        if self._runtime.is_in_own_process and not self._node(id).is_running:
+            raise ClusterStateError(f"node {id} is not running, so it cannot serve the read; restart it, or omit node=")
+        return id
 
     def _node_id(self, argument: str, value: Node | int) -> int:
         self._runtime.running_engine()

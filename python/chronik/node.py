@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import warnings
-from typing import TYPE_CHECKING, NamedTuple, get_args
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any, NamedTuple, get_args
 
 from ._cluster import options
 from ._cluster.base import RuntimeHandle
-from ._cluster.option_types import Unsynced
+from ._cluster.option_types import ClientCertificate, ClientLibrary, SaslMechanism, Unsynced
 from ._cluster.runtime import Runtime, require_schema_registry
 from ._cluster.slow_parts import Disk
 from ._common.durations import Duration, duration
@@ -52,9 +53,10 @@ class Node(RuntimeHandle):
         leader.restart()
     """
 
-    def __init__(self, runtime: Runtime, info: NodeInfo) -> None:
+    def __init__(self, runtime: Runtime, info: NodeInfo, cluster_config: Callable[..., dict[str, Any]]) -> None:
         """For internal use; get nodes from the cluster."""
         self._runtime = runtime
+        self._cluster_config = cluster_config
         self._id = info.id
         self._rack = info.rack
         self._host = info.host
@@ -112,6 +114,38 @@ class Node(RuntimeHandle):
         """Whether the node is running and counts toward quorums. False from :meth:`wipe` until :meth:`readmit`."""
         engine = self._runtime.engine
         return engine is not None and engine.node(self._id).has_vote
+
+    def client_config(
+        self,
+        user: str | None = None,
+        client: ClientLibrary | None = None,
+        *,
+        mechanism: SaslMechanism = "SCRAM-SHA-256",
+        certificate: ClientCertificate = "valid",
+        token: str | None = None,
+        check_revocation: bool = False,
+    ) -> dict[str, Any]:
+        """Builds the settings with which a client connects to :attr:`pinned_bootstrap_servers`.
+
+        Args:
+            user: The user to authenticate as. All arguments are those of :meth:`Cluster.client_config`.
+            client: The library whose setting names to use. The default is ``"confluent-kafka"``.
+            mechanism: The SASL mechanism.
+            certificate: The kind of client certificate.
+            token: A fixed token for ``mechanism="OAUTHBEARER"``.
+            check_revocation: Whether the client rejects a revoked certificate.
+
+        Returns:
+            The result of :meth:`Cluster.client_config`, with the pinned address as the only bootstrap server.
+
+        Example:
+            consumer = KafkaConsumer("orders", **cluster.followers("orders")[0].client_config(client="kafka-python"))
+        """
+        settings = self._cluster_config(
+            user, client, mechanism=mechanism, certificate=certificate, token=token, check_revocation=check_revocation
+        )
+        name = "bootstrap.servers" if "bootstrap.servers" in settings else "bootstrap_servers"
+        return settings | {name: self.pinned_bootstrap_servers}
 
     def stop(self) -> None:
         """Shuts the node down in an orderly way, as ``chronik-server`` does on SIGTERM.

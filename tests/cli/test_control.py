@@ -86,6 +86,17 @@ def test_records_round_trip_as_text_bytes_and_schemas(cluster, control):
     assert control("end_offsets", topic="orders") == {"0": 3}
 
 
+def test_records_are_read_at_a_chosen_node(cluster, control):
+    follower, written = cluster.followers("orders")[0], control("produce", topic="orders", value="a")
+    for method in ("records", "wait_for_records"):
+        assert control(method, topic="orders", node=follower.id, partition=0) == [written]
+    assert control("end_offsets", topic="orders", node=follower.id) == {"0": 1}
+    settings = control(f"nodes/{follower.id}/client_config", client="java")
+    assert settings["bootstrap.servers"] == follower.pinned_bootstrap_servers
+    follower.kill()
+    assert control.post("records", json.dumps({"topic": "orders", "node": follower.id}).encode())[0] == 409
+
+
 def test_committed_offsets_are_nested_by_topic(cluster, control):
     with KafkaConsumer(bootstrap_servers=cluster.bootstrap_servers, group_id="billing") as consumer:
         consumer.assign([TopicPartition("orders", 0)])

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Literal
 
 from .._common.durations import Duration
 from .._waiting.asynchronous import AsyncWrapper, as_coroutine, on_thread
+from ..node import Node
 from ..record import Record
 from ..schema import SchemaLike
-from .records import Records, V, create_record_wait
+from .records import Records, V, create_record_wait, select_records
 from .serialization import Data
 
 if TYPE_CHECKING:
@@ -21,9 +22,7 @@ class AsyncRecords(AsyncWrapper["Cluster"]):
 
     produce = as_coroutine(Records.produce)
     load = as_coroutine(Records.load)
-    records = as_coroutine(Records.records)
     topics = as_coroutine(Records.topics)
-    end_offsets = as_coroutine(Records.end_offsets)
     committed = as_coroutine(Records.committed)
     lag = as_coroutine(Records.lag)
 
@@ -41,11 +40,42 @@ class AsyncRecords(AsyncWrapper["Cluster"]):
             lambda: self._blocking.produce_many(topic, values, key=key, schema=schema, key_schema=key_schema)
         )
 
+    async def records(
+        self,
+        topic: str,
+        *,
+        partition: int | None = None,
+        where: Callable[[Record], object] | None = None,
+        node: AsyncWrapper[Node] | int | None = None,
+        isolation: Literal["read_committed", "read_uncommitted"] = "read_committed",
+        missing_ok: bool = False,
+    ) -> list[Record]:
+        """As :meth:`chronik.Cluster.records`. ``where`` is a plain function, and runs on another thread."""
+        read, replica = self._blocking.records, _unwrap(node)
+        return await on_thread(
+            read, topic, partition=partition, where=where, node=replica, isolation=isolation, missing_ok=missing_ok
+        )
+
+    async def end_offsets(
+        self, topic: str, *, partition: int | None = None, node: AsyncWrapper[Node] | int | None = None
+    ) -> dict[int, int]:
+        """As :meth:`chronik.Cluster.end_offsets`."""
+        return await on_thread(self._blocking.end_offsets, topic, partition=partition, node=_unwrap(node))
+
     async def wait_for_records(
-        self, topic: str, count: int = 1, *, where: Callable[[Record], object] | None = None, timeout: Duration = 10
+        self,
+        topic: str,
+        count: int = 1,
+        *,
+        partition: int | None = None,
+        where: Callable[[Record], object] | None = None,
+        node: AsyncWrapper[Node] | int | None = None,
+        isolation: Literal["read_committed", "read_uncommitted"] = "read_committed",
+        timeout: Duration = 10,
     ) -> list[Record]:
         """As :meth:`chronik.Cluster.wait_for_records`. ``where`` is a plain function, and runs on another thread."""
-        wait = create_record_wait(self._blocking, topic, count, where, timeout)
+        selection = select_records(self._blocking, topic, partition, where, _unwrap(node), isolation)
+        wait = create_record_wait(self._blocking, selection, count, timeout)
         try:
             while (records := await on_thread(wait.step)) is None:
                 pass
@@ -53,3 +83,7 @@ class AsyncRecords(AsyncWrapper["Cluster"]):
         finally:
             # Closes on another thread, because `close` blocks while a cancelled step is still using the connections.
             await on_thread(wait.close)
+
+
+def _unwrap(node: AsyncWrapper[Node] | int | None) -> Node | int | None:
+    return node._blocking if isinstance(node, AsyncWrapper) else node  # noqa: SLF001

@@ -1,4 +1,4 @@
-"""Waits for records. Between reads, a long-polling Fetch waits at each leader, so new records are seen immediately."""
+"""Waits for records. Between reads, a long-polling Fetch waits at each node, so new records are seen immediately."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import inspect
 import threading
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Final
+from typing import Final, NamedTuple
 
 from .._common import clock
 from .._common.suggestions import nearest
@@ -15,6 +15,7 @@ from .._kafka.client.brokers import Brokers
 from .._kafka.client.checkpoint import Checkpoint
 from .._kafka.client.reader import TopicReader
 from .._kafka.client.retry import is_retriable
+from .._kafka.protocol.messages import READ_COMMITTED
 from .._waiting.blocking import is_met
 from .._waiting.event_loops import describe_blocked_loop
 from .._waiting.predicates import RequireAwait
@@ -26,6 +27,27 @@ from .misleading_results import RETENTION_REMEDY
 # The maximum wait time of one Fetch. New partitions are discovered only between fetches.
 _LONG_POLL_SECONDS: Final = 0.5
 _TOPICS_SHOWN_MAX: Final = 10
+
+
+class Selection(NamedTuple):
+    """The validated arguments that ``records`` and ``wait_for_records`` share."""
+
+    topic: str
+    partition: int | None
+    where: Callable[[Record], object] | None
+    node: int | None
+    isolation: int
+
+    def reader(self, brokers: Brokers, checkpoint: Checkpoint | None) -> TopicReader:
+        """Returns a reader for the selected partitions. It does not apply ``where``."""
+        return TopicReader(brokers, self.topic, self.isolation, self.partition, checkpoint=checkpoint, node=self.node)
+
+    def matching(self, records: list[Record]) -> list[Record]:
+        """Returns the records that ``where`` accepts."""
+        if self.where is None:
+            return records
+        with RequireAwait("pass a function that is not async as where="):
+            return [record for record in records if _matches_predicate(self.where, record)]
 
 
 @dataclass
@@ -43,19 +65,18 @@ class RecordWait:
     def __init__(
         self,
         brokers: Brokers,
-        topic: str,
+        selection: Selection,
         count: int,
-        where: Callable[[Record], object] | None,
         timeout: float,
         decode: DecodeFunction | None = None,
         checkpoint: Checkpoint | None = None,
     ) -> None:
         """Takes ownership of ``brokers``. The timeout starts now."""
-        self._brokers, self._topic, self._count, self._where, self._timeout = brokers, topic, count, where, timeout
-        self._decode = decode
+        self._brokers, self._selection, self._count, self._timeout = brokers, selection, count, timeout
+        self._topic, self._decode = selection.topic, decode
         self._deadline = clock.wait_time() + timeout
         self._checkpoint = checkpoint
-        self._reader = TopicReader(brokers, topic, checkpoint=checkpoint)
+        self._reader = selection.reader(brokers, checkpoint)
         self._filtered: dict[int, _FilteredPartition] = {}
         self._lock = threading.Lock()
 
@@ -66,8 +87,7 @@ class RecordWait:
         """
         with self._lock:
             failure = _catch_transient_error(self._reader.read)
-            with RequireAwait("pass a function that is not async as where="):
-                self._filter_new_records()
+            self._filter_new_records()
             if failure is None and sum(len(filtered.matches) for filtered in self._filtered.values()) >= self._count:
                 return self._matches()
             remaining = self._deadline - clock.wait_time()
@@ -91,10 +111,7 @@ class RecordWait:
             filtered = known.get(partition)
             if filtered is None or filtered.records is not records:
                 filtered = _FilteredPartition(records)
-            new = enable_decoding(records[filtered.seen :], self._decode)
-            filtered.matches += (
-                new if self._where is None else [record for record in new if _matches_predicate(self._where, record)]
-            )
+            filtered.matches += self._selection.matching(enable_decoding(records[filtered.seen :], self._decode))
             filtered.seen = len(records)
             self._filtered[partition] = filtered
 
@@ -103,10 +120,13 @@ class RecordWait:
 
     def _describe_timeout(self, failure: ChronikError | None) -> str:
         records = self._reader.all_records()
-        expected = summaries.format_count(self._count, "record" if self._where is None else "matching record")
-        found = f"{len(records):,} arrived" + ("" if self._where is None else f", {len(self._matches()):,} matched")
+        _, partition, where, node, _ = self._selection
+        source = f"topic {self._topic!r}" if partition is None else f"partition {partition} of topic {self._topic!r}"
+        source += "" if node is None else f" at node {node}"
+        expected = summaries.format_count(self._count, "record" if where is None else "matching record")
+        found = f"{len(records):,} arrived" + ("" if where is None else f", {len(self._matches()):,} matched")
         found += "" if self._checkpoint is None else " since the scope began"
-        lines = [f"timed out after {self._timeout:g} s waiting for {expected} in topic {self._topic!r}; {found}"]
+        lines = [f"timed out after {self._timeout:g} s waiting for {expected} in {source}; {found}"]
         lines += [f"  {line}" for line in summaries.format_last_records(records)]
         failure = failure or _catch_transient_error(lambda: lines.extend(self._describe_topics()))
         if failure is not None:
@@ -121,7 +141,7 @@ class RecordWait:
         if self._topic not in topics:
             similar = nearest(self._topic, topics)
             lines.append(f"topic {self._topic!r} does not exist" + (f"; did you mean {similar!r}?" if similar else ""))
-        elif self._reader.has_open_transaction:
+        elif self._reader.has_open_transaction and self._selection.isolation == READ_COMMITTED:
             lines.append("an open transaction hides the records after its first one until it commits or aborts")
         if deleted := self._reader.deleted_count:
             count = summaries.format_count(deleted, "earlier record")

@@ -13,13 +13,12 @@ from typing import TYPE_CHECKING, Any, Final, Literal, TypeVar
 from .._common.durations import Duration, duration
 from .._common.false_passes import warn_of_false_pass
 from .._common.suggestions import did_you_mean
-from .._kafka.client.brokers import Brokers
+from .._kafka.client.brokers import Brokers, select_partitions
 from .._kafka.client.checkpoint import Checkpoint
 from .._kafka.client.coordinator import GroupState, read_group
 from .._kafka.client.offsets import list_offsets
 from .._kafka.client.producer import NewRecord
 from .._kafka.client.progress import read_progress, topics_of
-from .._kafka.client.reader import TopicReader
 from .._kafka.client.writer import TopicWriter
 from .._kafka.exceptions import RetryTimeoutError
 from .._kafka.protocol.messages import LATEST, READ_COMMITTED, READ_UNCOMMITTED
@@ -27,12 +26,13 @@ from .._schemas.decoding import Decoder
 from .._schemas.encoding import EncodedColumn
 from .._schemas.registry import Registry
 from ..errors import ClusterStateError, ClusterTimeoutError, InvalidTypeError, InvalidValueError, NotFoundError
+from ..node import Node
 from ..record import DecodeFunction, Record, enable_decoding
 from ..schema import SchemaLike
 from . import misleading_results, options, serialization, summaries
 from .internal_client import CALL_SECONDS, WAIT_RESPONSE_SECONDS
 from .lasting_faults import LastingFaults
-from .record_waits import RecordWait
+from .record_waits import RecordWait, Selection
 from .scope import Scopes, open_scope
 from .scoped_faults import ScopedFaults
 from .serialization import Data, Headers
@@ -70,6 +70,8 @@ class Records:
         def _broker_time_ms(self) -> int: ...
 
         def _registry(self) -> Registry | None: ...
+
+        def _replica_id(self, node: Node | int) -> int: ...
 
     def scope(self) -> AbstractContextManager[Self]:
         """Returns a context manager for a view of the cluster, for one test of an application that keeps running.
@@ -287,6 +289,8 @@ class Records:
         topic: str,
         *,
         partition: int | None = None,
+        where: Callable[[Record], object] | None = None,
+        node: Node | int | None = None,
         isolation: Literal["read_committed", "read_uncommitted"] = "read_committed",
         missing_ok: bool = False,
     ) -> list[Record]:
@@ -299,6 +303,10 @@ class Records:
         Args:
             topic: The topic. It is never created.
             partition: The only partition to read. The default is all.
+            where: A function that returns whether to include a record.
+            node: The node, or its ID, whose own replicas serve the read. The default is the leaders. The call returns
+                what a consumer at that node receives before its first empty fetch, and never reads from another node.
+                With ``chronik.read.consistency=local``, the result can therefore be stale.
             isolation: ``"read_committed"`` omits aborted transactions and stops at the first open one, as a consumer
                 does. ``"read_uncommitted"`` includes both. Transaction markers are never returned.
             missing_ok: Whether to return ``[]`` for a topic that does not exist.
@@ -307,16 +315,19 @@ class Records:
             The records, ordered by partition and offset.
 
         Raises:
-            NotFoundError: The partition does not exist, or the topic does not exist and ``missing_ok`` is false.
+            NotFoundError: The partition does not exist, the topic does not exist and ``missing_ok`` is false, or
+                ``node`` has no replica of a requested partition. The message then names the nodes that have one.
+            ClusterStateError: ``node`` is not running.
+            ClusterTimeoutError: ``node`` could not confirm the read, for example because it is cut off.
 
         Example:
             assert [record.json() for record in cluster.records("orders")] == [{"id": 1}]
+            assert len(cluster.records("orders", node=cluster.followers("orders")[0])) == 1
         """
-        options.text("topic", topic)
-        level = _ISOLATION_LEVELS[options.choice("isolation", isolation, tuple(_ISOLATION_LEVELS))]
+        selection = select_records(self, topic, partition, where, node, isolation)
         options.flag("missing_ok", missing_ok)
-        with self._open_client() as brokers:
-            reader = TopicReader(brokers, topic, level, _validate_partition(partition), checkpoint=self._checkpoint)
+        with self._open_client(selection.node) as brokers:
+            reader = selection.reader(brokers, self._checkpoint)
             exists = brokers.retry(reader.read)
             if not (exists or missing_ok):
                 raise brokers.unknown_topic_error(topic, "create it with create_topic(), or pass missing_ok=True")
@@ -326,14 +337,17 @@ class Records:
             misleading_results.warn_of_withheld_records(reader, topic)
             if reader.deleted_count and not records and (advanced_ms := self._advanced_ms()):
                 misleading_results.warn_of_early_deletion(brokers, topic, advanced_ms)
-            return enable_decoding(records, _decode_function(self._registry(), topic))
+        return selection.matching(enable_decoding(records, _decode_function(self._registry(), topic)))
 
     def wait_for_records(
         self,
         topic: str,
         count: int = 1,
         *,
+        partition: int | None = None,
         where: Callable[[Record], object] | None = None,
+        node: Node | int | None = None,
+        isolation: Literal["read_committed", "read_uncommitted"] = "read_committed",
         timeout: Duration = 10,
     ) -> list[Record]:
         """Waits until a topic holds at least ``count`` matching records, and returns as soon as they are committed.
@@ -341,21 +355,26 @@ class Records:
         Args:
             topic: The topic. It need not exist yet, and is never created.
             count: How many records to wait for, including those written before the call.
+            partition: The only partition whose records count. The default is all.
             where: A function that returns whether a record counts. It is called once per record.
+            node: The node, or its ID, whose own replicas serve the reads, as in :meth:`records`.
+            isolation: The isolation level, as in :meth:`records`.
             timeout: How long to wait, in seconds or as a ``timedelta``.
 
         Returns:
-            All matching records, possibly more than ``count``, ordered by partition and offset. As with
-            :meth:`records`, the isolation level is ``read_committed``.
+            All matching records, possibly more than ``count``, ordered by partition and offset.
 
         Raises:
             ClusterTimeoutError: Too few records arrived. The message shows the last ones, and which other topics have
                 records. This is a ``TimeoutError``.
+            NotFoundError: The topic exists without the partition, or ``node`` has no replica of a requested partition.
+            ClusterStateError: ``node`` is not running when the wait begins.
 
         Example:
             (bill,) = cluster.wait_for_records("bills", where=lambda bill: bill.key == b"alice")
         """
-        with contextlib.closing(create_record_wait(self, topic, count, where, timeout)) as wait:
+        selection = select_records(self, topic, partition, where, node, isolation)
+        with contextlib.closing(create_record_wait(self, selection, count, timeout)) as wait:
             while (records := wait.step()) is None:
                 pass
             return records
@@ -372,24 +391,32 @@ class Records:
         with self._open_client() as brokers:
             return brokers.topic_names()
 
-    def end_offsets(self, topic: str) -> dict[int, int]:
+    def end_offsets(
+        self, topic: str, *, partition: int | None = None, node: Node | int | None = None
+    ) -> dict[int, int]:
         """Returns the high watermark of each partition: the offset after its last committed record.
 
         Args:
             topic: The topic.
+            partition: The only partition to look up. The default is all.
+            node: The node, or its ID, whose own replicas serve the lookup. The default is the leaders. Unlike a read,
+                the lookup passes the read gate with every ``chronik.read.consistency``.
 
         Returns:
             The end offsets by partition. Transaction markers and aborted records have offsets too.
 
         Raises:
-            NotFoundError: The topic does not exist.
+            NotFoundError: The topic or the partition does not exist, or ``node`` has no replica of a requested
+                partition.
+            ClusterStateError: ``node`` is not running.
 
         Example:
             assert cluster.end_offsets("orders") == {0: 2, 1: 0, 2: 1}
         """
-        options.text("topic", topic)
-        with self._open_client() as brokers:
-            ends = list_offsets(brokers, [(topic, number) for number in brokers.partitions(topic)], LATEST)
+        selection = select_records(self, topic, partition, None, node, "read_uncommitted")
+        with self._open_client(selection.node) as brokers:
+            numbers = select_partitions(topic, brokers.partitions(topic), selection.partition, selection.node)
+            ends = list_offsets(brokers, [(topic, number) for number in numbers], LATEST, node=selection.node)
         return {number: end for (_, number), end in sorted(ends.items())}
 
     def committed(self, group: str) -> dict[tuple[str, int], int]:
@@ -477,12 +504,13 @@ class Records:
         return EncodedColumn(registry, schema, subject, argument, items).framed
 
     @contextlib.contextmanager
-    def _open_client(self) -> Iterator[Brokers]:
+    def _open_client(self, node: int | None = None) -> Iterator[Brokers]:
         brokers = self._connect(CALL_SECONDS)
         try:
             yield brokers
         except RetryTimeoutError as error:
-            raise ClusterTimeoutError(str(error)) from None
+            remedy = "" if node is None else f", and that node {node} is neither frozen nor cut off from the leader"
+            raise ClusterTimeoutError(f"{error}{remedy}") from None
         finally:
             brokers.close()
 
@@ -507,22 +535,30 @@ class Records:
         """Called before a write that may auto-create the topic."""
 
 
-def create_record_wait(
+def select_records(
     cluster: Records,
     topic: str,
-    count: int,
+    partition: int | None,
     where: Callable[[Record], object] | None,
-    timeout: Duration,
-) -> RecordWait:
-    """Validates the arguments of ``wait_for_records`` and starts the wait."""
+    node: Node | int | None,
+    isolation: str,
+) -> Selection:
+    """Validates the arguments that ``records`` and ``wait_for_records`` share."""
     options.text("topic", topic)
-    options.integer("count", count, 1, _INT32_MAX)
+    level = _ISOLATION_LEVELS[options.choice("isolation", isolation, tuple(_ISOLATION_LEVELS))]
     if where is not None and not callable(where):
         raise InvalidTypeError(f"where={where!r} is not callable; expected a function that takes a Record")
+    id = None if node is None else cluster._replica_id(node)  # noqa: SLF001
+    return Selection(topic, _validate_partition(partition), where, id, level)
+
+
+def create_record_wait(cluster: Records, selection: Selection, count: int, timeout: Duration) -> RecordWait:
+    """Validates the other arguments of ``wait_for_records`` and starts the wait."""
+    options.integer("count", count, 1, _INT32_MAX)
     seconds = duration("timeout", timeout, 0.0, options.TIMEOUT_SECONDS_MAX)
-    decode = _decode_function(cluster._registry(), topic)  # noqa: SLF001
+    decode = _decode_function(cluster._registry(), selection.topic)  # noqa: SLF001
     brokers = connect_function(cluster)(WAIT_RESPONSE_SECONDS)
-    return RecordWait(brokers, topic, count, where, seconds, decode, cluster._checkpoint)  # noqa: SLF001
+    return RecordWait(brokers, selection, count, seconds, decode, cluster._checkpoint)  # noqa: SLF001
 
 
 def connect_function(cluster: Records) -> Callable[[float], Brokers]:

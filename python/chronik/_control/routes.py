@@ -146,6 +146,7 @@ ROUTES: Final = {
         Route(Node, "rack", "text"),
         Route(Node, "bootstrap_servers", "text"),
         Route(Node, "pinned_bootstrap_servers", "text"),
+        Route(Node, "client_config", "settings by name"),
         Route(Node, "schema_registry_url", "text"),
         Route(Node, "stats", "counters by name"),
         Route(Node, "logs", "log lines"),

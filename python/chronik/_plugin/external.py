@@ -28,9 +28,11 @@ def _skip_unsupported(kind: type, name: str) -> NoReturn:
     """Skips the current test if ``name`` is a public attribute of ``kind``, and otherwise raises AttributeError."""
     if name.startswith("_") or not hasattr(kind, name):
         raise AttributeError(name)
-    pytest.skip(
-        f"{kind.__name__}.{name} needs chronik's in-process cluster; --chronik-bootstrap points at a foreign one"
-    )
+    _skip(f"{kind.__name__}.{name}")
+
+
+def _skip(feature: str) -> NoReturn:
+    pytest.skip(f"{feature} needs chronik's in-process cluster; --chronik-bootstrap points at a foreign one")
 
 
 class ExternalNode:
@@ -154,6 +156,9 @@ class ExternalCluster(Records):
 
     def _registry(self) -> Registry:
         return Registry(lambda *_: _skip_unsupported(Cluster, "schema_registry_url"), 0)
+
+    def _replica_id(self, node: Node | int) -> int:
+        _skip("node=")
 
     def _broker_time_ms(self) -> int:
         return int(clock.unix_time() * 1000)

@@ -89,7 +89,7 @@ TASKS = {
         "Observe": "stats logs mark timeline",
     },
     "Node": {
-        "Connect": "id rack host port bootstrap_servers pinned_bootstrap_servers schema_registry_url",
+        "Connect": "id rack host port bootstrap_servers pinned_bootstrap_servers client_config schema_registry_url",
         "Inject faults": "stop kill crash restart freeze thaw slow_disk stall_disk wipe readmit",
         "Observe": "is_running has_vote stats logs",
     },

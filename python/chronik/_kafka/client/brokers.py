@@ -180,6 +180,10 @@ class Brokers:
         (found,) = self.metadata([topic], create=create)["topics"]
         return found if _topic_exists(found) else None
 
+    def known_partition_count(self, topic: str) -> int:
+        """Returns the number of partitions if it is known without a request, and otherwise 0. It may be stale."""
+        return 0
+
     def leaders(self, topics: Iterable[str] | None = None) -> dict[tuple[str, int], int]:
         """Returns the leader of each partition, or -1, for those of the topics that exist. Makes a single attempt.
 
@@ -253,6 +257,22 @@ def _topic_exists(topic: FieldDict) -> bool:
     remedy = _TOPIC_NAME_RULE if error == "INVALID_TOPIC_EXCEPTION" else None
     raise_for_error(topic["error_code"], f"looking up topic {topic['name']!r}", remedy)
     return True
+
+
+def select_partitions(
+    topic: str, partitions: Mapping[int, FieldDict], partition: int | None, node: int | None
+) -> list[int]:
+    """Returns ``partition``, or else all partitions. Raises NotFoundError if one is missing, or is not on ``node``."""
+    selected = sorted(partitions) if partition is None else [partition]
+    require_partitions(topic, selected, len(partitions))
+    hosted = [id for id in sorted(partitions) if node is None or node in partitions[id]["replica_nodes"]]
+    if missing := sorted(set(selected).difference(hosted)):
+        replicas = sorted(partitions[missing[0]]["replica_nodes"])
+        alternative = f", or pass one of the partitions {hosted} as partition=" if hosted else ""
+        raise NotFoundError(
+            f"node {node} has no replica of {topic}/{missing[0]}; read it at one of the nodes {replicas}{alternative}"
+        )
+    return selected
 
 
 def require_partitions(topic: str, requested: Iterable[int], count: int) -> None:

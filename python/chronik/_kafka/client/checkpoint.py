@@ -47,6 +47,10 @@ class Checkpoint:
         found = self._topics.get(name)
         return found if found is not None and found.topic_id == topic_id else TopicCheckpoint(topic_id)
 
+    def topic_id(self, name: str) -> str | None:
+        """Returns the id that a topic had at the checkpoint, or None if it did not exist."""
+        return self._topics[name].topic_id if name in self._topics else None
+
     def offsets(self) -> Offsets:
         """Returns the last stable offset of each partition."""
         return {(name, number): at for name, topic in self._topics.items() for number, at in topic.starts.items()}

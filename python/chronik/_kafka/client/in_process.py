@@ -41,6 +41,10 @@ class InProcessBrokers(Brokers):
             return super().partitions_to_write(topic)
         return {partition_id: {"leader_id": leader} for partition_id, leader in enumerate(leaders)}
 
+    def known_partition_count(self, topic: str) -> int:
+        """Takes the number from the nodes' state."""
+        return len(self._engine.known_leaders(topic) or ())
+
     def address(self, node: int) -> str:
         """Returns the node ID as text, without consulting the metadata."""
         return super().address(node) if node < 0 else str(node)

@@ -36,23 +36,31 @@ def group_by_topic(entries: Iterable[tuple[TopicPartition, FieldDict]], name: st
 
 
 def list_offsets(
-    brokers: Brokers, partitions: Collection[TopicPartition], timestamp: int, isolation: int = 0
+    brokers: Brokers,
+    partitions: Collection[TopicPartition],
+    timestamp: int,
+    isolation: int = 0,
+    node: int | None = None,
 ) -> Offsets:
-    """Returns the offset of each partition for a timestamp, ``EARLIEST`` or ``LATEST``.
+    """Returns the offset of each partition for a timestamp, ``EARLIEST`` or ``LATEST``, at ``node`` or at the leaders.
 
     The offset is -1 if the partition has no record at or after the timestamp.
     """
     found: Offsets = {}
-    brokers.retry(lambda: _query_leaders(brokers, partitions, timestamp, isolation, found))
+    brokers.retry(lambda: _query_leaders(brokers, partitions, timestamp, isolation, found, node))
     return found
 
 
 def try_list_offsets(
-    brokers: Brokers, partitions: Collection[TopicPartition], timestamp: int, isolation: int = 0
+    brokers: Brokers,
+    partitions: Collection[TopicPartition],
+    timestamp: int,
+    isolation: int = 0,
+    node: int | None = None,
 ) -> Offsets:
     """Like ``list_offsets``, but makes a single attempt."""
     found: Offsets = {}
-    _query_leaders(brokers, partitions, timestamp, isolation, found)
+    _query_leaders(brokers, partitions, timestamp, isolation, found, node)
     return found
 
 
@@ -80,18 +88,27 @@ def resolve_position(
 
 
 def _query_leaders(
-    brokers: Brokers, partitions: Collection[TopicPartition], timestamp: int, isolation: int, found: Offsets
+    brokers: Brokers,
+    partitions: Collection[TopicPartition],
+    timestamp: int,
+    isolation: int,
+    found: Offsets,
+    node: int | None = None,
 ) -> None:
-    """Queries the leaders for the offsets that ``found`` lacks, and adds them. Raises if any is still missing."""
+    """Queries the leaders, or only ``node``, for the offsets that ``found`` lacks, and adds them.
+
+    Raises if any is still missing.
+    """
     missing = set(partitions) - found.keys()
+    described = brokers.metadata({topic for topic, _ in missing})["topics"] if node is None else ()
     leaders = {
         (topic["name"], partition["partition_index"]): partition["leader_id"]
-        for topic in brokers.metadata({topic for topic, _ in missing})["topics"]
+        for topic in described
         for partition in topic["partitions"]
     }
     by_leader: dict[int, list[TopicPartition]] = {}
     for key in missing:
-        by_leader.setdefault(leaders.get(key, -1), []).append(key)
+        by_leader.setdefault(leaders.get(key, -1) if node is None else node, []).append(key)
     failure: ChronikError | None = None
     for leader, keys in by_leader.items():
         if leader < 0:

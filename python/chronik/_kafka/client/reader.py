@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+import contextlib
+import itertools
+from collections.abc import Iterable, Iterator, Mapping
 
 from ...errors import AddressError, ChronikError, ClusterTimeoutError
 from ...record import Record
 from .. import limits
 from ..protocol.messages import EARLIEST, LATEST, READ_COMMITTED, FieldDict
-from .brokers import Brokers, require_partitions
+from .brokers import Brokers, select_partitions
 from .checkpoint import Checkpoint
 from .fetcher import NO_END, Cursor, Fetcher
 from .offsets import try_list_offsets
@@ -16,7 +18,7 @@ from .transactions import committed_ranges
 
 
 class TopicReader(Fetcher):
-    """Collects the records of a topic from its leaders. Each ``read`` continues where the previous one stopped."""
+    """Collects the records of a topic from its leaders or from one node. Each ``read`` continues the previous one."""
 
     def __init__(
         self,
@@ -26,17 +28,21 @@ class TopicReader(Fetcher):
         partition: int | None = None,
         starts: Mapping[int, int] | None = None,
         checkpoint: Checkpoint | None = None,
+        node: int | None = None,
     ) -> None:
         """Reads all partitions or only ``partition``, from the offsets in ``starts`` or from the beginning.
 
-        Records that were committed before ``checkpoint`` are left out.
+        Records that were committed before ``checkpoint`` are left out. With ``node``, only that node is read.
         """
         super().__init__(brokers, topic, isolation)
         self._checkpoint = checkpoint or Checkpoint()
-        self._partition = partition
+        self._partition, self._node = partition, node
         self._topic_id: str | None = None
-        self._leaders: dict[int, list[int]] = {}
+        # The partitions that are read at each node.
+        self._sources: dict[int, list[int]] = {}
         self._ends: dict[int, int] = {}
+        # The partitions whose end was reported by a Fetch that was not at that end.
+        self._unconfirmed: set[int] = set()
         self.cursors = {partition_id: Cursor(start, 0) for partition_id, start in (starts or {}).items()}
         # The records read so far, by partition. A list only grows; if the log is truncated or the topic recreated, a
         # new list replaces it.
@@ -56,7 +62,7 @@ class TopicReader(Fetcher):
         count = 0
         excluded = self._checkpoint.of_topic(self._topic, self._topic_id or "").excluded
         for number, unstable in self._unstable.items() if self._isolation == READ_COMMITTED else ():
-            ranges = committed_ranges(self._brokers, self._leader(number), (self._topic, number), unstable)
+            ranges = committed_ranges(self._brokers, self._source(number), (self._topic, number), unstable)
             count += sum(len(offsets) for offsets in ranges if offsets.start not in excluded.get(number, ()))
         return count
 
@@ -66,97 +72,132 @@ class TopicReader(Fetcher):
 
     def read(self) -> bool:
         """Reads to the current end of each partition, without retrying. Returns False if the topic does not exist."""
+        already_read = self._read_before_metadata()
         topic = self._brokers.find_topic(self._topic)
         topic_id = None if topic is None else topic.get("topic_id", "")
-        if self._topic_id not in (None, topic_id):
+        if topic is None or self._topic_id not in (None, topic_id):
             self.cursors, self.records, self.deleted_count = {}, {}, 0
-        self._topic_id, self._leaders, self._unstable = topic_id, {}, {}
+            self._sources, self._unstable, already_read = {}, {}, []
+        self._topic_id = topic_id
         if topic is None:
             return False
-        if self._partition is not None:
-            require_partitions(self._topic, [self._partition], len(topic["partitions"]))
         self.partitions = {partition["partition_index"]: partition for partition in topic["partitions"]}
-        # A partition can disappear when a snapshot is restored, so the last read's ends no longer apply.
-        for cursor in self.cursors.values():
-            cursor.end = 0
-        earlier = self._checkpoint.of_topic(self._topic, topic_id or "")
-        for partition_id in self.partitions if self._partition is None else [self._partition]:
-            if (leader := self._leader(partition_id)) < 0:
-                raise AddressError(f"{self._topic}/{partition_id} has no leader")
-            self._leaders.setdefault(leader, []).append(partition_id)
-            # Every partition is fetched at least once, to detect a truncation or an open transaction.
-            self.cursors.setdefault(partition_id, Cursor(earlier.starts.get(partition_id, 0), 0)).end = NO_END
-        self._ends = self._list_end_offsets()
-        while not self.is_done():
-            for batch in self.poll():
-                records = batch.records
-                if excluded := earlier.excluded.get(batch.partition):
-                    records = [record for record in records if record.offset not in excluded]
-                self._keep(batch.partition, records)
+        selected = select_partitions(self._topic, self.partitions, self._partition, self._node)
+        if selected != already_read:
+            self._read_partitions(selected)
         return True
 
     def wait_for_more(self, seconds: float) -> None:
-        """Long-polls the leaders, and returns when the last ``read`` may be out of date, or after ``seconds``."""
-        if not self._leaders:
+        """Long-polls the nodes, and returns when the last ``read`` may be out of date, or after ``seconds``."""
+        if not self._sources:
             self._brokers.wait_for_topic(self._topic, seconds)
             return
         # The responses are discarded, so the size limit is 1 byte. The broker then returns at most one batch.
         fetches = {
-            leader: self._request(partitions, 1, round(seconds * 1000)) for leader, partitions in self._leaders.items()
+            node: self._request(partitions, 1, round(seconds * 1000)) for node, partitions in self._sources.items()
         }
         self._brokers.wait_for_any("Fetch", fetches, seconds + limits.BEST_EFFORT_SECONDS)
 
     def _keep(self, partition_id: int, records: list[Record]) -> None:
         self.records.setdefault(partition_id, []).extend(records)
 
-    def _list_end_offsets(self) -> dict[int, int]:
-        """Returns the end offsets from ListOffsets, or an empty dict if those in Fetch responses can be trusted.
+    def _source(self, partition_id: int) -> int:
+        return self._leader(partition_id) if self._node is None else self._node
 
-        A new leader of Apache Kafka may report an old high watermark in a Fetch, but not in ListOffsets (KIP-207).
+    def _read_before_metadata(self) -> list[int]:
+        """Tries to read the chosen node before the first Metadata request, and returns the partitions that it has read.
+
+        Metadata requests pass the read gate. That can take long enough for a follower to catch up, which would hide the
+        stale reads that a weaker consistency allows. ``read`` repeats the read if the metadata turns out to differ.
         """
-        if self._brokers.is_linearizable:
-            return {}
-        requested = [
-            (self._topic, partition_id) for partitions in self._leaders.values() for partition_id in partitions
-        ]
-        ends = try_list_offsets(self._brokers, requested, LATEST, self._isolation)
+        if self._node is not None and self._topic_id is None:
+            count = self._brokers.known_partition_count(self._topic)
+            selected = [id for id in range(count) if self._partition in (None, id)]
+            self._topic_id = self._checkpoint.topic_id(self._topic)
+            with contextlib.suppress(ChronikError):
+                self._read_partitions(selected)
+                return selected
+        return []
+
+    def _read_partitions(self, partition_ids: list[int]) -> None:
+        """Reads until a Fetch at the end of each partition returns no records.
+
+        The high watermark of a Fetch that has records is not the end: it may lack a write that was acknowledged with
+        ``acks=1``. The latest offset has that write, but its lookup passes the read gate with every consistency. It is
+        therefore used only so that a busy producer cannot prolong the read, and at the leaders of Apache Kafka, which
+        may report an old high watermark in a Fetch after an election (KIP-207).
+        """
+        self._sources, self._unstable = {}, {}
+        # A partition can disappear when a snapshot is restored, so the last read's ends no longer apply.
+        for cursor in self.cursors.values():
+            cursor.end = 0
+        earlier = self._checkpoint.of_topic(self._topic, self._topic_id or "")
+        for partition_id in partition_ids:
+            if (source := self._source(partition_id)) < 0:
+                raise AddressError(f"{self._topic}/{partition_id} has no leader")
+            self._sources.setdefault(source, []).append(partition_id)
+            self.cursors.setdefault(partition_id, Cursor(earlier.starts.get(partition_id, 0), 0))
+        trusts_fetches = self._brokers.is_linearizable or self._node is not None
+        # Every partition is fetched at least once, to detect a truncation or an open transaction.
+        self._unconfirmed = set(partition_ids)
+        for attempt in itertools.count():
+            pending, self._unconfirmed = self._unconfirmed, set()
+            if not pending:
+                return
+            self._ends = {} if trusts_fetches and attempt < limits.END_FETCHES_MAX else self._list_end_offsets(pending)
+            for partition_id in pending:
+                self.cursors[partition_id].end = NO_END
+                self._unstable.pop(partition_id, None)
+            while not self.is_done():
+                for batch in self.poll():
+                    records = batch.records
+                    if excluded := earlier.excluded.get(batch.partition):
+                        records = [record for record in records if record.offset not in excluded]
+                    self._keep(batch.partition, records)
+
+    def _list_end_offsets(self, partition_ids: Iterable[int]) -> dict[int, int]:
+        requested = [(self._topic, partition_id) for partition_id in partition_ids]
+        ends = try_list_offsets(self._brokers, requested, LATEST, self._isolation, self._node)
         return {partition_id: end for (_, partition_id), end in ends.items()}
 
     def _fetch(self) -> Iterator[tuple[int, FieldDict]]:
-        for leader, partition_ids in self._leaders.items():
+        for node, partition_ids in self._sources.items():
             unread = [id for id in partition_ids if self.cursors[id].offset < self.cursors[id].end]
             if not unread:
                 continue
             request = self._request(unread, limits.FETCH_PARTITION_BYTES)
-            results = self._results(leader, self._brokers.request(leader, "Fetch", **request))
+            results = self._results(node, self._brokers.request(node, "Fetch", **request))
             if len(results) < len(unread):
                 # A broker omits the partitions when the client is over its quota.
-                raise ClusterTimeoutError(f"node {leader} throttled a fetch of topic {self._topic!r}")
+                raise ClusterTimeoutError(f"node {node} throttled a fetch of topic {self._topic!r}")
             is_exhausted = not any(result["records"] or result["error_code"] for result in results)
             for result in results:
                 if not result["error_code"]:
                     self._update_end(result, is_exhausted=is_exhausted)
-                yield leader, result
+                yield node, result
 
     def _update_end(self, result: FieldDict, *, is_exhausted: bool) -> None:
-        """Sets the end of a partition's cursor, and moves the cursor there if the leader has no more records."""
+        """Sets the end of a partition's cursor, and moves the cursor there if the replica has no more records."""
         partition_id = result["partition_index"]
         cursor = self.cursors[partition_id]
         reported = result["last_stable_offset" if self._isolation == READ_COMMITTED else "high_watermark"]
         if unstable := range(result["last_stable_offset"], result["high_watermark"]):
             self._unstable.setdefault(partition_id, unstable)
+        if partition_id not in self._ends and cursor.offset < reported:
+            self._unconfirmed.add(partition_id)
         # The first reported end offset is kept, so that a busy producer cannot prolong the read.
         cursor.end = end = self._ends.setdefault(partition_id, reported)
         if is_exhausted and cursor.offset < end:
             if reported < end:
-                raise ClusterTimeoutError(f"the leader of {self._topic}/{partition_id} has not reached offset {end}")
+                role = "leader" if self._node is None else "replica"
+                raise ClusterTimeoutError(f"the {role} of {self._topic}/{partition_id} has not reached offset {end}")
             # Compaction has removed the remaining records.
             cursor.offset = end
 
     def _handle_missing_offset(self, node: int, partition_id: int) -> None:
         """Moves the cursor to the start of the log."""
         cursor = self.cursors[partition_id]
-        (start,) = try_list_offsets(self._brokers, [(self._topic, partition_id)], EARLIEST).values()
+        (start,) = try_list_offsets(self._brokers, [(self._topic, partition_id)], EARLIEST, node=self._node).values()
         if start == cursor.offset:
             raise ClusterTimeoutError(f"{self._topic}/{partition_id} rejects its own log start offset {start}")
         if start < cursor.offset:
