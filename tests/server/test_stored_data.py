@@ -42,7 +42,7 @@ HISTORIES = sorted(DATA_DIR.glob("*/history.jsonl.xz"))
 RELEASES = sorted({path.parent for path in ARCHIVES})
 SLOW_ARCHIVES = set(ARCHIVES) - {RELEASES[0] / "cluster-stopped.tar.xz", RELEASES[-1] / "cluster-killed.tar.xz"}
 SLOW_REASON = "reads a whole data set through every node"
-LATEST_LEVEL = 6
+LATEST_LEVEL = 7
 
 
 def releases_since(first: str) -> list[str]:
@@ -105,6 +105,7 @@ def test_snapshot_file_of_version_2_is_complete_and_writable():
         ("release-0.3", "cluster"),
         ("release-0.4", "cluster"),
         ("release-0.5", "cluster"),
+        ("release-0.6", "cluster"),
         ("release-0.1", "servers"),
     ],
 )

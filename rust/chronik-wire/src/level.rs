@@ -22,8 +22,10 @@ impl Level {
     pub const V5: Level = Level(5);
     /// The formats that release 0.6 added.
     pub const V6: Level = Level(6);
+    /// The formats that release 0.7 added.
+    pub const V7: Level = Level(7);
     /// The highest level that this build supports. A new cluster starts at it.
-    pub const LATEST: Level = Level::V6;
+    pub const LATEST: Level = Level::V7;
 }
 
 impl fmt::Display for Level {
@@ -106,13 +108,14 @@ mod tests {
     use super::*;
 
     /// The major and minor version that introduced each level.
-    const INTRODUCED: [(Level, (u16, u16)); 6] = [
+    const INTRODUCED: [(Level, (u16, u16)); 7] = [
         (Level::V1, (0, 1)),
         (Level::V2, (0, 2)),
         (Level::V3, (0, 3)),
         (Level::V4, (0, 4)),
         (Level::V5, (0, 5)),
         (Level::V6, (0, 6)),
+        (Level::V7, (0, 7)),
     ];
 
     #[test]
