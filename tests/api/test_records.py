@@ -43,6 +43,41 @@ def commit(cluster: Any, group: str, *offsets: tuple[str, int, int]) -> None:
     consumer.close()
 
 
+@pytest.mark.parametrize("headers", [None, [("hop", "a"), ("hop", None)]])
+def test_produce_many_copies_the_keys_and_headers_of_records(cluster, monkeypatch, headers):
+    monkeypatch.setattr(limits, "BATCH_BYTES", 300)
+    monkeypatch.setattr(limits, "PENDING_BYTES_MAX", 1000)
+    cluster.create_topic("copies", partitions=3)
+    original = cluster.produce("orders", "paid", key="alice", headers=headers, timestamp=1)
+    records = [dataclasses.replace(original, key=b"%d" % number) for number in range(20)]
+
+    *copies, plain = written = cluster.produce_many("copies", [*records, "plain"])
+
+    assert [(copy.key, copy.value, copy.headers) for copy in copies] == [
+        (record.key, b"paid", original.headers) for record in records
+    ]
+    assert [copy.partition for copy in copies] == [(murmur2(record.key) & 0x7FFFFFFF) % 3 for record in records]
+    assert (plain.key, plain.value, plain.headers) == (None, b"plain", ())
+    assert copies[0].timestamp_ms > original.timestamp_ms
+    assert cluster.records("copies") == sorted(written, key=lambda record: (record.partition, record.offset))
+    (rekeyed,) = cluster.produce_many("copies", [original], key=lambda record: record.key.upper())
+    assert (rekeyed.key, rekeyed.headers) == (b"ALICE", original.headers)
+
+
+@pytest.mark.parametrize("item", ["a", chronik.Record(0, b"key", b"a", 0, (("hop", b"1"),))])
+def test_produce_many_writes_to_a_chosen_partition(chronik_cluster, item):
+    chronik_cluster.create_topic("orders", partitions=3)
+    written = chronik_cluster.produce_many("orders", [item] * 3, partition=0)
+    written += asyncio.run(chronik_cluster.as_async().produce_many("orders", [item] * 3, key="alice", partition=2))
+    assert chronik_cluster.produce_many("orders", [], partition=1) == []
+    with pytest.raises(chronik.NotFoundError, match="no partition 3"):
+        chronik_cluster.produce_many("orders", [item], partition=3)
+    with pytest.raises(chronik.InvalidValueError, match="partition=-1"):
+        chronik_cluster.produce_many("orders", [item], partition=-1)
+    assert [record.partition for record in written] == [0, 0, 0, 2, 2, 2]
+    assert chronik_cluster.records("orders") == written
+
+
 def test_a_record_is_read_back_as_it_was_written(cluster):
     timestamp = datetime.now(timezone.utc).replace(microsecond=0) - timedelta(hours=1)
     headers = [("hop", "a"), ("hop", b"b"), ("empty", None)]

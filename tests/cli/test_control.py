@@ -97,6 +97,23 @@ def test_records_are_read_at_a_chosen_node(cluster, control):
     assert control.post("records", json.dumps({"topic": "orders", "node": follower.id}).encode())[0] == 409
 
 
+def test_produce_many_copies_records_in_the_form_of_results(cluster, control):
+    cluster.create_topic("copies", partitions=2)
+    original = cluster.produce("orders", b"\xff", key="alice", headers={"trace": b"\xfe"})
+    records = [*control("records", topic="orders"), {"value": {"id": 1}, "headers": {"hop": "2"}}]
+    control("produce_many", topic="copies", records=records, partition=1)
+    assert [(copy.key, copy.value, copy.headers) for copy in cluster.records("copies", partition=1)] == [
+        (original.key, original.value, original.headers),
+        (None, b'{"id":1}', (("hop", b"2"),)),
+    ]
+    schema = {"type": "record", "name": "Order", "fields": [{"name": "id", "type": "int"}]}
+    (encoded,) = control("produce_many", topic="copies", records=records[1:], schema=schema)
+    assert encoded["value_decoded"] == {"id": 1}
+    assert control("produce_many", topic="copies", records=[encoded])[0]["value_decoded"] == {"id": 1}
+    for bad in ({"records": ["a"]}, {"records": [{"valeu": "a"}]}, {"records": "a"}, {"records": [], "values": []}):
+        assert control.post("produce_many", json.dumps({"topic": "copies", **bad}).encode())[0] == 400
+
+
 def test_committed_offsets_are_nested_by_topic(cluster, control):
     with KafkaConsumer(bootstrap_servers=cluster.bootstrap_servers, group_id="billing") as consumer:
         consumer.assign([TopicPartition("orders", 0)])

@@ -32,12 +32,15 @@ class AsyncRecords(AsyncWrapper["Cluster"]):
         values: Iterable[V],
         *,
         key: Data | Callable[[V], Data] = None,
+        partition: int | None = None,
         schema: SchemaLike | None = None,
         key_schema: SchemaLike | None = None,
     ) -> list[Record]:
         """As :meth:`chronik.Cluster.produce_many`."""
         return await on_thread(
-            lambda: self._blocking.produce_many(topic, values, key=key, schema=schema, key_schema=key_schema)
+            lambda: self._blocking.produce_many(
+                topic, values, key=key, partition=partition, schema=schema, key_schema=key_schema
+            )
         )
 
     async def records(

@@ -162,7 +162,7 @@ class Records:
         values = self._serialize(schema, f"{topic}-value", "value", [value])
         record = NewRecord(0, timestamp_ms, keys()[0], values()[0], header_list, partition)
         with self._writer(topic) as writer:
-            return enable_decoding([writer.write(record)], _decode_function(self._registry(), topic))[0]
+            return enable_decoding(writer.write([record]), _decode_function(self._registry(), topic))[0]
 
     def produce_many(
         self,
@@ -170,6 +170,7 @@ class Records:
         values: Iterable[V],
         *,
         key: Data | Callable[[V], Data] = None,
+        partition: int | None = None,
         schema: SchemaLike | None = None,
         key_schema: SchemaLike | None = None,
     ) -> list[Record]:
@@ -178,7 +179,10 @@ class Records:
         Args:
             topic: The topic. If it does not exist and the cluster auto-creates topics, it is created.
             values: The values, serialized as by :meth:`produce`. Nothing is written unless all can be serialized.
-            key: The key of all records, or a function that returns the key for a value.
+                A :class:`Record` is copied with its key and its headers, but not its partition or its timestamp.
+            key: The key of all records, or a function that returns the key for an item of ``values``. It replaces the
+                key of a ``Record``.
+            partition: The partition to write to, regardless of the keys.
             schema: The schema of the values, as in :meth:`produce`.
             key_schema: The schema of the keys.
 
@@ -187,7 +191,7 @@ class Records:
 
         Raises:
             InvalidTypeError: A key or a value cannot be serialized, or ``values`` is a single value.
-            NotFoundError: The topic does not exist and is not auto-created.
+            NotFoundError: The partition does not exist, or the topic does not exist and is not auto-created.
             KafkaError: The broker rejected a record. Other records may have been written.
 
         Example:
@@ -195,16 +199,24 @@ class Records:
             assert len(cluster.produce_many("orders", orders, key=lambda order: order["customer"])) == 2
         """
         options.text("topic", topic)
-        items = serialization.to_list("values", values)
-        encoded = self._serialize(schema, f"{topic}-value", "values[{}]", items)
+        items, partition = serialization.to_list("values", values), _validate_partition(partition)
+        own_keys, own_values, headers = serialization.split_records(items)
+        encoded = self._serialize(schema, f"{topic}-value", "values[{}]", own_values)
         keys: list[bytes | None] | None = None
         if callable(key):
             keys = self._serialize(key_schema, f"{topic}-key", "key(values[{}])", list(map(key, items)))()
         elif key is not None:
             keys = self._serialize(key_schema, f"{topic}-key", "key", [key])() * len(items)
+        elif own_keys:
+            keys = self._serialize(key_schema, f"{topic}-key", "values[{}].key", own_keys)()
         framed = encoded()
         with self._writer(topic) as writer:
-            records = writer.write_columns(keys, framed, self._broker_time_ms())
+            now_ms = self._broker_time_ms()
+            if keys and any(headers):
+                rows = enumerate(zip(keys, framed, headers, strict=True))
+                records = writer.write([NewRecord(number, now_ms, *row, partition) for number, row in rows])
+            else:
+                records = writer.write_columns(keys, framed, now_ms, partition)
         return enable_decoding(records, _decode_function(self._registry(), topic))
 
     def load(

@@ -13,6 +13,7 @@ from .._common import objects
 from .._common.timestamps import epoch_seconds
 from .._kafka.client.producer import Header
 from ..errors import InvalidTypeError, InvalidValueError
+from ..record import Record
 from . import options
 
 if TYPE_CHECKING:
@@ -98,6 +99,18 @@ def to_list(argument: str, items: object) -> list[Any]:
             f"{argument}={reprlib.repr(items)} is not a list of values; use produce() to write a single record"
         )
     return list(items)
+
+
+def split_records(items: list[Any]) -> tuple[list[Any], list[Any], list[list[Header]]]:
+    """Returns the keys, the values and the headers of items, each of which is a ``Record`` or only a value.
+
+    Without any ``Record``, the lists of keys and headers are empty, which avoids a Python loop over the items.
+    """
+    if not any(issubclass(kind, Record) for kind in set(map(type, items))):
+        return [], items, []
+    records = [item if isinstance(item, Record) else Record(-1, None, item, -1) for item in items]
+    headers = [to_headers(record.headers) for record in records]
+    return [record.key for record in records], [record.value for record in records], headers
 
 
 def to_headers(headers: object) -> list[Header]:

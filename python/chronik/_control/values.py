@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from .._cluster import options
+from .._cluster.serialization import to_headers, to_list
 from .._common.suggestions import did_you_mean
 from .._formats import record_json
 from .._formats.times import parse_timestamp
@@ -27,6 +28,8 @@ from .routes import Route
 BASE64_SUFFIX: Final = "_base64"
 BINARY_ARGUMENTS: Final = ("key", "value", "values")
 """The arguments that can be given in Base64, under their name with ``BASE64_SUFFIX``."""
+# The fields of a record in a result that `produce_many` accepts, but does not copy.
+_IGNORED_FIELDS: Final = "topic partition offset timestamp key_decoded key_error value_decoded value_error"
 
 
 def to_arguments(route: Route, given: Mapping[str, Any], handles: Handles) -> dict[str, Any]:
@@ -40,6 +43,10 @@ def to_arguments(route: Route, given: Mapping[str, Any], handles: Handles) -> di
             arguments[name] = _keep_numbers(name, arguments[name])
         elif name in arguments and named.keys() & {"value", "values"}:
             arguments[name] = _mark_as_json(name, arguments[name])
+    if "values" in named and "records" in arguments:
+        if "values" in arguments:
+            raise InvalidValueError("values and records exclude each other; pass only one of them")
+        arguments["values"] = [_to_record(entry, given) for entry in to_list("records", arguments.pop("records"))]
     if len(named) == len(parameters):
         _reject_unknown(route.name, arguments, list(named))
     for name, parameter in named.items():
@@ -113,6 +120,21 @@ def _to_header(entry: object) -> object:
     _decode_base64(entry, "value")
     _reject_unknown("a header", entry, ["name", "value"])
     return entry.get("name"), entry.get("value")
+
+
+def _to_record(entry: object, arguments: Mapping[str, Any]) -> Record:
+    """Converts a record in the form that results have. ``arguments`` are those of the call, with its schemas."""
+    if not isinstance(entry, dict):
+        example = '{"key": "alice", "value": "paid"}'
+        raise InvalidTypeError(f"records contains {reprlib.repr(entry)}; expected objects such as {example}")
+    parts: dict[str, Any] = {}
+    for name, schema in (("key", "key_schema"), ("value", "schema")):
+        _decode_base64(entry, name)
+        parts[name] = (_keep_numbers if arguments.get(schema) is None else _mark_as_json)(name, entry.get(name))
+    _reject_unknown("a record", entry, ["key", "value", "headers", *_IGNORED_FIELDS.split()])
+    headers = entry.get("headers")
+    pairs = to_headers([_to_header(header) for header in headers] if isinstance(headers, list) else headers)
+    return Record(offset=-1, timestamp_ms=-1, headers=tuple(pairs), **parts)
 
 
 def _to_acl(entry: object) -> Acl:

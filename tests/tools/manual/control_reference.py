@@ -33,6 +33,8 @@ empty body means no arguments, and `Content-Type` is ignored. Calls can run conc
 - A node is given by its id, and a duration as a number of seconds, unless its name is `ms`.
 - A key or value that is a string is written as UTF-8, `null` as null, and anything else as JSON. For other bytes, pass
   `key_base64`, `value_base64` or `values_base64`.
+- Instead of `values`, `/produce_many` takes `records`, in the form that results have, and copies their keys, values
+  and headers.
 - `timestamp` is milliseconds since the Unix epoch, or ISO 8601 text.
 - `headers` is an object, or a list in the form that records have.
 - `schema` is the text or the JSON of a schema, a subject, or a schema id. It is never a path.

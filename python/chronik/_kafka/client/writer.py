@@ -9,7 +9,7 @@ from ... import _chronik
 from ...record import Record
 from .. import limits
 from ..protocol.messages import FieldDict
-from .brokers import Brokers
+from .brokers import Brokers, require_partitions
 from .producer import RECORD_OVERHEAD, Batch, ColumnBatch, NewRecord, Producer, murmur2
 
 # The fraction of `BATCH_BYTES` that a batch is sized for. The margin makes it rare that a batch has to be cut again.
@@ -41,16 +41,12 @@ class TopicWriter(Producer):
         self._partitions = brokers.partitions_to_write(self._topic)
         self._partition_count = len(self._partitions)
 
-    def write(self, record: NewRecord) -> Record:
-        """Writes one record, and returns it after the acknowledgement."""
-        self._acknowledged = []
-        self.send(record)
-        self.flush()
-        ((partition, _, offset, append_time_ms),) = self._acknowledged
-        self._acknowledged = None
-        timestamp_ms = record.timestamp_ms if append_time_ms < 0 else append_time_ms
-        headers = tuple(record.headers)
-        return Record(offset, record.key, record.value, timestamp_ms, headers, topic=self._topic, partition=partition)
+    def write(self, records: list[NewRecord]) -> list[Record]:
+        """Writes records that are numbered from 0, and returns them in the same order after the acknowledgements."""
+        self._begin_results(len(records))
+        for record in records:
+            self.send(record)
+        return self._finish_results()
 
     def write_all(self, records: Iterable[NewRecord]) -> int:
         """Writes records in batches, with bounded memory, and returns their number."""
@@ -60,23 +56,36 @@ class TopicWriter(Producer):
         self.flush()
         return self.written - before
 
-    def write_columns(self, keys: list[bytes | None] | None, values: list[bytes | None], now_ms: int) -> list[Record]:
+    def write_columns(
+        self, keys: list[bytes | None] | None, values: list[bytes | None], now_ms: int, partition: int | None = None
+    ) -> list[Record]:
         """Writes the values, with one key each or with none, and returns their records in the same order."""
-        self._acknowledged = []
+        self._begin_results(len(values))
+        for partition_id, columns in self._batches_by_partition(keys, values, now_ms, partition):
+            self._queues[partition_id].batches.extend(_split_into_batches(columns))
+        return self._finish_results()
+
+    def _begin_results(self, count: int) -> None:
         # Every placeholder is replaced by its record once the batch is acknowledged.
-        records = self._results = [Record(-1, None, None, -1)] * len(values)
-        for partition, columns in self._batches_by_partition(keys, values, now_ms):
-            self._queues[partition].batches.extend(_split_into_batches(columns))
+        self._acknowledged, self._results = [], [Record(-1, None, None, -1)] * count
+
+    def _finish_results(self) -> list[Record]:
         self.flush()
         self._on_request_sent()
-        self._acknowledged, self._results = None, []
+        records, self._acknowledged, self._results = self._results, None, []
         return records
 
     def _on_request_sent(self) -> None:
         """Builds the records of the batches acknowledged so far, while the brokers replicate the next ones."""
         while self._acknowledged:
             partition, batch, offset, append_time_ms = self._acknowledged.pop()
-            assert isinstance(batch, ColumnBatch), "write() has a single batch, so nothing is sent after its response"
+            if not isinstance(batch, ColumnBatch):
+                for at, (number, time_ms, key, value, headers, _) in enumerate(batch, offset):
+                    timestamp_ms = time_ms if append_time_ms < 0 else append_time_ms
+                    self._results[number] = Record(
+                        at, key, value, timestamp_ms, tuple(headers), topic=self._topic, partition=partition
+                    )
+                continue
             timestamp_ms = batch.timestamp_ms if append_time_ms < 0 else append_time_ms
             written = _chronik.records_from_columns(
                 self._topic, partition, offset, timestamp_ms, batch.keys, batch.values
@@ -88,8 +97,12 @@ class TopicWriter(Producer):
                     self._results[number] = record
 
     def _batches_by_partition(
-        self, keys: list[bytes | None] | None, values: list[bytes | None], now_ms: int
+        self, keys: list[bytes | None] | None, values: list[bytes | None], now_ms: int, chosen: int | None
     ) -> Iterator[tuple[int, ColumnBatch]]:
+        if chosen is not None:
+            require_partitions(self._topic, [chosen], self._partition_count)
+            yield chosen, ColumnBatch(range(len(values)), now_ms, keys or [None] * len(values), values)
+            return
         if keys is None or self._partition_count == 1:
             # Slicing is used because a Python loop over the records would take longer than the write itself.
             columns = ColumnBatch(range(len(values)), now_ms, keys or [None] * len(values), values)
