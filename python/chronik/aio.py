@@ -369,7 +369,8 @@ class AsyncCluster(AsyncRecords, SuggestsAttributes):
         await run_to_completion(self._blocking.stop)
 
     async def __aenter__(self) -> AsyncCluster:
-        return await self.start()
+        await run_to_completion(self._blocking.__enter__, undo=self._blocking.stop)
+        return self
 
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None

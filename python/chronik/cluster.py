@@ -104,6 +104,8 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
 
     # The snapshot to start from, if the cluster was created by `open`.
     _initial_snapshot: Snapshot | None = None
+    # Whether a `with` block has been entered since the last start. Only that block may stop the cluster.
+    _is_entered = False
 
     @suggests_options
     def __init__(
@@ -200,7 +202,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
         """Starts all nodes, and waits until the metadata of every node lists all of them.
 
         Returns:
-            The cluster itself.
+            The cluster itself. A ``with`` block on it stops the cluster at its end.
 
         Raises:
             ClusterStateError: The cluster is already running.
@@ -226,7 +228,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
 
     def _start(self) -> None:
         self._nodes: dict[_chronik.NodeInfo, Node] = {}
-        self._writers = {}
+        self._writers, self._is_entered = {}, False
         engine, ignored = self._runtime.start(self._initial_snapshot, owner=self)
         initial_topics.create(self._initial_topics, self.create_topic)
         ignored += initial_schemas.seed(self._initial_schemas, self._registry())
@@ -253,9 +255,12 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
 
     def __enter__(self) -> Cluster:
         try:
-            return self.start()
+            if self._is_entered or not (self.is_running and self._runtime.is_in_own_process):
+                self.start()
+            self._is_entered = True
+            return self
         except ClusterStateError:
-            # The cluster was already running, and other code may still be using it.
+            # An outer block is still using the cluster.
             raise
         except BaseException:
             # If Ctrl-C arrives after the start but before the block is entered, `__exit__` does not run.

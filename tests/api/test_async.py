@@ -45,6 +45,15 @@ def test_async_classes_have_the_same_public_names_as_the_blocking_classes():
                 assert inspect.iscoroutinefunction(inspect.getattr_static(async_class, name))
 
 
+def test_an_async_with_block_stops_a_cluster_that_was_started_before_it():
+    async def main() -> None:
+        async with await chronik.AsyncCluster(1).start() as cluster:
+            assert await cluster.topics() == []
+        assert not cluster.is_running
+
+    asyncio.run(main())
+
+
 def test_read_your_writes_with_aiokafka_at_a_follower():
     async def main() -> None:
         async with chronik.AsyncCluster(3) as cluster:

@@ -224,7 +224,15 @@ def test_starting_a_running_cluster_or_using_a_stopped_cluster_raises():
         cluster.create_topic("t")
 
 
-def test_entering_a_running_cluster_fails_without_stopping_it():
+def test_a_with_block_stops_a_cluster_that_was_started_before_it():
+    cluster = chronik.Cluster(1)
+    for _ in range(2):
+        with cluster.start() as entered:
+            assert (entered, entered.topics()) == (cluster, [])
+        assert not cluster.is_running
+
+
+def test_a_nested_with_block_fails_without_stopping_the_cluster():
     with chronik.Cluster(1) as cluster:
         with pytest.raises(chronik.ClusterStateError, match="already running"), cluster:
             pass
