@@ -39,6 +39,7 @@ nav:
       - testing/pytest.md
       - testing/false-passes.md
       - testing/records.md
+      - testing/read-your-writes.md
       - testing/schemas.md
       - testing/client-faults.md
       - testing/node-faults.md

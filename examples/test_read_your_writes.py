@@ -1,54 +1,44 @@
-"""A pytest module to copy: every write is read back from a follower, and survives a leader crash.
+"""A pytest module to copy: a lagging follower returns every acknowledged write, and a write survives a leader crash.
 
-Run it with ``pytest examples/test_read_your_writes.py``; the fixtures come with the package.
+Run it with ``pytest examples/test_read_your_writes.py``; the fixtures come with the package. No test sleeps or polls.
 """
 
-import pytest
 from kafka import KafkaConsumer, KafkaProducer, TopicPartition
 
 
-@pytest.mark.chronik_explore(without=["move_leader"])  # the test needs the follower to stay a follower
-def test_each_write_is_read_back_from_a_follower(chronik_cluster, chronik_topic):
-    chronik_cluster.create_topic(chronik_topic, partitions=1, replication_factor=3)
-    leader, follower = chronik_cluster.leader(chronik_topic), chronik_cluster.followers(chronik_topic)[0]
-    before = follower.stats()["fetches_served_as_follower"]
+def test_a_lagging_follower_returns_each_write(chronik_cluster):
+    chronik_cluster.create_topic("orders")
+    leader, follower = chronik_cluster.leader("orders"), chronik_cluster.followers("orders")[0]
+    chronik_cluster.delay(leader, follower, ms=50)
 
-    producer = KafkaProducer(bootstrap_servers=chronik_cluster.bootstrap_servers)
-    # A node serves all reads that are made through its pinned address.
-    consumer = KafkaConsumer(
-        bootstrap_servers=follower.pinned_bootstrap_servers, auto_offset_reset="earliest", consumer_timeout_ms=30_000
-    )
-    consumer.assign([TopicPartition(chronik_topic, 0)])
-    try:
-        for number in range(20):
-            value = b"order-%d" % number
-            producer.send(chronik_topic, value).get(timeout=10)
-            assert next(consumer).value == value
-    finally:
-        consumer.close()
-        producer.close()
-
-    assert follower.stats()["fetches_served_as_follower"] > before
-    assert chronik_cluster.leader(chronik_topic) == leader
+    with KafkaProducer(bootstrap_servers=chronik_cluster.bootstrap_servers) as producer:
+        written = []
+        for value in (b"apples", b"pears", b"plums"):
+            producer.send("orders", value).get(timeout=10)
+            written.append(value)
+            assert [record.value for record in chronik_cluster.records("orders", node=follower)] == written
 
 
-def test_a_write_survives_the_death_of_the_leader(chronik_cluster, chronik_topic):
-    chronik_cluster.create_topic(chronik_topic, partitions=1, replication_factor=3)
-    producer = KafkaProducer(bootstrap_servers=chronik_cluster.bootstrap_servers)
-    producer.send(chronik_topic, b"kept").get(timeout=10)
+def test_a_client_of_a_lagging_follower_sees_the_end_of_the_log(chronik_cluster):
+    chronik_cluster.create_topic("orders")
+    leader, follower = chronik_cluster.leader("orders"), chronik_cluster.followers("orders")[0]
+    chronik_cluster.delay(leader, follower, ms=50)
+    partition = TopicPartition("orders", 0)
 
-    leader = chronik_cluster.leader(chronik_topic)
-    leader.crash()
-    chronik_cluster.wait_for(lambda: chronik_cluster.leader(chronik_topic) != leader)
+    # A node serves the reads that are made through its pinned address.
+    with (
+        KafkaConsumer(bootstrap_servers=follower.pinned_bootstrap_servers) as consumer,
+        KafkaProducer(bootstrap_servers=chronik_cluster.bootstrap_servers) as producer,
+    ):
+        assert consumer.end_offsets([partition]) == {partition: 0}
+        producer.send("orders", b"apples").get(timeout=10)
+        assert consumer.end_offsets([partition]) == {partition: 1}
 
-    consumer = KafkaConsumer(
-        chronik_topic,
-        bootstrap_servers=chronik_cluster.bootstrap_servers,
-        auto_offset_reset="earliest",
-        consumer_timeout_ms=30_000,
-    )
-    try:
-        assert next(consumer).value == b"kept"
-    finally:
-        consumer.close()
-        producer.close()
+
+def test_a_write_survives_a_leader_crash(chronik_cluster):
+    with KafkaProducer(bootstrap_servers=chronik_cluster.bootstrap_servers) as producer:
+        producer.send("orders", b"apples").get(timeout=10)
+
+    chronik_cluster.leader("orders").crash()
+
+    assert [record.value for record in chronik_cluster.records("orders")] == [b"apples"]

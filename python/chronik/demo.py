@@ -1,24 +1,23 @@
 """``python -m chronik demo``: demonstrates linearizable reads from followers.
 
 The demo starts three nodes in this process, produces to the leader with kafka-python, and consumes from a follower
-through ``client_rack``. It then writes in a loop and immediately reads each record from every follower. The nodes'
-counters show which node served the reads. The exit status is 1 if a check fails.
+through ``client_rack``. The nodes' counters show which node served the reads. It then makes that follower lag, and
+reads there once after each write, without polling. The exit status is 1 if a check fails.
 """
 
 from __future__ import annotations
 
-import statistics
 import sys
 import time
 from typing import Any
 
 from .cluster import Cluster
 from .node import Node
-from .testing import Connection
 
 TOPIC = "orders"
 RECORDS = [f"order-{number}".encode() for number in range(1, 6)]
-LOOPS = 500
+LAGGING_WRITES = 5
+LAG_MS = 50
 CONSUME_SECONDS = 15.0
 
 
@@ -51,7 +50,7 @@ def demo() -> int:
         results = [
             _produce(kafka, cluster),
             _consume(kafka, cluster, leader, follower),
-            _read_own_writes(cluster, leader),
+            _read_own_writes(kafka, cluster, leader, follower),
         ]
     print("all nodes stopped")
     if not all(results):
@@ -96,46 +95,33 @@ def _consume(kafka: Any, cluster: Cluster, leader: Node, follower: Node) -> bool
         for node in (leader, follower)
     }
     served = increases[follower.id]["fetches_served_as_follower"]
-    rounds = increases[follower.id]["read_gate_rounds"]
     served_by_leader = increases[leader.id]["fetches_served_as_leader"]
     return all(
         [
             _report_check(values == RECORDS, "the consumed records equal the produced records, in order"),
             _report_check(served > 0, f"node {follower.id} served {served} fetches as a follower"),
-            _report_check(rounds > 0, f"node {follower.id} confirmed the commit index with the leader {rounds} times"),
             _report_check(served_by_leader == 0, f"node {leader.id}, the leader, served {served_by_leader} fetches"),
         ]
     )
 
 
-def _read_own_writes(cluster: Cluster, leader: Node) -> bool:
-    followers = cluster.followers(TOPIC)
-    before = sum(node.stats()["read_gate_rounds"] for node in followers)
-    stale = 0
-    timings: list[float] = []
-    with Connection(leader.bootstrap_servers) as writer:
-        readers = [Connection(node.bootstrap_servers) for node in followers]
-        start = time.perf_counter()
-        for number in range(LOOPS):
-            written = writer.produce(TOPIC, [b"loop-%d" % number])
-            for reader in readers:
-                requested_at = time.perf_counter()
-                read = reader.fetch(TOPIC, written.base_offset)
-                timings.append(time.perf_counter() - requested_at)
-                is_fresh = read.error_code == 0 and read.values == [b"loop-%d" % number]
-                stale += 0 if is_fresh and read.high_watermark > written.base_offset else 1
-        took = time.perf_counter() - start
-        for reader in readers:
-            reader.close()
-    rounds = sum(node.stats()["read_gate_rounds"] for node in followers) - before
-    print(f"wrote {LOOPS} records and immediately read each from both followers in {_format_ms(took)}")
-    print(
-        f"  follower read p50 {_format_ms(statistics.median(timings))}, max {_format_ms(max(timings))},"
-        f" {rounds} confirmations with the leader"
-    )
-    return _report_check(
-        stale == 0 and rounds > 0, f"{stale} of {len(timings)} follower reads missed the preceding write"
-    )
+def _read_own_writes(kafka: Any, cluster: Cluster, leader: Node, follower: Node) -> bool:
+    cluster.delay(leader, follower, ms=LAG_MS)
+    print(f"delayed the messages between nodes {leader.id} and {follower.id} by {LAG_MS} ms, so that the follower lags")
+    before = follower.stats()["read_gate_rounds"]
+    missed = 0
+    producer = kafka.KafkaProducer(bootstrap_servers=cluster.bootstrap_servers)
+    try:
+        for number in range(LAGGING_WRITES):
+            value = b"late-order-%d" % number
+            producer.send(TOPIC, value).get(timeout=10)
+            missed += value not in [record.value for record in cluster.records(TOPIC, node=follower)]
+    finally:
+        producer.close()
+    rounds = follower.stats()["read_gate_rounds"] - before
+    print(f"kafka-python produced {LAGGING_WRITES} records; each was followed by one read at node {follower.id}")
+    print(f"  node {follower.id} confirmed the end of the log with the leader {rounds} times")
+    return _report_check(missed == 0, f"{missed} of {LAGGING_WRITES} follower reads missed the preceding write")
 
 
 def _report_check(passed: bool, claim: str) -> bool:

@@ -38,7 +38,16 @@ def test_a_new_result_replaces_only_its_table_and_reaches_the_readme_and_the_cha
     assert replace_table(changed, old) == page
     files = derived_files(changed)
     assert "| 62 ms | 77 s | release 9.9 on Z80 |\n" in files[README]
+    assert "These are medians for the release and the machine in the last column.\n" in files[README]
     assert ">62 ms<" in files[CHART]
+
+
+def test_the_readme_names_the_release_once_if_all_headlines_share_it():
+    page = PAGE.read_text()
+    for table in read_tables(page).values():
+        page = replace_table(page, table._replace(caption="release 9.9 on Z80; 3 rounds"))
+    performance = derived_files(page)[README].partition("## Performance\n")[2]
+    assert re.findall(r".*Z80.*", performance) == ["These are medians for release 9.9 on Z80."]
 
 
 def test_the_bars_of_the_backlog_chart_share_one_scale():

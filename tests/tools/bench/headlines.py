@@ -8,7 +8,6 @@ from pathlib import Path
 from tests.support.paths import DOCS, ROOT
 
 from . import chart
-from .consumers import LIBRDKAFKA
 from .page import PAGE, Table, read_tables
 from .tables import CHRONIK, KAFKA, KFAKE, LINEARIZABLE, MOCK, RELATIVE, TAIL, Cells, from_markdown, to_markdown
 
@@ -29,25 +28,6 @@ HEADLINES = {
     "Failover after `kill -9`; Kafka's is mostly its 9 s timeout": ("failover", "Failover"),
     "Start with 8 GB after `kill -9`; Kafka's includes that timeout": ("restart", "Start with 8 GB, after `kill -9`"),
     "Memory per partition, with 10,000 partitions": ("partitions", "Memory per partition"),
-}
-
-# For each figure of the README's table of follower reads, its table, row and column.
-FOLLOWER_READS = {
-    "Fetch of one record at a follower, p50": ("read-latency", "Fetch of one record at a follower, p50", CHRONIK),
-    "The same at the leader": ("read-latency", "Fetch of one record at the leader, p50", CHRONIK),
-    "Round trips between nodes per read": ("distance", "Round trips of a read at a follower", CHRONIK),
-    "Messages between nodes while a consumer polls 10,000 idle partitions": (
-        "idle-consumer",
-        "Peer messages, 10,000 partitions",
-        LIBRDKAFKA,
-    ),
-    "Broker CPU time per record, with one busy partition among 1,000": (
-        "hot-partition",
-        "Broker CPU time per record",
-        LIBRDKAFKA,
-    ),
-    "Reading one partition's backlog, with a round trip of 30 ms": ("backlog", "RTT of 30 ms", LINEARIZABLE),
-    "The same with the weaker consistency `tail`": ("backlog", "RTT of 30 ms", TAIL),
 }
 
 # For each pair of bars, its table and its row. A lower figure must be the better one.
@@ -76,9 +56,7 @@ def derived_files(page: str) -> dict[Path, str]:
         chart.Pair(title, tables[name].origin, tables[name].median(row, CHRONIK), tables[name].median(row, KAFKA))
         for title, (name, row) in BARS.items()
     ]
-    readme = _with_alternatives(README.read_text(), tables["startup"])
-    readme = readme.replace(_table_under(readme, "Performance"), to_markdown(_headlines(tables), ""))
-    readme = readme.replace(_table_under(readme, "Follower reads"), to_markdown(_follower_reads(tables), ""))
+    readme = _with_headlines(_with_alternatives(README.read_text(), tables["startup"]), tables)
     comparison = chart.render("Shorter is better. Each pair of bars has its own scale.", (CHRONIK, KAFKA), bars)
     return {README: readme, CHART: comparison, BACKLOG_CHART: _backlog_chart(tables["backlog"])}
 
@@ -101,23 +79,27 @@ def _with_alternatives(readme: str, startup: Table) -> str:
     return re.sub(r"(?<=are for )release .*(?=\.\n)", startup.origin, readme)
 
 
+def _with_headlines(readme: str, tables: dict[str, Table]) -> str:
+    """Names the release and the machine once below the table, or in a column if they differ between its rows."""
+    cells = _headlines(tables)
+    origins = {title: tables[name].origin for title, (name, _) in HEADLINES.items()}
+    origin, *others = set(origins.values())
+    if others:
+        origin = "the release and the machine in the last column"
+        cells = {title: row | {"Measured with": origins[title]} for title, row in cells.items()}
+    readme = readme.replace(_table_under(readme, "Performance"), to_markdown(cells, ""))
+    return re.sub(r"(?<=These are medians for ).*(?=\.\n)", origin, readme)
+
+
 def _headlines(tables: dict[str, Table]) -> Cells:
     cells = {}
     for title, (name, prefix) in HEADLINES.items():
         table = tables[name]
         rows = [row for row in table.cells if row.startswith(prefix)]
         cells[title] = {column: _span([table.median(row, column) for row in rows]) for column in (CHRONIK, KAFKA)}
-        cells[title]["Measured with"] = table.origin
         if RELATIVE in table.cells[rows[0]]:
             cells[title][CHRONIK] += f" ({_span([table.median(row, RELATIVE) for row in rows])} times Kafka's)"
     return cells
-
-
-def _follower_reads(tables: dict[str, Table]) -> Cells:
-    return {
-        title: {CHRONIK: tables[name].median(row, column), "Measured with": tables[name].origin}
-        for title, (name, row, column) in FOLLOWER_READS.items()
-    }
 
 
 def _span(figures: list[str]) -> str:
