@@ -21,6 +21,7 @@ mod health;
 mod holding;
 mod interception;
 mod last_copies;
+mod leader_acks;
 mod levels;
 mod log_lifecycle;
 mod metadata;

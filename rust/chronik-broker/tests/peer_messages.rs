@@ -86,20 +86,25 @@ fn replica_messages() -> Vec<ReplicaMessage> {
     let (incarnation, ticket, version) =
         (310, Ticket(311), gate::StatusVersion { incarnation: 312, number: 313 });
     let voters = [1, 2, member].into_iter().collect();
-    let follower = gate::ReplicaStatus { member, term, leader: 2, voters, commit: None, checkpoint: None };
+    let follower =
+        gate::ReplicaStatus { member, term, leader: 2, voters, read_index: None, checkpoint: None };
     let leader = gate::ReplicaStatus {
         member: 2,
-        commit: Some(Index(314)),
+        read_index: Some(gate::ReadIndex::at(Index(314))),
         checkpoint: Some(checkpoint),
         ..follower.clone()
     };
+    let committed = gate::ReadIndex::at(index);
+    let ahead =
+        gate::ReadIndex { acknowledged: Some(gate::LogPosition { term, index: Index(315) }), ..committed };
+    let acknowledging = gate::ReplicaStatus { read_index: Some(ahead), checkpoint: None, ..leader.clone() };
     let changes = vec![(KEY, Some(leader)), (KEY, Some(follower)), (KEY, None)];
     vec![
         Raft(Message { entries, ..raft(MessageType::MsgAppend) }),
         LearnerResponse(raft(MessageType::MsgAppendResponse)),
         ReadIndexRequest { request_id, wait_ms: 5_000 },
-        response(ReadIndexOutcome::Ok { index, term, checkpoint: None }),
-        response(ReadIndexOutcome::Ok { index, term, checkpoint: Some(checkpoint) }),
+        response(ReadIndexOutcome::Ok { index: committed, term, checkpoint: None }),
+        response(ReadIndexOutcome::Ok { index: committed, term, checkpoint: Some(checkpoint) }),
         response(ReadIndexOutcome::NotLeader { hint: None }),
         response(ReadIndexOutcome::NotLeader { hint: Some(NodeId(4)) }),
         response(ReadIndexOutcome::NotReady),
@@ -118,6 +123,14 @@ fn replica_messages() -> Vec<ReplicaMessage> {
         StatusRequest(gate::StatusRequest { incarnation, ticket, known: version }),
         StatusResponse(gate::StatusResponse { incarnation, ticket, version, since: 300, changes }),
         ReadsFailed,
+        response(ReadIndexOutcome::Ok { index: ahead, term, checkpoint: Some(checkpoint) }),
+        StatusResponse(gate::StatusResponse {
+            incarnation,
+            ticket,
+            version,
+            since: 300,
+            changes: vec![(KEY, Some(acknowledging))],
+        }),
     ]
 }
 

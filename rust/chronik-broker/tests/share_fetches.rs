@@ -736,3 +736,18 @@ fn in_flight_records_are_limited_by_max_record_locks() {
         if more.acquired_records.is_empty() { cluster.share_fetch(&mut one, &[], 1_000) } else { more };
     assert_eq!(acquired_offsets(&more).len(), 60);
 }
+
+#[test]
+fn a_share_fetch_without_records_waits_for_the_commit_of_a_write_with_acks_1() {
+    let mut cluster = cluster_with_earliest_reset();
+    let (mut member, leader) = (Member::new("a"), cluster.await_share_leader());
+    assert_eq!(acquired_values(&cluster.share_fetch(&mut member, &[], 1_000)), []);
+    cluster.cut_raft_group(cluster.partition_key("t", 0));
+    cluster.call(leader, PRODUCE_VERSION, &produce_request("t", 0, single_record("new"), 1, 1_000));
+
+    let request = cluster.share_fetch_request(&mut member, &[], 0);
+    let mut pending = Box::pin(cluster.start_share_fetch(leader, &member, &request));
+    assert!(cluster.run_for_ms(30, pending.as_mut()).is_none());
+    cluster.heal_links();
+    assert_eq!(acquired_values(&cluster.run(pending).responses[0].partitions[0]), [(0, "new".to_owned(), 1)]);
+}

@@ -89,6 +89,14 @@ mutants! {
     /// A status is published only after the turn that applies its commit index. Caught by: a state machine that
     /// applies an entry above the published commit index.
     StatusPublishedLate = "status-published-late",
+    /// The read index omits the writes that were acknowledged with `acks=1`. Caught by: `stale-read`, `false-empty`.
+    AcknowledgedNotPublished = "acknowledged-not-published",
+    /// A leader acknowledges a write with `acks=1` before its status covers it. Caught by: a producer that is woken
+    /// while the status is behind.
+    AcknowledgedPublishedLate = "acknowledged-published-late",
+    /// A read reports the end of the log without waiting for the commit of a write with `acks=1`. Caught by:
+    /// `stale-read`, `false-empty`.
+    AcknowledgedNotAwaited = "acknowledged-not-awaited",
     /// A status response does not list withdrawn statuses. Caught by: a stale read in a directed test.
     StatusWithdrawalOmitted = "status-withdrawal-omitted",
     /// A status version from before a restart is taken for one of the new incarnation, so changes are missed.
@@ -397,6 +405,7 @@ impl Mutant {
                 | Mutant::NonVoterCounted
                 | Mutant::LearnerHasStatus
                 | Mutant::StatusPublishedLate
+                | Mutant::AcknowledgedPublishedLate
                 | Mutant::StatusWithdrawalOmitted
                 | Mutant::StatusVersionOutlivesRestart
                 | Mutant::StatusResponseOutlivesRestart

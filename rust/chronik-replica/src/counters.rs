@@ -48,6 +48,8 @@ counters! {
     read_gate_rounds,
     /// Requests that the statuses could not confirm, and that fell back to a ReadIndex round.
     read_gate_fallbacks,
+    /// Requests that had passed the read gate, and entered it again for the commit of a write with `acks=1`.
+    read_gate_commit_waits,
     /// Requests that entered the read gate and could not pass immediately.
     read_gate_waits,
     /// Requests that passed the read gate.

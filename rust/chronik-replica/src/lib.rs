@@ -62,7 +62,8 @@ pub use entry::describe_entry;
 pub use error::{AppendError, ReadError, ReplicaError};
 pub use fence::{Fence, Rebuild};
 pub use gate::{
-    GateDeadline, GateError, GateErrorKind, GatePass, GateWait, StatusBoard, Ticket, Watch, Witnesses,
+    GateDeadline, GateError, GateErrorKind, GatePass, GateWait, LogPosition, StatusBoard, Ticket, Watch,
+    Witnesses,
 };
 pub use host::{
     ColdRead, Host, LogRecovery, LogSync, LogSyncResult, LogTask, LogTaskKind, LogTaskReport, RecoveredLog,

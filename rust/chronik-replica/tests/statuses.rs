@@ -1,11 +1,14 @@
 //! Tests the confirmation of reads by statuses: its cost in complete Raft groups, its fallback, and each rule of the
 //! safety argument in the header of `gate`.
 
+use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Wake, Waker};
 
 use bytes::Bytes;
 use chronik_log::UnsyncedPolicy;
-use chronik_replica::gate::{Decision, NodeStatuses, ReplicaStatus, STATUS_KEY, StatusResponse};
+use chronik_replica::gate::{Decision, NodeStatuses, ReadIndex, ReplicaStatus, STATUS_KEY, StatusResponse};
 use chronik_replica::testing::*;
 use chronik_replica::*;
 use chronik_wire::types::{NodeId, Offset};
@@ -155,7 +158,7 @@ struct ChecksPublishedCommit(Arc<StatusBoard>);
 
 impl StateMachine for ChecksPublishedCommit {
     fn apply(&mut self, _: &Bytes, _: Offset, index: Index) -> Result<(), StateMachineError> {
-        assert!(self.0.own_status(KEY).and_then(|status| status.commit) >= Some(index));
+        assert!(self.0.own_status(KEY).unwrap().read_index.unwrap().committed >= index);
         Ok(())
     }
 
@@ -179,6 +182,37 @@ fn a_commit_index_is_published_before_its_entries_are_applied() {
     assert_eq!(world.produce(1, batch(&["a"])), appended_at(0));
 }
 
+/// Records whether another shard would report an acknowledged entry at the moment when the producer is woken.
+struct ChecksPublishedWrite(Arc<StatusBoard>, AtomicBool);
+
+impl Wake for ChecksPublishedWrite {
+    fn wake(self: Arc<Self>) {
+        let read_index = self.0.own_status(KEY).and_then(|status| status.read_index);
+        self.1.store(read_index.is_some_and(|index| index.acknowledged.is_some()), Ordering::Relaxed);
+    }
+}
+
+#[test]
+fn a_write_with_acks_1_is_published_before_it_is_acknowledged() {
+    let mut world = World::with_leader();
+    let check =
+        Arc::new(ChecksPublishedWrite(Arc::clone(world.host(1).status_board()), AtomicBool::new(false)));
+    let mut append = world.host(1).append(KEY, batch(&["a"]), Acks::Leader, NO_DEADLINE);
+    let waker = Waker::from(Arc::clone(&check));
+    assert!(Pin::new(&mut append).poll(&mut Context::from_waker(&waker)).is_pending());
+    world.turn(NodeId(1));
+    assert!(check.1.load(Ordering::Relaxed));
+}
+
+#[test]
+fn a_write_with_acks_all_changes_no_status_before_its_commit() {
+    let mut world = World::with_leader();
+    let before = world.host(1).status_board().own_status(KEY);
+    let _append = world.append(1, batch(&["a"]));
+    world.turn(NodeId(1));
+    assert_eq!(world.host(1).status_board().own_status(KEY), before);
+}
+
 // The remaining tests use the statuses of two nodes without Raft. Node 1 leads term 1, and node 2 reads.
 
 const LEADER: NodeId = NodeId(1);
@@ -191,7 +225,7 @@ fn status(node: NodeId, voters: &[u64], commit: Option<u64>) -> Option<ReplicaSt
         term: Term(1),
         leader: 2,
         voters,
-        commit: commit.map(Index),
+        read_index: commit.map(|commit| ReadIndex::at(Index(commit))),
         checkpoint: None,
     })
 }
@@ -219,7 +253,7 @@ fn request(reader: &mut NodeStatuses, leader: &mut NodeStatuses) -> (Ticket, Sta
 
 fn confirmed_index(reader: &mut NodeStatuses, ticket: Ticket) -> Option<u64> {
     match reader.decide(KEY, ticket) {
-        Decision::Confirmed(confirmation) => Some(confirmation.index.0),
+        Decision::Confirmed(confirmation) => Some(confirmation.read_index.committed.0),
         Decision::Pending | Decision::Doubtful => None,
     }
 }
@@ -306,6 +340,10 @@ fn scenarios_kill_their_mutants() {
     assert_mutant_killed(
         Mutant::StatusPublishedLate,
         a_commit_index_is_published_before_its_entries_are_applied,
+    );
+    assert_mutant_killed(
+        Mutant::AcknowledgedPublishedLate,
+        a_write_with_acks_1_is_published_before_it_is_acknowledged,
     );
     assert_mutant_killed(Mutant::NonVoterCounted, only_voters_of_the_leaders_membership_form_a_majority);
     assert_mutant_killed(Mutant::StatusVotersIgnored, only_voters_of_the_leaders_membership_form_a_majority);

@@ -12,7 +12,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use chronik_replica::Host;
+use chronik_replica::{GateDeadline, GateErrorKind, GatePass, Host};
 use chronik_wire::types::PartitionKey;
 use tokio::sync::oneshot;
 
@@ -128,6 +128,19 @@ impl Hosts {
             results.extend(positions.into_iter().map(|position| (position, outputs.next().ok_or(ShardGone))));
         }
         results
+    }
+
+    /// Extends a pass of the read gate to the writes that were acknowledged with `acks=1` before the read arrived.
+    pub(crate) async fn await_acknowledged(
+        &self,
+        key: PartitionKey,
+        pass: GatePass,
+        deadline: GateDeadline,
+    ) -> Result<GatePass, GateErrorKind> {
+        let Some(write) = pass.acknowledged else { return Ok(pass) };
+        let gate = self.run_on_host(key, move |host| host.await_acknowledged(key, write, deadline)).await;
+        let result = gate.map_err(|_| GateErrorKind::Removed)?.await.map_err(|_| GateErrorKind::Removed)?;
+        result.map_err(|error| error.kind)
     }
 
     /// Returns the index of the shard that holds a partition.

@@ -76,12 +76,27 @@ impl TestCluster {
 
     /// Sends a ListOffsets request for partition 0, and returns the error code and the offset.
     pub fn list_offset(&mut self, node: NodeId, topic: &str, timestamp: i64) -> (ErrorCode, i64) {
+        let pending = self.start_list_offset(node, false, topic, timestamp);
+        self.run(pending)
+    }
+
+    /// Returns a future for the result of [`TestCluster::list_offset`].
+    pub fn start_list_offset(
+        &self,
+        node: NodeId,
+        pinned: bool,
+        topic: &str,
+        timestamp: i64,
+    ) -> impl Future<Output = (ErrorCode, i64)> + use<> {
         let partition = ListOffsetsPartition { timestamp, ..ListOffsetsPartition::default() };
         let topics = vec![ListOffsetsTopic { name: topic.to_owned(), partitions: vec![partition] }];
         let request = ListOffsetsRequest { topics, ..ListOffsetsRequest::default() };
-        let response = self.call(node, LIST_OFFSETS_VERSION, &request);
-        let partition = &response.topics[0].partitions[0];
-        (partition.error_code, partition.offset)
+        let pending = self.start_request(node, pinned, LIST_OFFSETS_VERSION, &request);
+        async move {
+            let response = pending.await.expect("the connection stays open").expect("a response");
+            let partition = &response.topics[0].partitions[0];
+            (partition.error_code, partition.offset)
+        }
     }
 }
 

@@ -15,7 +15,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::future::Future;
 use std::net::SocketAddr;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -177,6 +177,15 @@ impl TestCluster {
             assert!(self.now_ms() < deadline_ms, "timed out waiting for a future to complete");
             self.step();
         }
+    }
+
+    /// Runs the cluster until `future` is ready, or for `ms` of simulated time. Returns its output if it is ready.
+    pub fn run_for_ms<T>(&mut self, ms: u64, mut future: Pin<&mut impl Future<Output = T>>) -> Option<T> {
+        let (time, until_ms) = (Rc::clone(&self.time), self.now_ms() + ms);
+        self.run(std::future::poll_fn(|context| match future.as_mut().poll(context) {
+            Poll::Pending if time.now_ms.get() >= until_ms => Poll::Ready(None),
+            poll => poll.map(Some),
+        }))
     }
 
     /// Runs the cluster until all `futures` are ready, polling them concurrently. Returns their outputs in

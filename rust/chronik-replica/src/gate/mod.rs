@@ -3,13 +3,13 @@
 //! A replica's own state can be stale: a follower may lag, and a leader may have been deposed without knowing
 //! it. A response that depends on the end of the log, such as a high watermark or an empty fetch, could then
 //! miss records that were already acknowledged. Every such request therefore waits at the read gate for a *read
-//! index*, which covers everything that was committed before the request arrived, and then until the replica has
-//! applied that index. There are no leases, so safety does not depend on clocks.
+//! index*, which covers everything that was committed or acknowledged before the request arrived, and then until
+//! the replica has applied it. There are no leases, so safety does not depend on clocks.
 //!
 //! # Confirmation by statuses
 //!
 //! Every replica publishes a [`ReplicaStatus`] on its node's [`StatusBoard`]: its term, its leader and the
-//! voters, and on a leader the commit index. Nodes copy each other's statuses on demand. For a fetch at a follower:
+//! voters, and on a leader the [`ReadIndex`]. Nodes copy each other's statuses on demand. For a fetch at a follower:
 //!
 //! 1. The fetch takes the current [`Ticket`] and enters the follower's [`ReadGate`].
 //! 2. The node sends one [`StatusRequest`] to the leader's node, for all its reads of all partitions. If the
@@ -23,25 +23,37 @@
 //!
 //! This takes one round trip, at the leader too. A sole voter needs none.
 //!
+//! # Writes with `acks=1`
+//!
+//! A leader acknowledges such a write before its commit, so its read index also names the last entry that it has
+//! acknowledged. If the replica has not applied that entry, the [`GatePass`] names it. The request may then serve
+//! committed records immediately. Before it reports the end of the log, it waits in
+//! [`ReadGate::await_acknowledged`] until the replica has applied that entry or an entry of a later term.
+//!
 //! # Why this is safe
 //!
-//! Let a read arrive at time t, and let its statuses name leader L, term T and voters V. The claim is that L's
-//! commit index covers every entry that had any effect before t, such as an acknowledgement or another read.
+//! Let a read arrive at time t, and let its statuses name leader L, term T and voters V. The claim is that the read
+//! covers every entry that had any effect before t, such as an acknowledgement or another read, unless that entry
+//! is never committed.
 //!
 //! 1. *Every status that counts was current at some time after t.* The local status is read after t. A copy is
 //!    fresh only if its node responded to a request of this incarnation with the read's ticket or a later one,
 //!    and those were sent after t. Changes are applied only to a copy that they continue, and they include
 //!    withdrawn statuses, so an omitted status is as current as a listed one.
 //! 2. *A status is never behind its replica.* A replica publishes it before it sends, writes or applies anything
-//!    of a Raft `Ready`. A status with term T therefore shows that the replica had not voted in a later term. A
-//!    replica that may have forgotten votes, because its disk was replaced or rolled back, has no status.
+//!    of a Raft `Ready`, and before it acknowledges a write with `acks=1`. A status with term T therefore shows that
+//!    the replica had not voted in a later term. A replica that may have forgotten votes, because its disk was
+//!    replaced or rolled back, has no status.
 //! 3. *No later leader was elected before t.* The first one needed the votes of a majority of its own voters.
 //!    They are V or differ from V by one member, because L proposes a change only after it has applied the
 //!    previous one, and a candidate has applied all changes but the last in its log (see `replica/members`). That
 //!    majority overlaps the majority of V that was still in term T after t. A leadership transfer is an ordinary
 //!    election in this respect.
-//! 4. *L's commit index covers the rest.* L states it only once it has committed an entry of term T, so it
-//!    includes everything that earlier leaders committed. By 1 and 2, it includes what L committed before t.
+//! 4. *L's commit index covers the earlier terms.* L states it only once it has committed an entry of term T. An
+//!    entry of an earlier term either precedes that one or is never committed, whether or not it was acknowledged.
+//! 5. *L's read index covers term T.* By 1 and 2, it includes what L committed or acknowledged before t. Terms never
+//!    decrease along a log, so a replica that has applied an entry of a later term has applied all entries of term T
+//!    that are ever committed. A leader change therefore ends the wait for a lost write without a new confirmation.
 //!
 //! The decision depends only on the statuses. A fetch session therefore need not repeat it for a partition whose
 //! statuses are unchanged, which its [`Watch`] shows, if the same [`Witnesses`] are fresh again. `make model`
@@ -59,7 +71,7 @@
 //!    passes one unique *read context* to Raft for all queued requests.
 //! 3. Raft records the commit index and sends heartbeats that carry the context. Responses from a majority of the
 //!    voters prove that no newer leader had been elected when the index was recorded.
-//! 4. The leader sends a `ReadIndexResponse` with that index.
+//! 4. The leader sends a `ReadIndexResponse` with that index and its last acknowledged entry.
 //!
 //! A round that is rejected, times out or is interrupted by a leader change is repeated. A request that has not
 //! passed by its [`GateDeadline`] fails with a [`GateError`]; it is never served from unconfirmed state.
@@ -83,7 +95,9 @@ pub(crate) use board::UpdateSignal;
 pub use board::{StatusBoard, Watch};
 pub use node_statuses::{Confirmation, Decision, NodeStatuses, Witnesses};
 pub(crate) use read_index_queue::{ReadIndexOrigin, ReadIndexQueue, ReadIndexRequest};
-pub use status::{ReplicaStatus, STATUS_KEY, StatusRequest, StatusResponse, StatusVersion, Ticket};
+pub use status::{
+    LogPosition, ReadIndex, ReplicaStatus, STATUS_KEY, StatusRequest, StatusResponse, StatusVersion, Ticket,
+};
 pub use waiters::{GateResults, LeaderContact, ReadGate, RoundTarget};
 
 /// When a request fails at the read gate.
@@ -122,6 +136,17 @@ pub struct GatePass {
     pub waited: bool,
     /// The group's commit index at some time after the request arrived. This replica has applied it.
     pub index: Index,
+    /// An entry that was acknowledged with `acks=1` and whose outcome this replica does not know yet. A response
+    /// that reports the end of the log must wait for it first.
+    pub acknowledged: Option<LogPosition>,
+}
+
+impl GatePass {
+    /// Returns the pass of a replica whose last entry, `applied`, covers the committed part of `read_index`.
+    fn new(read_index: ReadIndex, applied: LogPosition, waited: bool) -> GatePass {
+        let acknowledged = read_index.acknowledged.filter(|acknowledged| *acknowledged > applied);
+        GatePass { waited, index: read_index.committed, acknowledged }
+    }
 }
 
 /// Why a request did not pass the read gate. The error codes named here are those of a recent Fetch version;

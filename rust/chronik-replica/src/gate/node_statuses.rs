@@ -5,14 +5,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use chronik_log::{Index, Term};
+use chronik_log::Term;
 use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::types::{NodeId, PartitionKey};
 use smallvec::SmallVec;
 
 use super::own_statuses::OwnStatuses;
 use super::peer_statuses::PeerStatuses;
-use super::status::{ReplicaStatus, StatusRequest, StatusResponse, Ticket};
+use super::status::{ReadIndex, ReplicaStatus, StatusRequest, StatusResponse, Ticket};
 use crate::checksum::Checkpoint;
 use crate::ids::node_of;
 
@@ -41,8 +41,8 @@ impl Witnesses {
 /// The read index that the statuses confirm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Confirmation {
-    /// The group's commit index at some time after the read arrived.
-    pub index: Index,
+    /// The leader's read index at some time after the read arrived.
+    pub read_index: ReadIndex,
     pub term: Term,
     /// The leader's log checksum, which the replica must compare with its own.
     pub checkpoint: Option<Checkpoint>,
@@ -86,7 +86,7 @@ impl NodeStatuses {
     }
 
     /// Sets or withdraws the status of a local replica, whose group has members on the nodes `members`. The
-    /// replica must call this before a new term or commit index has any effect outside it.
+    /// replica must call this before a new term or read index has any effect outside it.
     pub fn publish(&mut self, key: PartitionKey, status: Option<ReplicaStatus>, members: &[NodeId]) {
         self.own.set(key, status, members);
     }
@@ -108,7 +108,11 @@ impl NodeStatuses {
             None => self.own_status(key),
         };
         let confirmation = leader.and_then(|leader| {
-            Some(Confirmation { index: leader.commit?, term: leader.term, checkpoint: leader.checkpoint })
+            Some(Confirmation {
+                read_index: leader.read_index?,
+                term: leader.term,
+                checkpoint: leader.checkpoint,
+            })
         });
         confirmation.map_or(Decision::Doubtful, Decision::Confirmed)
     }
@@ -193,7 +197,7 @@ impl NodeStatuses {
             node_of(member).filter(|node| undecided(*node) || agrees(*node))
         };
         let leader = if own.member == own.leader {
-            own.commit?;
+            own.read_index?;
             None
         } else {
             Some(witness(own.leader)?)
@@ -212,11 +216,11 @@ impl NodeStatuses {
 }
 
 /// Whether `status` is that of `member` and names the same leader, term and voters as `own`. The leader's status
-/// must also have a commit index.
+/// must also have a read index.
 fn agrees(status: &ReplicaStatus, member: u64, own: &ReplicaStatus) -> bool {
     let has_same_leader = (status.term, status.leader) == (own.term, own.leader);
     status.member == member
         && (has_same_leader || is_injected(Mutant::StatusTermIgnored))
         && (status.voters == own.voters || is_injected(Mutant::StatusVotersIgnored))
-        && (member != own.leader || status.commit.is_some())
+        && (member != own.leader || status.read_index.is_some())
 }

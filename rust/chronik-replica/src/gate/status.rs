@@ -10,6 +10,30 @@ use crate::checksum::Checkpoint;
 /// The key under which status messages are sent, because they belong to no partition. No topic has this id.
 pub const STATUS_KEY: PartitionKey = PartitionKey::new(TopicId::ZERO, PartitionIndex(0));
 
+/// Identifies a Raft entry. Positions are ordered by term first, so a replica whose last applied entry is at or
+/// above a position knows the outcome of that entry: it has applied the entry, or a later leader has replaced it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct LogPosition {
+    pub term: Term,
+    pub index: Index,
+}
+
+/// How much of the log a leader has made known to clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct ReadIndex {
+    pub committed: Index,
+    /// The last entry that the leader has acknowledged with `acks=1`, if it is above `committed`. Requires cluster
+    /// level 7.
+    pub acknowledged: Option<LogPosition>,
+}
+
+impl ReadIndex {
+    /// Returns the read index of a leader that has acknowledged only committed entries.
+    pub fn at(committed: Index) -> ReadIndex {
+        ReadIndex { committed, acknowledged: None }
+    }
+}
+
 /// What a replica states about its group. A replica that knows no leader, or whose votes do not count, has no
 /// status.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -21,9 +45,9 @@ pub struct ReplicaStatus {
     pub leader: u64,
     /// The Raft ids of the voters, according to the entries that the replica has applied. Sorted.
     pub voters: SmallVec<[u64; 3]>,
-    /// The commit index. Only a leader that has committed an entry of its own term states it.
-    pub commit: Option<Index>,
-    /// The leader's log checksum at or shortly before `commit`.
+    /// Only a leader that has committed an entry of its own term states this.
+    pub read_index: Option<ReadIndex>,
+    /// The leader's log checksum at or shortly before its commit index.
     pub checkpoint: Option<Checkpoint>,
 }
 
@@ -66,4 +90,11 @@ pub struct StatusResponse {
     /// The current status of each changed replica whose group includes the receiver, or `None` if that replica
     /// no longer has one.
     pub changes: Vec<(PartitionKey, Option<ReplicaStatus>)>,
+}
+
+impl StatusResponse {
+    /// Returns the changed statuses, without the withdrawn ones.
+    pub(crate) fn statuses(&self) -> impl Iterator<Item = &ReplicaStatus> {
+        self.changes.iter().filter_map(|(_, status)| status.as_ref())
+    }
 }

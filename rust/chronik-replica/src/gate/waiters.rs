@@ -4,18 +4,18 @@
 //! A request first waits for a read index, and then until the replica has applied that index. It gets the index
 //! from the statuses or, if they are in doubt, from a ReadIndex round. It never joins a round that was already
 //! sent, because the leader may have recorded its commit index before the request arrived. Any later round is
-//! valid for it, so the response to a round also releases the requests of all earlier rounds.
+//! valid for it, so the response to a round also releases the requests of all earlier rounds. A request that has
+//! passed can return to wait for the commit of a write with `acks=1`.
 //!
 //! This module does not access Raft, send messages or read a clock. It is generic over the handle that
 //! identifies a request, so that tests can use integers.
 
 use std::collections::BTreeMap;
 
-use chronik_log::Index;
 use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::types::NodeId;
 
-use super::{GateDeadline, GateErrorKind, GatePass, Ticket};
+use super::{GateDeadline, GateErrorKind, GatePass, LogPosition, ReadIndex, Ticket};
 use crate::limits;
 
 /// Where the ReadIndex request of a round is sent.
@@ -72,9 +72,11 @@ pub struct ReadGate<W> {
     /// When the last round times out, or `None` if no round is in flight. A round that has timed out allows the
     /// next one to start, but its response is still accepted.
     round_expires_ms: Option<u64>,
-    /// Requests that have their read index, by that index. It is committed, so it stays valid when the leader or
+    /// Requests that have their read index and wait for its committed part. It stays valid when the leader or
     /// term changes.
-    awaiting_apply: BTreeMap<Index, Vec<GateWaiter<W>>>,
+    awaiting_apply: BTreeMap<ReadIndex, Vec<GateWaiter<W>>>,
+    /// Requests that wait for the outcome of an acknowledged entry.
+    awaiting_outcome: BTreeMap<LogPosition, Vec<GateWaiter<W>>>,
     /// After a rejection, no round starts before this time unless the leader changes.
     backoff_until_ms: Option<u64>,
     round_timeout_ms: u64,
@@ -90,6 +92,7 @@ impl<W> ReadGate<W> {
             rounds: Vec::new(),
             round_expires_ms: None,
             awaiting_apply: BTreeMap::new(),
+            awaiting_outcome: BTreeMap::new(),
             backoff_until_ms: None,
             round_timeout_ms,
         }
@@ -115,6 +118,25 @@ impl<W> ReadGate<W> {
         Ok(())
     }
 
+    /// Adds a request that has passed, and waits until the replica has applied the entry `acknowledged` of its pass
+    /// or one of a later term. Returns the request if that is already the case, or if the gate is full.
+    pub fn await_acknowledged(
+        &mut self,
+        handle: W,
+        acknowledged: LogPosition,
+        applied: LogPosition,
+        deadline: GateDeadline,
+    ) -> GateResults<W> {
+        if acknowledged <= applied || is_injected(Mutant::AcknowledgedNotAwaited) {
+            return vec![(handle, Ok(GatePass::new(ReadIndex::at(applied.index), applied, false)))];
+        }
+        if self.waiter_count() >= limits::GATE_WAITERS_MAX {
+            return vec![(handle, Err(GateErrorKind::Behind))];
+        }
+        self.awaiting_outcome.entry(acknowledged).or_default().push(GateWaiter { handle, deadline });
+        Vec::new()
+    }
+
     /// Caps the deadlines of all requests at `latest_ms`. This is not done on entry: a host whose groups all
     /// hibernate gets no ticks, so its clock is stale until the next turn.
     pub fn clamp_deadlines(&mut self, latest_ms: u64) {
@@ -127,7 +149,8 @@ impl<W> ReadGate<W> {
     pub fn waiter_count(&self) -> usize {
         let awaiting_statuses = self.awaiting_statuses.values().map(|wait| &wait.waiters);
         let in_rounds = self.rounds.iter().map(|round| &round.waiters);
-        let stages = awaiting_statuses.chain(in_rounds).chain(self.awaiting_apply.values());
+        let awaiting_entries = self.awaiting_apply.values().chain(self.awaiting_outcome.values());
+        let stages = awaiting_statuses.chain(in_rounds).chain(awaiting_entries);
         self.next_round.len() + stages.map(Vec::len).sum::<usize>()
     }
 
@@ -143,7 +166,7 @@ impl<W> ReadGate<W> {
 
     /// Whether requests have their read index and wait for the replica to apply it.
     pub fn is_awaiting_apply(&self) -> bool {
-        !self.awaiting_apply.is_empty()
+        !self.awaiting_apply.is_empty() || !self.awaiting_outcome.is_empty()
     }
 
     /// Returns the lowest ticket above `after` for which requests wait.
@@ -153,7 +176,7 @@ impl<W> ReadGate<W> {
 
     /// Gives the requests with `ticket` the read index that the statuses have confirmed. Returns those that pass
     /// immediately because it is already applied.
-    pub fn on_confirmed(&mut self, ticket: Ticket, index: Index, applied: Index) -> GateResults<W> {
+    pub fn on_confirmed(&mut self, ticket: Ticket, index: ReadIndex, applied: LogPosition) -> GateResults<W> {
         let waiters = self.awaiting_statuses.remove(&ticket).map_or_else(Vec::new, |wait| wait.waiters);
         self.await_apply(waiters, index, applied)
     }
@@ -204,8 +227,8 @@ impl<W> ReadGate<W> {
     pub fn on_response(
         &mut self,
         (id, from): (u64, RoundTarget),
-        index: Index,
-        applied: Index,
+        index: ReadIndex,
+        applied: LogPosition,
     ) -> Option<GateResults<W>> {
         let mut position = self.find_round(id, from);
         if is_injected(Mutant::ResponseMatchesAnyRound) {
@@ -239,15 +262,21 @@ impl<W> ReadGate<W> {
     }
 
     /// Returns the requests that pass now that this replica has applied up to `applied`.
-    pub fn on_applied(&mut self, applied: Index) -> GateResults<W> {
+    pub fn on_applied(&mut self, applied: LogPosition) -> GateResults<W> {
         let mut passed = Vec::new();
-        while let Some(entry) = self.awaiting_apply.first_entry() {
-            if *entry.key() > applied {
-                break;
-            }
-            let (index, waiters) = entry.remove_entry();
-            let pass = GatePass { waited: true, index };
+        let mut release = |index, waiters: Vec<GateWaiter<W>>| {
+            let pass = GatePass::new(index, applied, true);
             passed.extend(waiters.into_iter().map(|waiter| (waiter.handle, Ok(pass))));
+        };
+        while let Some(first) = self.awaiting_apply.first_entry()
+            && first.key().committed <= applied.index
+        {
+            release(*first.key(), first.remove());
+        }
+        while let Some(first) = self.awaiting_outcome.first_entry()
+            && *first.key() <= applied
+        {
+            release(ReadIndex::at(applied.index), first.remove());
         }
         passed
     }
@@ -273,12 +302,14 @@ impl<W> ReadGate<W> {
         let mut expire = |waiters: &mut Vec<GateWaiter<W>>, kind| {
             expired.extend(waiters.extract_if(.., is_expired).map(|waiter| (waiter.handle, Err(kind))));
         };
-        self.awaiting_apply.values_mut().for_each(|waiters| expire(waiters, GateErrorKind::Behind));
+        let awaiting_entries = self.awaiting_apply.values_mut().chain(self.awaiting_outcome.values_mut());
+        awaiting_entries.for_each(|waiters| expire(waiters, GateErrorKind::Behind));
         let kind =
             if contact == LeaderContact::NoLeader { GateErrorKind::NoLeader } else { GateErrorKind::Behind };
         self.stages_mut().for_each(|waiters| expire(waiters, kind));
         self.awaiting_statuses.retain(|_, wait| !wait.waiters.is_empty());
         self.awaiting_apply.retain(|_, waiters| !waiters.is_empty());
+        self.awaiting_outcome.retain(|_, waiters| !waiters.is_empty());
         self.drop_rounds_if_unneeded();
         expired
     }
@@ -299,11 +330,17 @@ impl<W> ReadGate<W> {
             .chain([&mut self.next_round])
             .chain(in_rounds)
             .chain(self.awaiting_apply.values_mut())
+            .chain(self.awaiting_outcome.values_mut())
     }
 
-    fn await_apply(&mut self, waiters: Vec<GateWaiter<W>>, index: Index, applied: Index) -> GateResults<W> {
-        if index <= applied || is_injected(Mutant::ApplyNotAwaited) {
-            let pass = GatePass { waited: false, index };
+    fn await_apply(
+        &mut self,
+        waiters: Vec<GateWaiter<W>>,
+        index: ReadIndex,
+        applied: LogPosition,
+    ) -> GateResults<W> {
+        if index.committed <= applied.index || is_injected(Mutant::ApplyNotAwaited) {
+            let pass = GatePass::new(index, applied, false);
             return waiters.into_iter().map(|waiter| (waiter.handle, Ok(pass))).collect();
         }
         if !waiters.is_empty() {
@@ -335,9 +372,23 @@ impl<W> ReadGate<W> {
 
 #[cfg(test)]
 mod tests {
+    use chronik_log::{Index, Term};
+
     use super::*;
 
     const LEADER: RoundTarget = RoundTarget::Remote(NodeId(1));
+
+    fn committed(index: u64) -> ReadIndex {
+        ReadIndex::at(Index(index))
+    }
+
+    fn position(term: u64, index: u64) -> LogPosition {
+        LogPosition { term: Term(term), index: Index(index) }
+    }
+
+    fn passed(index: u64, acknowledged: Option<LogPosition>) -> GateResults<u32> {
+        vec![(1, Ok(GatePass { waited: true, index: Index(index), acknowledged }))]
+    }
 
     fn gate_with(readers: &[u32]) -> ReadGate<u32> {
         let mut gate = ReadGate::new(100);
@@ -351,7 +402,7 @@ mod tests {
 
     /// Returns the readers that a response to round `id` releases.
     fn respond(gate: &mut ReadGate<u32>, id: u64) -> Option<Vec<u32>> {
-        let passed = gate.on_response((id, LEADER), Index(1), Index(1))?;
+        let passed = gate.on_response((id, LEADER), committed(1), position(1, 1))?;
         Some(passed.into_iter().map(|(reader, _)| reader).collect())
     }
 
@@ -374,11 +425,29 @@ mod tests {
     fn request_waits_only_for_apply_after_the_leaders_response() {
         let mut gate = gate_with(&[1]);
         gate.start_round(1, LEADER, 0);
-        assert!(gate.on_response((1, LEADER), Index(7), Index(5)).unwrap().is_empty());
-        assert!(gate.on_applied(Index(6)).is_empty());
+        assert!(gate.on_response((1, LEADER), committed(7), position(1, 5)).unwrap().is_empty());
+        assert!(gate.on_applied(position(1, 6)).is_empty());
         gate.on_leader_change();
         assert!(!gate.should_start_round(0), "a response stays valid after a leader change");
-        assert_eq!(gate.on_applied(Index(8)), vec![(1, Ok(GatePass { waited: true, index: Index(7) }))]);
+        assert_eq!(gate.on_applied(position(2, 8)), passed(7, None));
+    }
+
+    #[test]
+    fn the_wait_for_an_acknowledged_entry_ends_with_that_entry_or_a_later_term() {
+        let (mut gate, acknowledged) = (gate_with(&[1]), position(1, 9));
+        gate.start_round(1, LEADER, 0);
+        let index = ReadIndex { committed: Index(7), acknowledged: Some(acknowledged) };
+        gate.on_response((1, LEADER), index, position(1, 5));
+        assert_eq!(gate.clone().on_applied(acknowledged), passed(7, None));
+        assert_eq!(gate.on_applied(position(1, 7)), passed(7, Some(acknowledged)));
+
+        assert_eq!(gate.await_acknowledged(1, acknowledged, position(1, 7), GateDeadline::at(50)), []);
+        assert_eq!(gate.on_applied(position(1, 8)), []);
+        assert_eq!(gate.clone().on_applied(acknowledged), passed(9, None));
+        assert_eq!(gate.clone().on_applied(position(2, 8)), passed(8, None), "the entry was replaced");
+        let expired = gate.take_expired(50, LeaderContact::InContact, |_| false);
+        assert_eq!(expired, [(1, Err(GateErrorKind::Behind))]);
+        assert!(gate.is_idle());
     }
 
     #[test]
@@ -394,7 +463,11 @@ mod tests {
         assert_eq!(respond(&mut gate.clone(), 1), Some(vec![1]));
         assert_eq!(respond(&mut gate, 2), Some(vec![1, 2]));
         assert_eq!(respond(&mut gate, 1), None);
-        assert_eq!(gate.on_response((3, RoundTarget::Local), Index(1), Index(1)), None, "wrong sender");
+        assert_eq!(
+            gate.on_response((3, RoundTarget::Local), committed(1), position(1, 1)),
+            None,
+            "wrong sender"
+        );
         assert_eq!(respond(&mut gate, 3), Some(vec![3]));
     }
 
@@ -424,7 +497,7 @@ mod tests {
         assert_eq!(expire(50, LeaderContact::Silent), [(1, Err(GateErrorKind::Behind))]);
         assert_eq!(expire(899, LeaderContact::InContact), []);
         assert_eq!(expire(900, LeaderContact::InContact), [(1, Err(GateErrorKind::Behind))]);
-        gate.on_confirmed(Ticket(1), Index(9), Index(1));
+        gate.on_confirmed(Ticket(1), committed(9), position(1, 1));
         let expired = gate.take_expired(50, LeaderContact::NoLeader, |_| false);
         assert_eq!(expired, [(1, Err(GateErrorKind::Behind))], "the replica is behind a known index");
         assert!(gate.is_idle());

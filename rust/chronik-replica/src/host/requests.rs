@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 use super::Host;
 use crate::config::TopicSettings;
 use crate::error::{AppendError, ReadError, ReplicaError};
-use crate::gate::{GateDeadline, GateError, GateErrorKind, GatePass, GateWait, Ticket};
+use crate::gate::{GateDeadline, GateError, GateErrorKind, GatePass, GateWait, LogPosition, Ticket};
 use crate::members::TargetMember;
 use crate::producers::{ProducerBatch, SequenceRange, VerificationGuard};
 use crate::replica::{
@@ -139,9 +139,26 @@ impl Host {
         ticket: Ticket,
         deadline: GateDeadline,
     ) -> oneshot::Receiver<Result<GatePass, GateError>> {
-        let entered =
-            self.replicas.with_replica(key, |replica, shared| replica.enter_gate(ticket, deadline, shared));
-        entered.unwrap_or_else(|| {
+        self.run_at_gate(key, |replica, shared| replica.enter_gate(ticket, deadline, shared))
+    }
+
+    /// Continues a read whose pass names an [acknowledged](GatePass::acknowledged) entry. The new pass guarantees
+    /// that this replica has applied that entry, or that it will never be committed.
+    pub fn await_acknowledged(
+        &mut self,
+        key: PartitionKey,
+        acknowledged: LogPosition,
+        deadline: GateDeadline,
+    ) -> oneshot::Receiver<Result<GatePass, GateError>> {
+        self.run_at_gate(key, |replica, shared| replica.await_acknowledged(acknowledged, deadline, shared))
+    }
+
+    fn run_at_gate(
+        &mut self,
+        key: PartitionKey,
+        enter: impl FnOnce(&mut Replica, &mut Shared) -> oneshot::Receiver<Result<GatePass, GateError>>,
+    ) -> oneshot::Receiver<Result<GatePass, GateError>> {
+        self.replicas.with_replica(key, enter).unwrap_or_else(|| {
             let stopped = self.unopened.contains(key);
             let kind = if stopped { GateErrorKind::Stopped } else { GateErrorKind::Removed };
             resolved_receiver(Err(GateError {

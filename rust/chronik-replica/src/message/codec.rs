@@ -13,7 +13,9 @@ use smallvec::SmallVec;
 use super::raft_format::{RaftFormat, RaftHeader};
 use super::{ChecksumComparison, ReadIndexOutcome, ReplicaMessage};
 use crate::checksum::Checkpoint;
-use crate::gate::{ReplicaStatus, StatusRequest, StatusResponse, StatusVersion, Ticket};
+use crate::gate::{
+    LogPosition, ReadIndex, ReplicaStatus, StatusRequest, StatusResponse, StatusVersion, Ticket,
+};
 use crate::limits::{MESSAGE_BYTES_MAX, RAFT_MEMBERS_MAX, SNAPSHOT_CHUNK_BYTES_MAX};
 use crate::snapshot_transfer::SnapshotId;
 
@@ -41,14 +43,17 @@ coded_enum!(ReplicaMessage, "replica message" {
 });
 
 coded_enum!(ReadIndexOutcome, "ReadIndex outcome" {
-    0 if checkpoint.is_none() => Ok { index as Varint, term as Varint, checkpoint as Absent },
+    4 if index.acknowledged.is_some() => Ok { index, term as Varint, checkpoint },
+    0 if checkpoint.is_none() => Ok { index as CommittedOnly, term as Varint, checkpoint as Absent },
     1 => NotLeader { hint as Varint },
     2 => NotReady,
-    3 => Ok { index as Varint, term as Varint, checkpoint as Present },
+    3 => Ok { index as CommittedOnly, term as Varint, checkpoint as Present },
 });
 
 coded_enum!(ChecksumComparison, "checksum comparison" { 0 => Match, 1 => Mismatch, 2 => Unknown });
 coded_struct!(Checkpoint { index: Index as Varint, checksum: u64 });
+coded_struct!(LogPosition { term: Term as Varint, index: Index as Varint });
+coded_struct!(ReadIndex { committed: Index as Varint, acknowledged: Option<LogPosition> as Present });
 coded_struct!(SnapshotId { index: Index as Varint, length: usize as SnapshotBytes, crc: u32 });
 coded_struct!(StatusVersion { incarnation: u64, number: u64 as Varint });
 coded_struct!(StatusRequest { incarnation: u64, ticket: Ticket as Varint, known: StatusVersion });
@@ -64,7 +69,7 @@ coded_struct!(ReplicaStatus {
     term: Term as Varint,
     leader: u64 as Varint,
     voters: SmallVec<[u64; 3]> as RaftIds,
-    commit: Option<Index> as Optional,
+    read_index: Option<ReadIndex> as Tagged,
     checkpoint: Option<Checkpoint>,
 });
 
@@ -97,19 +102,48 @@ impl Format<SmallVec<[u64; 3]>> for RaftIds {
     }
 }
 
-/// A flag, followed by the index as a varint if there is one.
-struct Optional;
+/// A read index without an acknowledged entry, which is the only kind below cluster level 7.
+struct CommittedOnly;
 
-impl Format<Option<Index>> for Optional {
+impl Format<ReadIndex> for CommittedOnly {
     const BYTES_MIN: usize = 1;
 
-    fn put(index: &Option<Index>, out: &mut Vec<u8>) {
-        index.is_some().put(out);
-        index.iter().for_each(|index| Varint::put(index, out));
+    fn put(index: &ReadIndex, out: &mut Vec<u8>) {
+        Varint::put(&index.committed, out);
     }
 
-    fn get(from: &mut Reader) -> Result<Option<Index>, DecodeError> {
-        bool::get(from)?.then(|| Varint::get(from)).transpose()
+    fn get(from: &mut Reader) -> Result<ReadIndex, DecodeError> {
+        Varint::get(from).map(ReadIndex::at)
+    }
+}
+
+/// A tag, followed by nothing (0), a read index without an acknowledged entry (1), or one with it (2).
+struct Tagged;
+
+impl Format<Option<ReadIndex>> for Tagged {
+    const BYTES_MIN: usize = 1;
+
+    fn put(index: &Option<ReadIndex>, out: &mut Vec<u8>) {
+        match index {
+            None => out.push(0),
+            Some(index @ ReadIndex { acknowledged: None, .. }) => {
+                out.push(1);
+                CommittedOnly::put(index, out);
+            }
+            Some(index) => {
+                out.push(2);
+                index.put(out);
+            }
+        }
+    }
+
+    fn get(from: &mut Reader) -> Result<Option<ReadIndex>, DecodeError> {
+        match from.read_u8()? {
+            0 => Ok(None),
+            1 => CommittedOnly::get(from).map(Some),
+            2 => ReadIndex::get(from).map(Some),
+            unknown => Err(DecodeError::unknown("read index", unknown)),
+        }
     }
 }
 
@@ -151,10 +185,10 @@ impl ReplicaMessage {
                 check_size("snapshot chunk", *position, id.length)
             }
             ReplicaMessage::StatusResponse(response) => {
-                let mut statuses = response.changes.iter().filter_map(|(_, status)| status.as_ref());
-                let is_consistent = statuses.all(|status| {
-                    (status.commit.is_none() || status.member == status.leader)
-                        && status.checkpoint.is_none_or(|checkpoint| Some(checkpoint.index) <= status.commit)
+                let is_consistent = response.statuses().all(|status| {
+                    let commit = status.read_index.map(|index| index.committed);
+                    (commit.is_none() || status.member == status.leader)
+                        && status.checkpoint.is_none_or(|checkpoint| Some(checkpoint.index) <= commit)
                 });
                 is_consistent.then_some(()).ok_or(DecodeError::inconsistent("a status contradicts itself"))
             }
@@ -232,8 +266,11 @@ mod tests {
         });
         assert_round_trip(ReplicaMessage::ReadIndexRequest { request_id: u64::MAX, wait_ms: 5_000 });
         let checkpoint = Checkpoint { index: Index(4), checksum: u64::MAX };
-        let outcome = ReadIndexOutcome::Ok { index: Index(5), term: Term(6), checkpoint: Some(checkpoint) };
-        assert_round_trip(ReplicaMessage::ReadIndexResponse { request_id: 3, outcome });
+        for acknowledged in [None, Some(LogPosition { term: Term(6), index: Index(300) })] {
+            let index = ReadIndex { committed: Index(5), acknowledged };
+            let outcome = ReadIndexOutcome::Ok { index, term: Term(6), checkpoint: Some(checkpoint) };
+            assert_round_trip(ReplicaMessage::ReadIndexResponse { request_id: 3, outcome });
+        }
         assert_round_trip(ReplicaMessage::Checksum { term: Term(6), checkpoint, wants_reply: true });
         for result in [ChecksumComparison::Match, ChecksumComparison::Mismatch, ChecksumComparison::Unknown] {
             assert_round_trip(ReplicaMessage::ChecksumReply {
@@ -245,7 +282,7 @@ mod tests {
         }
         assert_round_trip(ReplicaMessage::Hibernate { term: Term(4), index: Index(9), checksum: Some(7) });
         assert_round_trip(ReplicaMessage::Diverged { member: 1 << 32 | 4 });
-        let ok = ReadIndexOutcome::Ok { index: Index(5), term: Term(6), checkpoint: None };
+        let ok = ReadIndexOutcome::Ok { index: ReadIndex::at(Index(5)), term: Term(6), checkpoint: None };
         let with_hint = ReadIndexOutcome::NotLeader { hint: Some(NodeId(0)) };
         for outcome in [ok, with_hint, ReadIndexOutcome::NotLeader { hint: None }, ReadIndexOutcome::NotReady]
         {

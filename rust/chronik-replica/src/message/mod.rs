@@ -24,17 +24,17 @@ use raft::eraftpb::{Message, MessageType};
 use crate::snapshot_transfer::SnapshotId;
 
 use crate::checksum::Checkpoint;
-use crate::gate::{StatusRequest, StatusResponse};
+use crate::gate::{ReadIndex, StatusRequest, StatusResponse};
 
 /// The result of a ReadIndex request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReadIndexOutcome {
     /// A majority confirmed the leader after it received the request.
     Ok {
-        /// The group's commit index at some time after the request was sent.
-        index: Index,
+        /// The leader's read index at some time after the request was sent.
+        index: ReadIndex,
         term: Term,
-        /// The leader's log checksum at or shortly before `index`. Requires cluster level 2.
+        /// The leader's log checksum at or shortly before its commit index. Requires cluster level 2.
         checkpoint: Option<Checkpoint>,
     },
     /// The replica that received the request is not the leader.
@@ -67,7 +67,7 @@ pub enum ReplicaMessage {
     /// disk](crate::VoterStatus::Learner). The leader uses it only to decide what to send next; it counts
     /// toward no quorum.
     LearnerResponse(Message),
-    /// A follower's request to the leader to confirm its leadership and return its commit index (see `gate`).
+    /// A follower's request to the leader to confirm its leadership and return its read index (see `gate`).
     ReadIndexRequest {
         /// Chosen by the follower and never reused.
         request_id: u64,
@@ -167,6 +167,18 @@ impl ReplicaMessage {
     /// Returns the lowest cluster level (the cluster-wide format version) at which this message may be sent.
     pub fn required_level(&self) -> Level {
         match self {
+            ReplicaMessage::ReadIndexResponse { outcome: ReadIndexOutcome::Ok { index, .. }, .. }
+                if index.acknowledged.is_some() =>
+            {
+                Level::V7
+            }
+            ReplicaMessage::StatusResponse(response)
+                if response
+                    .statuses()
+                    .any(|status| status.read_index.is_some_and(|index| index.acknowledged.is_some())) =>
+            {
+                Level::V7
+            }
             ReplicaMessage::Checksum { .. }
             | ReplicaMessage::ChecksumReply { .. }
             | ReplicaMessage::Diverged { .. }

@@ -64,13 +64,14 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 
 use chronik_log::{Index, LogConfig, PartitionLog, Term};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::types::{LeaderEpoch, NodeId, Offset, PartitionKey};
 use tokio::sync::oneshot;
 
 use crate::config::{TopicSettings, VoterStatus};
 use crate::error::ReplicaError;
 use crate::fence::Rebuild;
-use crate::gate::{GateDeadline, GateError, GatePass, Ticket};
+use crate::gate::{GateDeadline, GateError, GatePass, LogPosition, Ticket};
 use crate::ids::{MemberId, epoch_of};
 use crate::members::Membership;
 use crate::producers::{ProducerBatch, VerificationGuard};
@@ -304,6 +305,23 @@ impl Replica {
         receiver
     }
 
+    /// Lets a read that has passed the gate wait for the outcome of the entry `acknowledged` of its pass.
+    pub(crate) fn await_acknowledged(
+        &mut self,
+        acknowledged: LogPosition,
+        deadline: GateDeadline,
+        shared: &mut Shared,
+    ) -> oneshot::Receiver<Result<GatePass, GateError>> {
+        if self.member.is_stopped() || self.divergence.is_in_conflict() {
+            return read_index::reject_read(&self.member, &shared.env);
+        }
+        let receiver = self.read_index.await_acknowledged(acknowledged, deadline, &self.member, &shared.env);
+        if self.has_waiting_reads() {
+            shared.queues.add_reading(self.key());
+        }
+        receiver
+    }
+
     pub(crate) fn has_waiting_reads(&self) -> bool {
         !self.read_index.is_gate_idle()
     }
@@ -331,7 +349,7 @@ impl Replica {
     pub(crate) fn set_topic_settings(&mut self, settings: TopicSettings, shared: &mut Shared) {
         self.settings = settings;
         if !self.member.is_stopped() {
-            self.complete_ready_appends();
+            self.complete_ready_appends(&shared.env);
             self.announce_isr(shared);
         }
     }
@@ -360,8 +378,19 @@ impl Replica {
     }
 
     /// Completes the appends that have reached their `acks` level.
-    fn complete_ready_appends(&mut self) {
+    fn complete_ready_appends(&mut self, env: &Environment) {
+        if !self.member.is_leader() {
+            return;
+        }
+        if let Some(acks) = self.appends.take_leader_acks(&self.member) {
+            // Other shards can send the acknowledgement and confirm the next read before this turn has ended.
+            self.read_index.cover_acknowledged(acks.last, env);
+            if !is_injected(Mutant::AcknowledgedPublishedLate) {
+                self.publish_status(env);
+            }
+            acks.send();
+        }
         let required = self.effective_min_isr();
-        self.appends.complete_ready_appends(required, &self.member);
+        self.appends.complete_replicated_appends(required, &self.member);
     }
 }

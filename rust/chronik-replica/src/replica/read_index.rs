@@ -14,8 +14,8 @@ use tokio::sync::oneshot;
 use super::raft_member::RaftMember;
 use crate::config::GateMode;
 use crate::gate::{
-    Confirmation, GateDeadline, GateError, GateErrorKind, GatePass, GateResults, LeaderContact, ReadGate,
-    ReadIndexOrigin, ReadIndexQueue, ReadIndexRequest, RoundTarget, Ticket,
+    Confirmation, GateDeadline, GateError, GateErrorKind, GatePass, GateResults, LeaderContact, LogPosition,
+    ReadGate, ReadIndex, ReadIndexOrigin, ReadIndexQueue, ReadIndexRequest, RoundTarget, Ticket,
 };
 use crate::ids::{decode_read_context, encode_read_context};
 use crate::limits;
@@ -29,6 +29,8 @@ type GateSender = oneshot::Sender<Result<GatePass, GateError>>;
 pub(super) struct ReadIndexExchange {
     gate: ReadGate<GateSender>,
     queue: ReadIndexQueue,
+    /// The last entry that this replica has acknowledged as a leader without waiting for its commit.
+    acknowledged: LogPosition,
     /// When to request the entries that reads are waiting for. `None` until a tick has found such reads.
     request_entries_ms: Option<u64>,
 }
@@ -38,8 +40,22 @@ impl ReadIndexExchange {
         ReadIndexExchange {
             gate: ReadGate::new(round_timeout_ms),
             queue: ReadIndexQueue::default(),
+            acknowledged: LogPosition::default(),
             request_entries_ms: None,
         }
+    }
+
+    /// Makes later reads wait for an entry that this leader is about to acknowledge before its commit.
+    pub(super) fn cover_acknowledged(&mut self, entry: LogPosition, env: &Environment) {
+        if env.level >= Level::V7 && !is_injected(Mutant::AcknowledgedNotPublished) {
+            self.acknowledged = self.acknowledged.max(entry);
+        }
+    }
+
+    /// Returns this leader's read index, given its commit index.
+    pub(super) fn at_commit(&self, committed: Index, member: &RaftMember) -> ReadIndex {
+        let is_ahead = self.acknowledged > LogPosition { term: member.term(), index: committed };
+        ReadIndex { committed, acknowledged: is_ahead.then_some(self.acknowledged) }
     }
 
     /// Whether a local read or a ReadIndex request needs the group to be awake.
@@ -71,17 +87,19 @@ impl ReadIndexExchange {
         queues: &mut WorkQueues,
     ) -> oneshot::Receiver<Result<GatePass, GateError>> {
         let (sender, receiver) = oneshot::channel();
+        let local_pass = GatePass { waited: false, index: member.applied_index(), acknowledged: None };
         if member.is_stopped() {
             complete_read(sender, Err(GateErrorKind::Stopped), member, env);
         } else if member.has_left_group() {
             complete_read(sender, Err(GateErrorKind::Removed), member, env);
         } else if env.config.faults.gate == GateMode::Off || is_bypassed_by_mutant(member) {
             env.counters.read_gate_bypasses.increment();
-            complete_read(sender, Ok(GatePass { waited: false, index: member.applied_index() }), member, env);
+            complete_read(sender, Ok(local_pass), member, env);
         } else if member.is_up_to_date_sole_voter() {
-            // No other replica can become leader, so a sole voter needs no confirmation.
+            // No other replica can become leader, so a sole voter needs no confirmation. It commits an entry as
+            // soon as it has persisted it, and therefore before it acknowledges it.
             env.counters.read_gate_rounds.increment();
-            complete_read(sender, Ok(GatePass { waited: false, index: member.applied_index() }), member, env);
+            complete_read(sender, Ok(local_pass), member, env);
         } else {
             env.counters.read_gate_waits.increment();
             let ticket = (env.level >= Level::V6).then_some(ticket);
@@ -95,6 +113,22 @@ impl ReadIndexExchange {
         receiver
     }
 
+    /// Lets a read that has passed the gate wait for the outcome of the entry `acknowledged` of its pass.
+    pub(super) fn await_acknowledged(
+        &mut self,
+        acknowledged: LogPosition,
+        deadline: GateDeadline,
+        member: &RaftMember,
+        env: &Environment,
+    ) -> oneshot::Receiver<Result<GatePass, GateError>> {
+        let (sender, receiver) = oneshot::channel();
+        env.counters.read_gate_waits.increment();
+        env.counters.read_gate_commit_waits.increment();
+        let results = self.gate.await_acknowledged(sender, acknowledged, applied_position(member), deadline);
+        complete_reads(results, member, env);
+        receiver
+    }
+
     /// Returns the lowest ticket above `after` for which reads wait.
     pub(super) fn next_ticket(&self, after: Ticket) -> Option<Ticket> {
         self.gate.next_ticket(after)
@@ -104,12 +138,12 @@ impl ReadIndexExchange {
     pub(super) fn on_confirmed(
         &mut self,
         ticket: Ticket,
-        Confirmation { index, term, .. }: Confirmation,
+        Confirmation { read_index, term, .. }: Confirmation,
         member: &RaftMember,
         env: &Environment,
     ) {
-        tracing::debug!(target: "chronik_raft::read_index", key = ?member.key(), ticket = ticket.0, index = index.0, term = term.0, "round answered");
-        complete_reads(self.gate.on_confirmed(ticket, index, reached_index(member)), member, env);
+        tracing::debug!(target: "chronik_raft::read_index", key = ?member.key(), ticket = ticket.0, index = read_index.committed.0, term = term.0, "round answered");
+        complete_reads(self.gate.on_confirmed(ticket, read_index, reached_position(member)), member, env);
     }
 
     /// Makes the reads with `ticket` wait for a ReadIndex round, and wakes the group for it.
@@ -272,15 +306,15 @@ impl ReadIndexExchange {
     fn on_round_confirmed(
         &mut self,
         (id, target): (u64, RoundTarget),
-        index: Index,
+        index: ReadIndex,
         term: Term,
         member: &RaftMember,
         env: &Environment,
         queues: &mut WorkQueues,
     ) {
-        match self.gate.on_response((id, target), index, reached_index(member)) {
+        match self.gate.on_response((id, target), index, reached_position(member)) {
             Some(passed) => {
-                tracing::debug!(target: "chronik_raft::read_index", key = ?member.key(), id, index = index.0, term = term.0, "round answered");
+                tracing::debug!(target: "chronik_raft::read_index", key = ?member.key(), id, index = index.committed.0, term = term.0, "round answered");
                 complete_reads(passed, member, env);
                 // Reads that arrived during this round need another turn to start the next one.
                 member.mark_dirty(queues);
@@ -303,7 +337,7 @@ impl ReadIndexExchange {
         let Some(requests) = number.and_then(|number| self.queue.on_read_state(number)) else {
             return env.counters.barrier_answers_ignored.increment();
         };
-        let (index, term) = (Index(state.index), member.term());
+        let (index, term) = (self.at_commit(Index(state.index), member), member.term());
         for request in requests {
             match request.origin {
                 ReadIndexOrigin::Local => {
@@ -318,7 +352,8 @@ impl ReadIndexExchange {
                 }
                 ReadIndexOrigin::Remote(node) => {
                     env.counters.barriers_served.increment();
-                    let checkpoint = member.checksum.checkpoint(index).filter(|_| env.level >= Level::V2);
+                    let checkpoint =
+                        member.checksum.checkpoint(index.committed).filter(|_| env.level >= Level::V2);
                     let outcome = ReadIndexOutcome::Ok { index, term, checkpoint };
                     let response =
                         ReplicaMessage::ReadIndexResponse { request_id: request.request_id, outcome };
@@ -330,7 +365,7 @@ impl ReadIndexExchange {
 
     /// Releases the reads whose read index is now applied.
     pub(super) fn on_applied(&mut self, member: &RaftMember, env: &Environment) {
-        complete_reads(self.gate.on_applied(member.applied_index()), member, env);
+        complete_reads(self.gate.on_applied(applied_position(member)), member, env);
         self.request_entries_ms.take_if(|_| !self.gate.is_awaiting_apply());
     }
 
@@ -399,9 +434,18 @@ impl ReadIndexExchange {
     }
 }
 
-/// Returns the index up to which reads may pass: the applied index, unless a mutant is active.
-fn reached_index(member: &RaftMember) -> Index {
-    if is_injected(Mutant::CommittedNotApplied) { member.commit_index() } else { member.applied_index() }
+fn applied_position(member: &RaftMember) -> LogPosition {
+    LogPosition { term: member.applied_term(), index: member.applied_index() }
+}
+
+/// Returns the entry up to which reads may pass: the last applied one, unless a mutant is active.
+fn reached_position(member: &RaftMember) -> LogPosition {
+    let applied = applied_position(member);
+    if is_injected(Mutant::CommittedNotApplied) {
+        LogPosition { index: member.commit_index(), ..applied }
+    } else {
+        applied
+    }
 }
 
 /// Whether a mutant (injected bug) lets reads skip the gate on this replica.

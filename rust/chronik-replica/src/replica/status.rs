@@ -8,7 +8,7 @@ use smallvec::SmallVec;
 
 use super::Replica;
 use crate::config::VoterStatus;
-use crate::gate::{Decision, GateWait, LeaderContact, ReplicaStatus, Ticket};
+use crate::gate::{Decision, GateWait, LeaderContact, ReadIndex, ReplicaStatus, Ticket};
 use crate::message::ReplicaMessage;
 use crate::shared::{Environment, Outbox, Shared};
 
@@ -21,8 +21,8 @@ pub(super) struct StatusInputs {
     leader: u64,
     members_version: u32,
     fenced_below_generation: Option<u32>,
-    /// The commit index and the applied index of a leader.
-    progress: Option<(Index, Index)>,
+    /// The read index and the applied index of a leader.
+    progress: Option<(ReadIndex, Index)>,
 }
 
 impl Replica {
@@ -59,7 +59,9 @@ impl Replica {
             leader: member.leader_id(),
             members_version: member.members_version(),
             fenced_below_generation: member.fence.map(|fence| fence.first_generation),
-            progress: member.is_leader().then(|| (member.commit_index(), member.applied_index())),
+            progress: member
+                .is_leader()
+                .then(|| (self.read_index.at_commit(member.commit_index(), member), member.applied_index())),
         })
     }
 
@@ -67,14 +69,14 @@ impl Replica {
     fn status(&self, inputs: StatusInputs) -> Option<ReplicaStatus> {
         let (member, voters) = (&self.member, self.member.members().voters());
         let has_commit = || member.has_committed_in_own_term() || is_injected(Mutant::OwnTermNotAwaited);
-        let commit = inputs.progress.map(|(commit, _)| commit).filter(|_| has_commit());
+        let read_index = inputs.progress.map(|(index, _)| index).filter(|_| has_commit());
         (!voters.iter().any(|voter| member.is_fenced(*voter))).then(|| ReplicaStatus {
             member: inputs.member,
             term: inputs.term,
             leader: inputs.leader,
             voters: SmallVec::from_slice(voters),
-            commit,
-            checkpoint: commit.and_then(|commit| member.checksum.checkpoint(commit)),
+            read_index,
+            checkpoint: read_index.and_then(|index| member.checksum.checkpoint(index.committed)),
         })
     }
 

@@ -46,7 +46,7 @@ impl Replica {
         // Raft's last log read may have failed without producing a `Ready`, so check once more.
         let readable = !self.stop_if_unreadable(shared);
         if readable && !self.member.is_stopped() && !self.readies.is_stalled() {
-            self.complete_ready_appends();
+            self.complete_ready_appends(&shared.env);
             self.hibernate_if_due(shared);
             // A hibernating group gets no tick that could announce a change later.
             self.announce_isr(shared);
@@ -293,7 +293,7 @@ impl Replica {
         match result {
             Ok(done) => {
                 self.readies.on_synced(done, &mut self.member, &shared.env, &mut shared.outbox);
-                self.complete_ready_appends();
+                self.complete_ready_appends(&shared.env);
                 self.member.mark_dirty(&mut shared.queues);
             }
             Err(error) => {

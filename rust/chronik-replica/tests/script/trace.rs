@@ -39,7 +39,9 @@ impl MessageFormatter {
             }
             ReplicaMessage::ReadIndexResponse { request_id, outcome } => {
                 let outcome = match outcome {
-                    ReadIndexOutcome::Ok { index, term, .. } => format!("index {index}, term {term}"),
+                    ReadIndexOutcome::Ok { index, term, .. } => {
+                        format!("index {}, term {term}", index.committed)
+                    }
                     ReadIndexOutcome::NotLeader { hint: Some(leader) } => format!("ask {leader}"),
                     ReadIndexOutcome::NotLeader { hint: None } => "not the leader".to_owned(),
                     ReadIndexOutcome::NotReady => "not ready".to_owned(),
@@ -51,8 +53,8 @@ impl MessageFormatter {
                 let status = match response.changes.first() {
                     None if response.since > 0 => "unchanged".to_owned(),
                     None | Some((_, None)) => "none".to_owned(),
-                    Some((_, Some(status))) => match status.commit {
-                        Some(commit) => format!("commit {commit}, term {}", status.term),
+                    Some((_, Some(status))) => match status.read_index {
+                        Some(index) => format!("commit {}, term {}", index.committed, status.term),
                         None => format!("term {}", status.term),
                     },
                 };

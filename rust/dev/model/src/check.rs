@@ -94,6 +94,9 @@ fn checker(configuration: &'static Configuration, mutant: Option<Mutant>) -> Che
 
 #[cfg(test)]
 mod tests {
+    use chronik_replica::Index;
+    use chronik_replica::gate::ReadIndex;
+
     use super::*;
     use crate::CONFIGURATIONS;
     use crate::raft::Step;
@@ -114,9 +117,9 @@ mod tests {
         state.start_round(0);
 
         let mut current = state.clone();
-        current.on_round_response(0, 1, Some(2));
+        current.on_round_response(0, 1, Some(ReadIndex::at(Index(2))));
         assert!(is_safe(&current) && current.gate.is_awaiting_apply());
-        state.on_round_response(0, 1, Some(1));
+        state.on_round_response(0, 1, Some(ReadIndex::at(Index(1))));
         assert!(!is_safe(&state));
     }
 }

@@ -1,7 +1,7 @@
 //! The state of the modeled cluster, the actions that are possible in a state, and their effects.
 
 use chronik_mutants::{Mutant, is_injected};
-use chronik_replica::gate::{NodeStatuses, ReadGate, Ticket};
+use chronik_replica::gate::{LogPosition, NodeStatuses, ReadGate, Ticket};
 use chronik_wire::types::{PartitionIndex, PartitionKey, TopicId};
 
 use crate::configurations::{Bounds, Configuration, LastRead, Reads};
@@ -33,6 +33,8 @@ pub(crate) struct State {
     pub(crate) left: Bounds,
     /// The highest index that any leader has committed. Only the properties depend on it.
     pub(crate) committed: u8,
+    /// The last entry that a leader has acknowledged before its commit. Only the properties depend on it.
+    pub(crate) acknowledged: Option<LogPosition>,
     /// The reads that the last action has released.
     pub(crate) passes: Vec<Pass>,
 }
@@ -66,6 +68,7 @@ impl Action {
             Action::Raft(_, Step::Campaign) => &mut bounds.campaigns,
             Action::Raft(_, Step::Propose(Entry::Data)) => &mut bounds.writes,
             Action::Raft(_, Step::Propose(_)) => &mut bounds.changes,
+            Action::Raft(_, Step::AcknowledgeWrite) => &mut bounds.early_acks,
             Action::Raft(_, Step::ForgetLeader) => &mut bounds.forgotten_leaders,
             Action::Restart(_) => &mut bounds.restarts,
             Action::ChangeOtherPartition(_) => &mut bounds.other_changes,
@@ -93,6 +96,7 @@ impl State {
             down: Nodes::default(),
             left: configuration.bounds,
             committed: 1,
+            acknowledged: None,
             passes: Vec::new(),
         };
         Nodes::ALL.iter().for_each(|node| state.publish(node, PARTITION));
@@ -120,7 +124,13 @@ impl State {
                 may_campaign && raft::is_enabled(&self.group, node, Step::Campaign),
                 Action::Raft(node, Step::Campaign),
             );
-            let own = [Step::Propose(Entry::Data), Step::Commit, Step::Apply, Step::ForgetLeader];
+            let own = [
+                Step::Propose(Entry::Data),
+                Step::AcknowledgeWrite,
+                Step::Commit,
+                Step::Apply,
+                Step::ForgetLeader,
+            ];
             let changes = configuration.changes.iter().map(|change| Step::Propose(*change));
             let peers =
                 nodes.without(node).iter().flat_map(|peer| [Step::VoteFor(peer), Step::AppendFrom(peer)]);
@@ -231,6 +241,9 @@ impl State {
         while !configuration.lagging.contains(&node) && raft::is_enabled(&self.group, node, Step::Apply) {
             raft::take_step(&mut self.group, node, Step::Apply);
         }
+        if step == Step::AcknowledgeWrite {
+            self.acknowledged = Some(self.group[usize::from(node)].last_position());
+        }
         self.committed = self.committed.max(self.group[usize::from(node)].commit);
         for node in Nodes::ALL.iter() {
             let (old, new) = (&before[usize::from(node)], &self.group[usize::from(node)]);
@@ -303,7 +316,7 @@ impl State {
         self.network.send(if !leader.is_leader() || leader.term != term {
             Message::RoundResponse { peer, id, index: None }
         } else if leader.voters().has_majority(|voter| acks.contains(voter)) {
-            Message::RoundResponse { peer, id, index: Some(index) }
+            Message::RoundResponse { peer, id, index: Some(leader.at_commit(index)) }
         } else {
             Message::Heartbeats { peer, id, term, index, acks }
         });

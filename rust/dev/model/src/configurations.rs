@@ -13,6 +13,8 @@ use crate::raft::{Entry, LEARNER, Node, SECOND_LEARNER};
 pub(crate) struct Bounds {
     pub(crate) reads: u8,
     pub(crate) writes: u8,
+    /// Acknowledgements of a write before its commit. The properties track only the last one.
+    pub(crate) early_acks: u8,
     pub(crate) campaigns: u8,
     pub(crate) forgotten_leaders: u8,
     /// Proposals of membership changes.
@@ -77,6 +79,7 @@ pub struct Configuration {
 const NONE: Bounds = Bounds {
     reads: 0,
     writes: 0,
+    early_acks: 0,
     campaigns: 0,
     forgotten_leaders: 0,
     changes: 0,
@@ -116,6 +119,34 @@ pub static CONFIGURATIONS: &[Configuration] = &[
             Mutant::ApplyNotAwaited,
             Mutant::OwnTermNotAwaited,
         ],
+        ..BASE
+    },
+    Configuration {
+        name: "early-ack",
+        bounds: Bounds { reads: 1, writes: 1, early_acks: 1, campaigns: 1, ..NONE },
+        last_read: LastRead::Anytime,
+        examples: &[AFTER_EARLY_ACK, AFTER_LOST_WRITE],
+        mutants: &[Mutant::AcknowledgedNotPublished, Mutant::AcknowledgedNotAwaited],
+        ..BASE
+    },
+    Configuration {
+        name: "early-ack-rounds",
+        reads: Reads::RoundsOnly,
+        readers: &[0, 1],
+        bounds: Bounds { reads: 1, writes: 1, early_acks: 1, campaigns: 1, rounds: 2, ..NONE },
+        last_read: LastRead::Anytime,
+        examples: &[AFTER_EARLY_ACK, AFTER_LOST_WRITE],
+        mutants: &[Mutant::AcknowledgedNotPublished],
+        ..BASE
+    },
+    Configuration {
+        name: "early-ack-session",
+        reads: Reads::Session,
+        readers: &[0, 1],
+        bounds: Bounds { reads: 3, writes: 1, early_acks: 1, ..NONE },
+        last_read: LastRead::Anytime,
+        examples: &[AFTER_EARLY_ACK, BY_SHORTCUT],
+        mutants: &[Mutant::AcknowledgedNotPublished],
         ..BASE
     },
     Configuration {
@@ -264,6 +295,7 @@ impl fmt::Display for Configuration {
         let bounds = [
             ("reads", bounds.reads),
             ("writes", bounds.writes),
+            ("early acknowledgements", bounds.early_acks),
             ("campaigns", bounds.campaigns),
             ("forgotten leaders", bounds.forgotten_leaders),
             ("changes", bounds.changes),

@@ -1,6 +1,6 @@
 //! The read gate's messages in flight. Any of them can be delivered next, and a lost one is never delivered.
 
-use chronik_replica::gate::{StatusRequest, StatusResponse};
+use chronik_replica::gate::{ReadIndex, StatusRequest, StatusResponse};
 
 use crate::hashed::Hashed;
 use crate::raft::{Node, Nodes};
@@ -32,7 +32,7 @@ pub(crate) enum Message {
     RoundResponse {
         peer: Node,
         id: u8,
-        index: Option<u8>,
+        index: Option<ReadIndex>,
     },
 }
 

@@ -1,22 +1,27 @@
 //! The safety properties, and the examples that show that a configuration is not vacuous.
 
+use chronik_replica::LogPosition;
 use stateright::{Expectation, Property};
 
 use crate::check::GateModel;
 use crate::cluster::State;
 use crate::raft::LEARNER;
-use crate::reader::Cause;
+use crate::reader::{Cause, Pass};
 
 /// A property that must hold in some reachable state.
 pub(crate) type Example = Property<GateModel>;
 
 pub(crate) const NO_STALE_READ: &str =
-    "a read that passes has applied all that was committed when it arrived";
+    "a read that passes has applied all that was committed, or acknowledged and not lost, when it arrived";
 
 pub(crate) fn safety() -> [Property<GateModel>; 2] {
     [
         Property::always(NO_STALE_READ, |_, state: &State| {
-            state.passes.iter().all(|pass| pass.applied >= pass.required)
+            let is_current = |pass: &Pass| {
+                let is_covered = |entry| state.local().contains(entry, pass.applied) || is_lost(state, entry);
+                pass.applied >= pass.required && pass.acknowledged.is_none_or(is_covered)
+            };
+            state.passes.iter().all(is_current)
         }),
         // This checks the abstract Raft. Without it, equal indexes would not imply equal entries.
         Property::always("the replicas agree on the committed entries", |_, State { group, .. }: &State| {
@@ -25,6 +30,19 @@ pub(crate) fn safety() -> [Property<GateModel>; 2] {
             })
         }),
     ]
+}
+
+/// Whether `entry` can never be committed, because a later leader has committed a log without it.
+fn is_lost(state: &State, entry: LogPosition) -> bool {
+    state.group.iter().any(|replica| {
+        replica.position(replica.commit).term > entry.term && !replica.contains(entry, replica.commit)
+    })
+}
+
+/// Whether a read has passed after waiting for entries, and the write acknowledged before it is lost or is not.
+fn waited_for_write(state: &State, lost: bool) -> bool {
+    let mut waited = state.passes.iter().filter(|pass| pass.cause == Cause::Apply && pass.required == 1);
+    waited.any(|pass| pass.acknowledged.is_some_and(|entry| is_lost(state, entry) == lost))
 }
 
 const fn example(name: &'static str, condition: fn(&GateModel, &State) -> bool) -> Example {
@@ -71,6 +89,10 @@ pub(crate) const AFTER_LEADER_RESTART: Example = example("after its leader resta
 });
 pub(crate) const WITH_PEER_DOWN: Example =
     example("while a peer is down", |_, s| confirmed(s) && s.down.iter().count() > 0);
+pub(crate) const AFTER_EARLY_ACK: Example =
+    example("after waiting for an uncommitted write", |_, s| waited_for_write(s, false));
+pub(crate) const AFTER_LOST_WRITE: Example =
+    example("after waiting for a write that is lost", |_, s| waited_for_write(s, true));
 pub(crate) const BY_ROUND: Example = example("by a round", |_, s| passed_by(s, Cause::Round));
 pub(crate) const BY_LATE_ROUND: Example =
     example("by a late response", |_, s| passed_by(s, Cause::LateRound));

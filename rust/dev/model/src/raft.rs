@@ -6,7 +6,7 @@
 use std::fmt;
 
 use chronik_mutants::{Mutant, is_injected};
-use chronik_replica::gate::ReplicaStatus;
+use chronik_replica::gate::{LogPosition, ReadIndex, ReplicaStatus};
 use chronik_replica::{Index, Term};
 
 pub(crate) type Node = u8;
@@ -68,6 +68,8 @@ pub(crate) enum Step {
     Propose(Entry),
     /// Receives the whole log and the commit index of this leader, and acknowledges them.
     AppendFrom(Node),
+    /// A leader acknowledges its last entry before the commit, as for `acks=1`.
+    AcknowledgeWrite,
     Commit,
     Apply,
     /// An election timeout or a failed quorum check, without a new term.
@@ -84,6 +86,8 @@ pub(crate) struct Replica {
     last: u8,
     pub(crate) commit: u8,
     pub(crate) applied: u8,
+    /// On a leader, the index that it has acknowledged to a producer before the commit, or 0.
+    acknowledged: u8,
     /// Empty unless the replica is a candidate.
     votes: Nodes,
     /// On a leader, the index that each node has acknowledged, if it is not committed yet.
@@ -107,6 +111,28 @@ impl Replica {
     pub(crate) fn read_index(&self) -> Option<u8> {
         let is_established = self.term_at(self.commit) == self.term || is_injected(Mutant::OwnTermNotAwaited);
         (self.is_leader() && is_established).then_some(self.commit)
+    }
+
+    /// Returns what this leader states in addition to a commit index that it has recorded.
+    pub(crate) fn at_commit(&self, commit: u8) -> ReadIndex {
+        let is_ahead = self.acknowledged > commit && !is_injected(Mutant::AcknowledgedNotPublished);
+        ReadIndex {
+            committed: Index(commit.into()),
+            acknowledged: is_ahead.then(|| self.position(self.acknowledged)),
+        }
+    }
+
+    pub(crate) fn position(&self, index: u8) -> LogPosition {
+        LogPosition { term: Term(self.term_at(index).into()), index: Index(index.into()) }
+    }
+
+    pub(crate) fn last_position(&self) -> LogPosition {
+        self.position(self.last)
+    }
+
+    /// Whether the log has `entry` at or before index `last`.
+    pub(crate) fn contains(&self, entry: LogPosition, last: u8) -> bool {
+        (1..=last).any(|index| self.position(index) == entry)
     }
 
     pub(crate) fn is_up_to_date_sole_voter(&self) -> bool {
@@ -145,7 +171,7 @@ impl Replica {
             term: Term(self.term.into()),
             leader: raft_id(leader),
             voters: self.voters().iter().map(raft_id).collect(),
-            commit: self.read_index().map(|commit| Index(commit.into())),
+            read_index: self.read_index().map(|commit| self.at_commit(commit)),
             checkpoint: None,
         })
     }
@@ -200,6 +226,7 @@ impl Replica {
     fn become_follower(&mut self, term: u8, leader: Option<Node>) {
         (self.term, self.leader, self.votes, self.matched) =
             (term, leader, Nodes::default(), [0; NODE_COUNT]);
+        self.acknowledged = 0;
     }
 
     fn count_vote(&mut self, voter: Node) {
@@ -250,6 +277,7 @@ pub(crate) fn is_enabled(group: &[Replica; NODE_COUNT], node: Node, step: Step) 
                     != (other.term, other.leader, other.last, other.commit)
                 && other.members().contains(node)
         }
+        Step::AcknowledgeWrite => own.read_index().is_some() && own.last > own.commit.max(own.acknowledged),
         Step::Commit => own.committable().is_some(),
         Step::Apply => own.applied < own.commit,
         Step::ForgetLeader => own.leader.is_some(),
@@ -277,6 +305,7 @@ pub(crate) fn take_step(group: &mut [Replica; NODE_COUNT], node: Node, step: Ste
             leader.matched[usize::from(node)] = own.last;
             leader.forget_committed_acks();
         }
+        Step::AcknowledgeWrite => own.acknowledged = own.last,
         Step::Commit => {
             own.commit = own.committable().unwrap_or(own.commit);
             own.forget_committed_acks();

@@ -3,10 +3,9 @@
 //!
 //! The clock is always 0. A timeout is modeled by a call with the time `u64::MAX` or with a retry interval of 0.
 
-use chronik_replica::Index;
 use chronik_replica::gate::{
-    Decision, GateDeadline, GateResults, LeaderContact, NodeStatuses, ReadGate, RoundTarget, Ticket,
-    Witnesses,
+    Decision, GateDeadline, GateResults, LeaderContact, LogPosition, NodeStatuses, ReadGate, ReadIndex,
+    RoundTarget, Ticket, Witnesses,
 };
 use chronik_wire::types::{NodeId, PartitionKey};
 
@@ -19,6 +18,8 @@ use crate::raft::{Node, Replica};
 pub(crate) struct Read {
     /// The highest index that any leader had committed when the read arrived.
     required: u8,
+    /// The entry that had been acknowledged before its commit by then.
+    acknowledged: Option<LogPosition>,
     ticket: Ticket,
 }
 
@@ -41,6 +42,8 @@ pub(crate) struct Pass {
     pub(crate) cause: Cause,
     pub(crate) required: u8,
     pub(crate) applied: u8,
+    /// The acknowledged entry that the read must cover. `None` for a pass that only allows a read of the backlog.
+    pub(crate) acknowledged: Option<LogPosition>,
 }
 
 /// What a fetch session keeps for the partition.
@@ -85,8 +88,8 @@ impl State {
     }
 
     pub(crate) fn on_read(&mut self, configuration: &Configuration) {
-        let read =
-            Read { required: self.committed, ticket: self.statuses[usize::from(self.reader)].ticket() };
+        let ticket = self.statuses[usize::from(self.reader)].ticket();
+        let read = Read { required: self.committed, acknowledged: self.acknowledged, ticket };
         match &mut self.session {
             Some(session) => session.waiting = Some(read),
             None => self.enter_gate(read, configuration.reads != Reads::RoundsOnly),
@@ -108,7 +111,7 @@ impl State {
                 Decision::Confirmed(confirmation) => {
                     let applied = self.applied();
                     let results =
-                        self.gate.update(|gate| gate.on_confirmed(ticket, confirmation.index, applied));
+                        self.gate.update(|gate| gate.on_confirmed(ticket, confirmation.read_index, applied));
                     self.complete(results, Cause::Statuses);
                 }
             }
@@ -146,13 +149,13 @@ impl State {
         self.network.send(Message::RoundRequest { peer: leader, id });
     }
 
-    pub(crate) fn on_round_response(&mut self, peer: Node, id: u8, index: Option<u8>) {
+    pub(crate) fn on_round_response(&mut self, peer: Node, id: u8, index: Option<ReadIndex>) {
         let (round, applied) = ((id.into(), self.round_target(peer)), self.applied());
         let Some(index) = index else {
             self.gate.update(|gate| gate.on_rejection(round, 0));
             return;
         };
-        let results = self.gate.update(|gate| gate.on_response(round, Index(index.into()), applied));
+        let results = self.gate.update(|gate| gate.on_response(round, index, applied));
         let cause = if id == self.left.rounds { Cause::Round } else { Cause::LateRound };
         self.complete(results.unwrap_or_default(), cause);
     }
@@ -198,18 +201,31 @@ impl State {
     }
 
     fn complete(&mut self, results: GateResults<Read>, cause: Cause) {
-        results.into_iter().filter(|(_, result)| result.is_ok()).for_each(|(read, _)| self.pass(read, cause));
+        for (read, pass) in results.into_iter().filter_map(|(read, result)| Some((read, result.ok()?))) {
+            let Some(entry) = pass.acknowledged else {
+                self.pass(read, cause);
+                continue;
+            };
+            self.record_pass(Read { acknowledged: None, ..read }, cause);
+            let (applied, deadline) = (self.applied(), GateDeadline::at(u64::MAX));
+            let results = self.gate.update(|gate| gate.await_acknowledged(read, entry, applied, deadline));
+            self.complete(results, cause);
+        }
+    }
+
+    fn record_pass(&mut self, Read { required, acknowledged, .. }: Read, cause: Cause) {
+        self.passes.push(Pass { cause, required, applied: self.local().applied, acknowledged });
     }
 
     fn pass(&mut self, read: Read, cause: Cause) {
-        self.passes.push(Pass { cause, required: read.required, applied: self.local().applied });
+        self.record_pass(read, cause);
         if let Some(session) = self.session.as_mut().filter(|_| cause != Cause::Shortcut) {
             session.witnesses = self.statuses[usize::from(self.reader)].witnesses(PARTITION);
         }
     }
 
-    fn applied(&self) -> Index {
-        Index(self.local().applied.into())
+    fn applied(&self) -> LogPosition {
+        self.local().position(self.local().applied)
     }
 
     fn round_target(&self, leader: Node) -> RoundTarget {

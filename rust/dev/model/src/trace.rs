@@ -21,10 +21,10 @@ pub(crate) fn describe(path: Path<State, Action>) -> String {
                 _ = writeln!(text, "          {new}");
             }
         }
-        for Pass { cause, required, applied } in &after.passes {
+        for Pass { cause, required, applied, acknowledged } in &after.passes {
             _ = writeln!(
                 text,
-                "          a read that must observe {required} passes at {applied} ({cause:?})"
+                "          a read that must observe {required} and {acknowledged:?} passes at {applied} ({cause:?})"
             );
         }
     }
@@ -50,7 +50,7 @@ fn describe_delivery(message: &Message) -> String {
         }
         Message::StatusResponse { peer, response: StatusResponse { ticket, since, changes, .. } } => {
             let change = match changes.iter().find(|(key, _)| *key == PARTITION) {
-                Some((_, Some(status))) => format!("{:?}, commit {:?}", status.term, status.commit),
+                Some((_, Some(status))) => format!("{:?}, {:?}", status.term, status.read_index),
                 Some((_, None)) => "withdrawn".to_owned(),
                 None => "not listed".to_owned(),
             };

@@ -110,6 +110,26 @@ impl ActiveFetch {
         self.finish_failed_gates().await;
     }
 
+    /// Lets the partitions whose result reaches the end of the log wait for the writes that were acknowledged with
+    /// `acks=1` before the request arrived, and reads them again.
+    pub(crate) async fn wait_for_acknowledged_writes(&mut self) {
+        let missing = self.select_partitions(|part| part.missing_write().map(|write| (write.0, write)));
+        if missing.is_empty() {
+            return;
+        }
+        self.context.add_trace_step("waits for the commit of a write with acks=1");
+        let deadline = self.gate_deadline;
+        let wait = move |host: &mut Host, (key, write)| host.await_acknowledged(key, write, deadline);
+        for (position, gate) in self.context.broker.hosts.run_per_shard(missing, wait).await {
+            match gate {
+                Ok(gate) => self.partitions[position].return_to_gate(gate),
+                Err(_) => self.partitions[position].fail(ErrorCode::NOT_LEADER_OR_FOLLOWER),
+            }
+        }
+        self.wait_for_gates().await;
+        self.read_partitions().await;
+    }
+
     /// Waits until all gates have responded. Returns false if some have not by `deadline_ms`.
     async fn wait_for_gates_until(&mut self, deadline_ms: u64) -> bool {
         // Waiting for one gate after the other keeps the cost linear in the number of partitions.
@@ -154,21 +174,26 @@ impl ActiveFetch {
         let node = &self.context.broker.node;
         let failed = self.select_partitions(|part| {
             let FetchState::GateFailed { permit, error } = *part.state() else { return None };
-            increment(&node.counters.fetches_refused_by_gate);
             let key = permit.target.key;
             // The other error kinds, a stopped or removed replica, are reported without a wait.
             let timed_out = matches!(error, GateErrorKind::Behind | GateErrorKind::NoLeader);
             let chosen_by_rack = permit.role == Role::Follower && self.options.racks.is_some();
             let redirect_to = (timed_out && chosen_by_rack).then(|| remote_leader(node, key)).flatten();
-            Some((key, (FetchSpec::new(permit.target, &part.request, &self.options), error, redirect_to)))
+            Some((
+                key,
+                (FetchSpec::new(permit.target, &part.request, &self.options), permit, error, redirect_to),
+            ))
         });
-        let finish = |host: &mut Host, (spec, error, redirect_to)| {
-            partition::result_after_gate_failure(host, &spec, error, redirect_to)
+        let finish = |host: &mut Host, (spec, permit, error, redirect_to)| {
+            partition::result_after_gate_failure(host, &spec, permit, error, redirect_to)
         };
         for (position, result) in self.context.broker.hosts.run_per_shard(failed, finish).await {
             let part = &mut self.partitions[position];
             match result {
-                Ok(Some(data)) => part.finish(data),
+                Ok(Some(data)) => {
+                    increment(&node.counters.fetches_refused_by_gate);
+                    part.finish(data);
+                }
                 Ok(None) => part.skip_gate(),
                 Err(_) => part.fail(ErrorCode::NOT_LEADER_OR_FOLLOWER),
             }

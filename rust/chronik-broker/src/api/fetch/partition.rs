@@ -8,6 +8,8 @@
 //! 3. [`read_partition`] takes one [`ReadView`] of the replica and builds the result from it, so that the records, the
 //!    watermarks and the leader epoch are consistent with each other. If the gate fails,
 //!    [`result_after_gate_failure`] builds the result instead.
+//! 4. If that result reaches the end of the log while a write with `acks=1` is not committed yet, the fetch waits at
+//!    the gate for that write and repeats step 3.
 //!
 //! Checks that a lagging replica could get wrong, such as OFFSET_OUT_OF_RANGE and UNKNOWN_LEADER_EPOCH,
 //! belong to step 3.
@@ -18,7 +20,8 @@ use bytes::Bytes;
 use chronik_metadata::ReadConsistency;
 use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::{
-    GateDeadline, GateError, GateErrorKind, GatePass, Host, Index, ReadError, ReadView, Role, Ticket,
+    GateDeadline, GateError, GateErrorKind, GatePass, Host, Index, LogPosition, ReadError, ReadView, Role,
+    Ticket,
 };
 use chronik_wire::batch::{BatchHeader, assert_batches_in_range};
 use chronik_wire::codec::Records;
@@ -48,6 +51,8 @@ pub(crate) struct ReadPermit {
     pub(crate) role: Role,
     /// The Raft index at which the read gate opened, or `None` if the gate has not been passed.
     pub(crate) gate_index: Option<Index>,
+    /// A write with `acks=1` that the read has yet to wait for if it reaches the end of the log.
+    pub(crate) acknowledged: Option<LogPosition>,
     /// Whether the consumer has a follower in its rack, to which a later request may be redirected.
     pub(crate) may_redirect: bool,
 }
@@ -138,6 +143,8 @@ pub(crate) struct PartitionReadResult {
     pub(crate) is_final: bool,
     /// Whether the log has no records that the consumer may read at its fetch offset.
     pub(crate) is_at_end: bool,
+    /// Whether the log has no records that the consumer may read after those in the result.
+    pub(crate) reaches_end: bool,
 }
 
 impl PartitionReadResult {
@@ -156,6 +163,7 @@ impl PartitionReadResult {
                 .aborted_transactions
                 .iter_mut()
                 .for_each(|list| list.retain(|aborted| aborted.first_offset < end.0));
+            self.reaches_end &= kept.len() == self.data.records.len();
             self.data.records = kept;
         }
         self
@@ -213,7 +221,13 @@ pub(crate) fn admit(
     };
     let may_redirect =
         spec.options.racks.as_ref().is_some_and(|racks| followers_in_rack(&view, racks).next().is_some());
-    let permit = ReadPermit { target: spec.target, role: view.role, gate_index: None, may_redirect };
+    let permit = ReadPermit {
+        target: spec.target,
+        role: view.role,
+        gate_index: None,
+        acknowledged: None,
+        may_redirect,
+    };
     if let Some(code) = find_rejection(spec, &view, permit) {
         return Admission::Finished(Box::new(error_with_leader_hint(spec, code, Some(&view))));
     }
@@ -261,14 +275,18 @@ pub(crate) fn admit(
 pub(crate) fn result_after_gate_failure(
     host: &mut Host,
     spec: &FetchSpec,
+    permit: ReadPermit,
     error: GateErrorKind,
     redirect_to: Option<NodeId>,
 ) -> Option<PartitionData> {
     let view = host.view(spec.target.key).ok();
-    // The weaker modes may serve the records that have been applied in the meantime.
+    // The weaker modes may serve the records that have been applied in the meantime, and so may a fetch that has
+    // only waited for an uncommitted write.
     let has_records =
         view.as_ref().is_some_and(|view| spec.request.fetch_offset < visible_end_offset(spec, view).0);
-    if has_records && spec.target.consistency != ReadConsistency::Linearizable {
+    if has_records
+        && (spec.target.consistency != ReadConsistency::Linearizable || permit.gate_index.is_some())
+    {
         return None;
     }
     if is_injected(Mutant::EmptyOnTimeout)
@@ -306,16 +324,21 @@ pub(crate) fn read_partition(
     if spec.request.current_leader_epoch > view.leader_epoch.0 {
         return final_result(error_with_leader_hint(spec, ErrorCode::UNKNOWN_LEADER_EPOCH, Some(&view)));
     }
+    let (from, end) = (Offset(spec.request.fetch_offset), visible_end_offset(spec, &view));
+    if from >= end && permit.acknowledged.is_some() {
+        // An empty result, a diverging epoch and OFFSET_OUT_OF_RANGE would all deny the acknowledged write.
+        let code = errors::from_fetch_gate_error(GateErrorKind::Behind, spec.options.version);
+        let data = error_data(spec.request.partition, code);
+        return PartitionReadResult { data, is_final: false, is_at_end: false, reaches_end: true };
+    }
     if let Some(diverging) = find_diverging_epoch(host, spec) {
         let mut data = data_with_watermarks(spec, &view);
         data.diverging_epoch = diverging;
         return final_result(data);
     }
-    let from = Offset(spec.request.fetch_offset);
     if from < view.log_start || from > view.high_watermark {
         return final_result(error_with_leader_hint(spec, ErrorCode::OFFSET_OUT_OF_RANGE, Some(&view)));
     }
-    let end = visible_end_offset(spec, &view);
     assert!(
         end <= view.high_watermark,
         "visible end offset {end} exceeds the high watermark {}",
@@ -349,7 +372,8 @@ pub(crate) fn read_partition(
             }
         }
     }
-    PartitionReadResult { data, is_final: false, is_at_end: from >= end }
+    let reaches_end = end_offset_of(data.records.chunks()).unwrap_or(from) >= end;
+    PartitionReadResult { data, is_final: false, is_at_end: from >= end, reaches_end }
 }
 
 /// Builds an error result. Its watermarks are -1, because clients would treat any other value as the current
@@ -372,7 +396,7 @@ fn error_with_leader_hint(spec: &FetchSpec, code: ErrorCode, view: Option<&ReadV
 }
 
 fn final_result(data: PartitionData) -> PartitionReadResult {
-    PartitionReadResult { data, is_final: true, is_at_end: false }
+    PartitionReadResult { data, is_final: true, is_at_end: false, reaches_end: false }
 }
 
 /// Returns the error code if this replica must not serve the fetch. It is checked at admission and again

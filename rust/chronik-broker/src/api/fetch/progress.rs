@@ -8,6 +8,8 @@
 //!                    +---------------------+  the read needs no gate
 //! ```
 //!
+//! `Served` returns to `Gated` once if the read must wait for a write with `acks=1`.
+//!
 //! Every state can end in `Done`. Records are read in `Readable`, so a read that needs the gate cannot skip it. The
 //! transitions are here and do not wait; `ActiveFetch` does the waiting and calls the replicas.
 
@@ -16,7 +18,7 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll};
 
-use chronik_replica::{GateError, GateErrorKind, GatePass, Role};
+use chronik_replica::{GateError, GateErrorKind, GatePass, LogPosition, Role};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::TopicNameOrId;
 use chronik_wire::messages::fetch::{FetchPartition, PartitionData};
@@ -64,6 +66,8 @@ pub(crate) struct PartitionFetch {
     state: FetchState,
     /// Whether the last read found the fetch offset at the end of the log.
     is_at_end: bool,
+    /// Whether the last read went up to the end of the log.
+    reaches_end: bool,
     /// Whether the replica or a status of its group has changed since the partition was admitted.
     has_changed: bool,
     diagnostics: FetchDiagnostics,
@@ -77,6 +81,7 @@ impl PartitionFetch {
             rank,
             key: None,
             is_at_end: false,
+            reaches_end: false,
             has_changed: false,
             result: PartitionData::default(),
             state: FetchState::Unresolved,
@@ -118,6 +123,20 @@ impl PartitionFetch {
         let FetchState::Served(permit) = self.state else { return None };
         let is_confirmed = permit.gate_index.is_some() || !permit.needs_confirmation();
         (is_confirmed && self.is_at_end && !self.has_changed && !permit.may_redirect).then_some(permit)
+    }
+
+    /// Returns the write with `acks=1` that the result would have to include, because it reaches the end of the log.
+    pub(crate) fn missing_write(&self) -> Option<(PartitionKey, LogPosition)> {
+        let FetchState::Served(permit) = self.state else { return None };
+        Some((permit.target.key, permit.acknowledged.filter(|_| self.reaches_end)?))
+    }
+
+    /// Discards the result and moves from `Served` back to `Gated`.
+    pub(crate) fn return_to_gate(&mut self, gate: oneshot::Receiver<Result<GatePass, GateError>>) {
+        if let FetchState::Served(permit) = self.state {
+            self.result = PartitionData::default();
+            self.state = FetchState::Gated { permit, gate };
+        }
     }
 
     /// Returns the size of the records in the result, in bytes.
@@ -162,8 +181,12 @@ impl PartitionFetch {
         self.diagnostics.role = Some(permit.role);
         self.state = match reply {
             Ok(Ok(pass)) => {
-                self.diagnostics.gate_waited = pass.waited;
-                FetchState::Readable(ReadPermit { gate_index: Some(pass.index), ..permit })
+                self.diagnostics.gate_waited |= pass.waited;
+                FetchState::Readable(ReadPermit {
+                    gate_index: Some(pass.index),
+                    acknowledged: pass.acknowledged,
+                    ..permit
+                })
             }
             Ok(Err(error)) => FetchState::GateFailed { permit, error: error.kind },
             // The channel closes without a reply when the replica is removed.
@@ -189,7 +212,7 @@ impl PartitionFetch {
     /// final.
     pub(crate) fn on_read(&mut self, permit: ReadPermit, result: PartitionReadResult) {
         self.diagnostics.role = Some(permit.role);
-        (self.result, self.is_at_end) = (result.data, result.is_at_end);
+        (self.result, self.is_at_end, self.reaches_end) = (result.data, result.is_at_end, result.reaches_end);
         self.state = if result.is_final { FetchState::Done } else { FetchState::Served(permit) };
     }
 

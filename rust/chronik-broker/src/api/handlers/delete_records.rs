@@ -21,7 +21,7 @@
 use std::sync::Arc;
 
 use chronik_metadata::MetaImage;
-use chronik_replica::{GateError, GatePass, Host, ReplicaError, Role, Watch};
+use chronik_replica::{GateDeadline, GateError, GatePass, Host, ReplicaError, Role, Watch};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::TopicNameOrId;
 use chronik_wire::messages::delete_records::{
@@ -83,7 +83,7 @@ pub(crate) async fn handle(
     let mut proposed = Vec::with_capacity(count);
     for started in started.await {
         proposed.push(match started {
-            Ok(step) => propose_deletion(&context, step).await,
+            Ok(step) => propose_deletion(&context, step, deadline_ms).await,
             Err(PartitionLookupError::Unknown(code)) => Err(code),
             Err(PartitionLookupError::Unconfirmed) => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
         });
@@ -186,6 +186,7 @@ fn single_partition_request(
 async fn propose_deletion(
     context: &Context,
     started: StartedDeletion,
+    deadline_ms: u64,
 ) -> Result<ProposedDeletion, ErrorCode> {
     let not_leader = ErrorCode::NOT_LEADER_OR_FOLLOWER;
     match started {
@@ -194,7 +195,10 @@ async fn propose_deletion(
         StartedDeletion::Local(key, offset, gate) => {
             // A replica that cannot pass the read gate may have a stale high watermark, so it must not
             // validate the offset.
-            gate.await.map_err(|_| not_leader)?.await.map_err(|_| not_leader)?.map_err(|_| not_leader)?;
+            let pass =
+                gate.await.map_err(|_| not_leader)?.await.map_err(|_| not_leader)?.map_err(|_| not_leader)?;
+            let deadline = GateDeadline::at(deadline_ms.min(context.gate_deadline_ms()));
+            context.broker.hosts.await_acknowledged(key, pass, deadline).await.map_err(|_| not_leader)?;
             let moved =
                 context.broker.hosts.run_on_host(key, move |host| move_log_start(host, key, offset)).await;
             moved

@@ -7,7 +7,7 @@
 //!
 //! Tests: tests/transactions.rs.
 
-use chronik_replica::{GateError, GatePass, Host, Index};
+use chronik_replica::{GateDeadline, GateError, GatePass, Host, Index};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::TopicNameOrId;
 use chronik_wire::messages::describe_producers::{
@@ -69,17 +69,11 @@ async fn read_after_gate(
 ) -> Result<Vec<ProducerState>, ErrorCode> {
     let not_hosted = ErrorCode::NOT_LEADER_OR_FOLLOWER;
     let gate = gate.await.map_err(|_| not_hosted)?;
-    let gate_index = gate
-        .await
-        .map_err(|_| not_hosted)?
-        .map_err(|error| errors::from_describe_producers_gate_error(error.kind))?
-        .index;
-    context
-        .broker
-        .hosts
-        .run_on_host(key, move |host| read_producers(host, key, gate_index))
-        .await
-        .map_err(|_| not_hosted)?
+    let (hosts, to_code) = (&context.broker.hosts, errors::from_describe_producers_gate_error);
+    let pass = gate.await.map_err(|_| not_hosted)?.map_err(|error| to_code(error.kind))?;
+    let deadline = GateDeadline::at(context.gate_deadline_ms());
+    let pass = hosts.await_acknowledged(key, pass, deadline).await.map_err(to_code)?;
+    hosts.run_on_host(key, move |host| read_producers(host, key, pass.index)).await.map_err(|_| not_hosted)?
 }
 
 fn read_producers(

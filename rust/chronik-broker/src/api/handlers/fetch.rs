@@ -1,7 +1,7 @@
 //! Fetch (key 1), versions 4-18.
 //!
 //! Any replica, leader or follower, serves linearizable fetches: the response reflects every record that was
-//! committed before the request arrived. Before it reads its log, the replica passes the read gate (see
+//! acknowledged before the request arrived. Before it reads its log, the replica passes the read gate (see
 //! `gate` in `chronik_replica`), which confirms with the leader that the replica is up to date. A topic can
 //! relax this with `chronik.read.consistency`.
 //!
@@ -16,7 +16,8 @@
 //!    follower did not know that yet, and that the other partitions of the session have not.
 //! 3. The gate opens once the follower has applied the leader's commit index, and therefore offset 41. The follower
 //!    reads the records and watermarks from one view of its state. Without the gate, it would have reported an
-//!    empty result with high watermark 41.
+//!    empty result with high watermark 41. If the producer used `acks=1`, offset 41 may not be committed yet. A
+//!    read that reaches the end of the log then waits for that commit, and is repeated.
 //! 4. If there are fewer than `min_bytes` of records, the request waits for up to `max_wait_ms`, and reads
 //!    again whenever a partition changes. This long poll does not pass the gate again.
 //! 5. The handler omits the partitions that are unchanged within the session, and responds.
@@ -27,8 +28,9 @@
 //! # Errors and redirects
 //!
 //! Partitions fail independently, and an error result has no watermarks. A partition that does not pass its
-//! gate in time gets OFFSET_NOT_AVAILABLE or NOT_LEADER_OR_FOLLOWER, never an empty success. Once another
-//! partition has something to return, pending gates delay the response only briefly (see `active_fetch/gates`).
+//! gate in time gets OFFSET_NOT_AVAILABLE or NOT_LEADER_OR_FOLLOWER, never an empty success. If only the commit
+//! of a write with `acks=1` is late, a partition with committed records returns those. Once another partition has
+//! something to return, pending gates delay the response only briefly (see `active_fetch/gates`).
 //!
 //! A leader redirects a consumer that specifies its rack to a follower in that rack (KIP-392), except on the
 //! pinned address. A follower that cannot pass its gate redirects such a consumer back to the leader, if it
@@ -106,6 +108,7 @@ pub(crate) async fn handle(mut context: Context, request: FetchRequest) -> Handl
         broker.node.counters.gate_timings.add(broker.runtime.now_us().saturating_sub(entered_us));
     }
     fetch.read_partitions().await;
+    fetch.wait_for_acknowledged_writes().await;
 
     // 4. Wait for `min_bytes` of records, up to `max_wait_ms`.
     fetch.long_poll().await;

@@ -1,9 +1,9 @@
 //! ListOffsets (key 2), versions 1-11.
 //!
 //! Any replica serves the request. A lookup first passes the read gate and then uses one view of the replica's state.
-//! With consistency `tail` or `local`, the log start offset needs no gate, so that a replica that is cut off can still
-//! serve its history. A lookup by timestamp returns the exact record, not just its batch, and ignores records below the
-//! log start offset.
+//! The log start offset does not wait for uncommitted writes with `acks=1`. With consistency `tail` or `local` it needs
+//! no gate, so that a replica that is cut off can still serve its history. A lookup by timestamp returns the exact
+//! record, not just its batch, and ignores records below the log start offset.
 //!
 //! Special timestamps:
 //!
@@ -93,8 +93,7 @@ pub(crate) async fn handle(
         let key = target.key;
         let consistency =
             broker.topic_configs.get(image, &target.topic, &broker.node.config).read_consistency;
-        let is_earliest = matches!(timestamps[position], EARLIEST_TIMESTAMP | EARLIEST_LOCAL_TIMESTAMP);
-        let needs_gate = consistency == ReadConsistency::Linearizable || !is_earliest;
+        let needs_gate = consistency == ReadConsistency::Linearizable || !is_earliest(timestamps[position]);
         let enter = move |host: &mut Host| host.enter_gate_with_ticket(key, ticket, deadline);
         (key, needs_gate.then(|| broker.hosts.run_on_host(key, enter)))
     });
@@ -153,8 +152,14 @@ async fn read_after_gate(
     }
     let pass = match gate.filter(|_| !is_injected(Mutant::ListOffsetsUngated)) {
         Some(gate) => {
+            let to_code = |kind| errors::from_list_offsets_gate_error(kind, version);
             let pass = gate.await.map_err(|_| not_hosted)?.await.map_err(|_| not_hosted)?;
-            pass.map_err(|error| errors::from_list_offsets_gate_error(error.kind, version))?.index
+            let mut pass = pass.map_err(|error| to_code(error.kind))?;
+            if !is_earliest(requested.timestamp) {
+                let deadline = GateDeadline::at(context.gate_deadline_ms());
+                pass = context.broker.hosts.await_acknowledged(key, pass, deadline).await.map_err(to_code)?;
+            }
+            pass.index
         }
         None => Index::ZERO,
     };
@@ -216,6 +221,10 @@ fn find_offset(
         }
         _ => Err(ErrorCode::UNSUPPORTED_VERSION),
     }
+}
+
+fn is_earliest(timestamp: i64) -> bool {
+    matches!(timestamp, EARLIEST_TIMESTAMP | EARLIEST_LOCAL_TIMESTAMP)
 }
 
 /// Returns the first API version that allows this timestamp.

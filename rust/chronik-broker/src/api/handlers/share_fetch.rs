@@ -6,8 +6,9 @@
 //! response is sent, once the share coordinator has committed them.
 //!
 //! Each partition first passes its read gate to confirm that this node is the leader. A partition with
-//! another leader gets an error with a leader hint. If no records are available, the request waits for up to
-//! `max_wait_ms`. The record bytes count toward `consumer_byte_rate`, as for Fetch.
+//! another leader gets an error with a leader hint. If no records are available, the request waits for the commit
+//! of the writes that were acknowledged with `acks=1`, and then for up to `max_wait_ms`. The record bytes count
+//! toward `consumer_byte_rate`, as for Fetch.
 //!
 //! Version 2 adds strict record limits (KIP-1206) and lock renewal (KIP-1222).
 //!
@@ -29,13 +30,12 @@ use chronik_wire::error_response::TopicNameOrId;
 use chronik_wire::messages::share_fetch::{
     AcquiredRecords, PartitionData, ShareFetchRequest, ShareFetchResponse, ShareFetchableTopicResponse,
 };
-use chronik_wire::types::PartitionKey;
 use tokio::sync::{oneshot, watch};
 
 use super::share_acknowledge::submit_acknowledgements;
 use super::{Context, HandlerResult};
 use crate::api::admin::throttling::{charge_and_throttle, find_quota};
-use crate::api::share_groups::partitions::{confirm_leadership, leader_hints};
+use crate::api::share_groups::partitions::{LedPartition, confirm_leadership, gate_error_code, leader_hints};
 use crate::limits;
 use crate::shard::share_groups::acknowledgements::PartitionAcknowledgements;
 use crate::shard::share_groups::rules::{ShareRules, sessions_max};
@@ -116,9 +116,9 @@ fn take_acknowledgements(request: &mut ShareFetchRequest) -> Vec<PartitionAcknow
 /// One partition of a ShareFetch request, and its result so far.
 struct SharePartitionFetch {
     partition: SharePartitionId,
-    /// The partition's key and the handle of its share-partition leader. `None` if the read gate did not
+    /// The partition and the handle of its share-partition leader. `None` if the read gate did not
     /// confirm that this node leads the partition, or if the client is not authorized.
-    leader: Option<(PartitionKey, ShareHandle)>,
+    leader: Option<(LedPartition, ShareHandle)>,
     error: ErrorCode,
     acquired: AcquiredBatches,
 }
@@ -133,8 +133,6 @@ struct ActiveShareFetch {
     bytes_max: usize,
     quota: Option<Quota>,
     gate_deadline: GateDeadline,
-    /// Until when a share-partition leader may take to respond.
-    acquire_deadline_ms: u64,
     long_poll_deadline_ms: u64,
 }
 
@@ -161,22 +159,18 @@ impl ActiveShareFetch {
             bytes_max: bytes_max.min(limits::FETCH_RESPONSE_BYTES_MAX).min(quota_bytes),
             quota,
             gate_deadline: context.fetch_gate_deadline(long_poll_deadline_ms - context.arrived_ms),
-            acquire_deadline_ms: long_poll_deadline_ms,
             long_poll_deadline_ms,
         }
     }
 
-    async fn run(mut self, partitions: Vec<SharePartitionId>) -> ShareFetchResult {
+    async fn run(self, partitions: Vec<SharePartitionId>) -> ShareFetchResult {
         let broker = &self.context.broker;
         let led = confirm_leadership(&self.context, &partitions, self.gate_deadline).await;
-        // With distant followers, the gate may have taken the whole wait.
-        self.acquire_deadline_ms =
-            self.acquire_deadline_ms.max(broker.runtime.now_ms() + limits::GATE_WAIT_MS_MIN);
         let part = |(partition, led): (SharePartitionId, Result<_, ErrorCode>)| {
             let allowed =
                 self.context.permissions.authorize_topic_name_or_id(&TopicNameOrId::Id(partition.0));
-            let leader = allowed.and(led).map(|(key, epoch)| {
-                (key, broker.share_leaders.get_or_start_leader(&self.member.group, key, epoch))
+            let leader = allowed.and(led).map(|led: LedPartition| {
+                (led, broker.share_leaders.get_or_start_leader(&self.member.group, led.key, led.epoch))
             });
             let (leader, error) = match leader {
                 Ok(leader) => (Some(leader), ErrorCode::NONE),
@@ -187,14 +181,34 @@ impl ActiveShareFetch {
         let mut parts: Vec<SharePartitionFetch> = partitions.into_iter().zip(led).map(part).collect();
         self.acquire_records(&mut parts).await;
         if !has_records_or_error(&parts) {
+            self.wait_for_acknowledged_writes(&mut parts).await;
+        }
+        if !has_records_or_error(&parts) {
             self.long_poll(&mut parts).await;
         }
         ShareFetchResult { parts, quota: self.quota }
     }
 
+    /// Acquires records again once the writes that were acknowledged with `acks=1` before the request are committed.
+    async fn wait_for_acknowledged_writes(&self, parts: &mut [SharePartitionFetch]) {
+        let mut has_waited = false;
+        for part in parts.iter_mut() {
+            let Some((led, _)) = &part.leader else { continue };
+            has_waited |= led.pass.acknowledged.is_some();
+            let passed = self.context.broker.hosts.await_acknowledged(led.key, led.pass, self.gate_deadline);
+            part.error = passed.await.map_or_else(gate_error_code, |_| ErrorCode::NONE);
+        }
+        if has_waited {
+            self.acquire_records(parts).await;
+        }
+    }
+
     /// Acquires the available records from each share-partition leader in order, until the record or byte
     /// limit is reached.
     async fn acquire_records(&self, parts: &mut [SharePartitionFetch]) {
+        let runtime = &*self.context.broker.runtime;
+        // With distant followers, the gate may have taken the whole wait.
+        let deadline_ms = self.long_poll_deadline_ms.max(runtime.now_ms() + limits::GATE_WAIT_MS_MIN);
         let (mut records, mut bytes) = (0, 0);
         for part in parts {
             let Some((_, handle)) = part.leader.as_mut().filter(|_| part.error == ErrorCode::NONE) else {
@@ -217,8 +231,7 @@ impl ActiveShareFetch {
                 handle.inbox.send(message).await.map_err(|_| ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
                 receiver.await.map_err(|_| ErrorCode::NOT_LEADER_OR_FOLLOWER)?
             };
-            let deadline_ms = self.acquire_deadline_ms;
-            match timeout_at(&*self.context.broker.runtime, deadline_ms, result).await {
+            match timeout_at(runtime, deadline_ms, result).await {
                 Some(Ok(acquired)) => {
                     records += acquired.ranges.iter().map(record_count).sum::<i64>();
                     bytes += acquired.batches.iter().map(|batch| batch.len()).sum::<usize>();
@@ -241,7 +254,7 @@ impl ActiveShareFetch {
         }
         increment(&broker.node.counters.share_fetches_parked);
         let mut watch = Watch::new(&broker.node.statuses);
-        parts.iter().filter_map(|part| part.leader.as_ref()).for_each(|(key, _)| watch.add(*key));
+        parts.iter().filter_map(|part| part.leader.as_ref()).for_each(|(led, _)| watch.add(led.key));
         loop {
             // Records may have arrived before the watch began, so try first. Any later change wakes
             // the request.

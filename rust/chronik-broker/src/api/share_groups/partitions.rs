@@ -1,7 +1,7 @@
 //! Confirms at the read gate that this node leads the partitions of a share request, and builds leader hints
 //! for those that it does not lead.
 
-use chronik_replica::{GateDeadline, GateError, GatePass, Role, Ticket};
+use chronik_replica::{GateDeadline, GateError, GateErrorKind, GatePass, Role, Ticket};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::TopicNameOrId;
 use chronik_wire::messages::common::{LeaderIdAndEpoch, NodeEndpoint};
@@ -21,13 +21,21 @@ const FETCH_VERSION_FOR_GATE_ERRORS: i16 = 18;
 
 type EnteredGate = HostReply<Result<oneshot::Receiver<Result<GatePass, GateError>>, ErrorCode>>;
 
-/// Returns the epoch in which this node leads each partition, confirmed by a read gate pass that starts after
-/// this call. All gates are entered before any is awaited.
+/// A partition that this node leads, according to a pass of its read gate.
+#[derive(Clone, Copy)]
+pub(crate) struct LedPartition {
+    pub(crate) key: PartitionKey,
+    pub(crate) epoch: LeaderEpoch,
+    pub(crate) pass: GatePass,
+}
+
+/// Confirms that this node leads each partition, by a read gate pass that starts after this call. All gates are
+/// entered before any is awaited.
 pub(crate) async fn confirm_leadership(
     context: &Context,
     partitions: &[SessionPartition],
     deadline: GateDeadline,
-) -> Vec<Result<(PartitionKey, LeaderEpoch), ErrorCode>> {
+) -> Vec<Result<LedPartition, ErrorCode>> {
     let requested: Vec<(TopicNameOrId, i32)> =
         partitions.iter().map(|(topic, partition)| (TopicNameOrId::Id(*topic), *partition)).collect();
     let broker = &context.broker;
@@ -39,7 +47,7 @@ pub(crate) async fn confirm_leadership(
     let mut led = Vec::with_capacity(gates.len());
     for gate in gates {
         led.push(match gate {
-            Ok((key, gate)) => await_gate(&broker.hosts, key, gate).await.map(|epoch| (key, epoch)),
+            Ok((key, gate)) => await_gate(&broker.hosts, key, gate).await,
             Err(PartitionLookupError::Unknown(code)) => Err(code),
             Err(PartitionLookupError::Unconfirmed) => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
         });
@@ -80,6 +88,11 @@ pub(crate) fn leader_hints(
     )
 }
 
+/// Returns the error code for a partition of a share request that failed at the read gate.
+pub(crate) fn gate_error_code(kind: GateErrorKind) -> ErrorCode {
+    errors::from_fetch_gate_error(kind, FETCH_VERSION_FOR_GATE_ERRORS)
+}
+
 fn enter_gate(hosts: &Hosts, key: PartitionKey, ticket: Ticket, deadline: GateDeadline) -> EnteredGate {
     hosts.run_on_host(key, move |host| {
         let view = host.view(key).map_err(|error| errors::from_replica_error(&error))?;
@@ -90,15 +103,15 @@ fn enter_gate(hosts: &Hosts, key: PartitionKey, ticket: Ticket, deadline: GateDe
     })
 }
 
-async fn await_gate(hosts: &Hosts, key: PartitionKey, gate: EnteredGate) -> Result<LeaderEpoch, ErrorCode> {
+async fn await_gate(hosts: &Hosts, key: PartitionKey, gate: EnteredGate) -> Result<LedPartition, ErrorCode> {
     let not_leader = ErrorCode::NOT_LEADER_OR_FOLLOWER;
     let gate = gate.await.map_err(|_| not_leader)??;
     let passed = gate.await.map_err(|_| not_leader)?;
-    passed.map_err(|error| errors::from_fetch_gate_error(error.kind, FETCH_VERSION_FOR_GATE_ERRORS))?;
+    let pass = passed.map_err(|error| gate_error_code(error.kind))?;
     let led = hosts.run_on_host(key, move |host| {
         let view = host.view(key).map_err(|error| errors::from_replica_error(&error))?;
         let leads = view.role == Role::Leader && view.is_established_leader && !view.stopped;
-        if leads { Ok(view.leader_epoch) } else { Err(not_leader) }
+        if leads { Ok(LedPartition { key, epoch: view.leader_epoch, pass }) } else { Err(not_leader) }
     });
     led.await.map_err(|_| not_leader)?
 }

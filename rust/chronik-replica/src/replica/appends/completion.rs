@@ -11,9 +11,24 @@ use smallvec::SmallVec;
 
 use super::{Acks, AppendWaiter, Appended, Appends, Proposal};
 use crate::error::AppendError;
+use crate::gate::LogPosition;
 use crate::producers::AppliedProducers;
 use crate::replica::raft_member::RaftMember;
 use crate::shared::Environment;
+
+/// The `acks=1` appends that a leader has persisted but not applied, and has yet to acknowledge.
+#[must_use]
+pub(in crate::replica) struct LeaderAcks {
+    /// The last of their entries.
+    pub(in crate::replica) last: LogPosition,
+    waiters: SmallVec<[(AppendWaiter, Appended); 1]>,
+}
+
+impl LeaderAcks {
+    pub(in crate::replica) fn send(self) {
+        self.waiters.into_iter().for_each(|(waiter, appended)| waiter.complete(Ok(appended)));
+    }
+}
 
 impl Appends {
     /// Completes the proposals whose outcome the applied entry decides. The proposal with the entry's index
@@ -89,12 +104,9 @@ impl Appends {
         }
     }
 
-    /// Completes the `acks=1` appends that this leader has persisted, and the committed `acks=all` appends
-    /// that are now on `required` replicas.
-    pub(in crate::replica) fn complete_ready_appends(&mut self, required: usize, member: &RaftMember) {
-        if !member.is_leader() {
-            return;
-        }
+    /// Takes the `acks=1` appends that this leader has persisted.
+    pub(in crate::replica) fn take_leader_acks(&mut self, member: &RaftMember) -> Option<LeaderAcks> {
+        let (mut waiters, mut last) = (SmallVec::new(), None);
         let (term, persisted) = (member.term(), member.persisted_index());
         let is_due =
             |waiter: &AppendWaiter| waiter.acks == Acks::Leader || is_injected(Mutant::AckBeforeQuorum);
@@ -105,9 +117,15 @@ impl Appends {
                     .into_iter()
                     .partition::<SmallVec<[AppendWaiter; 1]>, _>(is_due);
                 proposal.waiters = remaining;
-                done.into_iter().for_each(|waiter| waiter.complete(Ok(appended)));
+                waiters.extend(done.into_iter().map(|waiter| (waiter, appended)));
+                last = Some(LogPosition { term, index: proposal.index });
             }
         }
+        last.map(|last| LeaderAcks { last, waiters })
+    }
+
+    /// Completes the committed `acks=all` appends that this leader now knows to be on `required` replicas.
+    pub(in crate::replica) fn complete_replicated_appends(&mut self, required: usize, member: &RaftMember) {
         while self
             .under_replicated
             .front()

@@ -90,12 +90,14 @@ pub fn seeds() -> Vec<Vec<u8>> {
     let checkpoint = Checkpoint { index: Index(9), checksum: 77 };
     let (incarnation, ticket, version) =
         (7, gate::Ticket(300), gate::StatusVersion { incarnation: 8, number: 9 });
+    let acknowledged = Some(gate::LogPosition { term: Term(2), index: Index(11) });
+    let read_index = gate::ReadIndex { committed: Index(9), acknowledged };
     let status = gate::ReplicaStatus {
         member: 1,
         term: Term(2),
         leader: 1,
         voters: (1..=3).collect(),
-        commit: Some(Index(9)),
+        read_index: Some(read_index),
         checkpoint: Some(checkpoint),
     };
     let changes = vec![(key, Some(status)), (key, None)];
@@ -119,7 +121,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         ReplicaMessage::ReadIndexRequest { request_id: 300, wait_ms: 5_000 },
         ReplicaMessage::ReadIndexResponse {
             request_id: 300,
-            outcome: ReadIndexOutcome::Ok { index: Index(9), term: Term(2), checkpoint: Some(checkpoint) },
+            outcome: ReadIndexOutcome::Ok { index: read_index, term: Term(2), checkpoint: Some(checkpoint) },
         },
         ReplicaMessage::ReadIndexResponse {
             request_id: 1,
