@@ -208,15 +208,23 @@ pub struct Producer {
 /// The value of `acks=all` in a Produce request.
 pub const ACKS_ALL: i16 = -1;
 
+/// The value of `acks=1` in a Produce request.
+pub const ACKS_LEADER: i16 = 1;
+
 /// Arguments of `send`. A retry that is recorded as a separate event repeats the same `values` and
 /// `producer`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct SendArgs {
     /// The values of the batch, in order. No other batch for the same partition may contain any of them.
     pub values: Vec<Text>,
-    /// -1 (all), 1 or 0. Only an acknowledgement with -1 guarantees that the records are stored.
+    /// -1 (all), 1 or 0. Only an acknowledgement with -1 guarantees that the records are stored. With 1, later
+    /// reads must include the records unless they are lost.
     #[serde(default = "acks_all")]
     pub acks: i16,
+    /// Whether reads may miss the records until they are committed, although they were acknowledged with `acks=1`. This
+    /// holds for Apache Kafka, and below cluster level 7.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ungated: bool,
     /// Present if the producer is idempotent, in which case retries must not store the batch twice.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub producer: Option<Producer>,
@@ -242,6 +250,7 @@ impl Default for SendArgs {
         Self {
             values: Vec::new(),
             acks: ACKS_ALL,
+            ungated: false,
             producer: None,
             may_repeat: false,
             transaction: None,

@@ -4,6 +4,9 @@
 //! client received in a response. The bound applies to every request that is sent later. The bound for the
 //! last stable offset (LSO) is the same, but capped at the first offset of any transaction that may still be
 //! open.
+//!
+//! An `acks=1` acknowledgement proves a bound only if the history shows that the record was not lost, and only for
+//! responses that claim that no further record exists.
 
 use std::collections::BTreeMap;
 
@@ -11,13 +14,19 @@ use super::indexed_history::{EventId, IndexedHistory, PartitionEvents};
 use super::registers::{MaxRegister, MinAfterRegister, Proof};
 use super::transactions::{TransactionId, Transactions};
 use super::values::{SendOutcome, Values, send_outcome};
-use crate::operation::{ACKS_ALL, Call, Consistency, EARLIEST, Isolation, LATEST, ListArgs, Operation};
+use crate::operation::{ACKS_LEADER, Call, Consistency, EARLIEST, Isolation, LATEST, ListArgs, Operation};
+use crate::text::Text;
 
 /// The proved bounds of one partition's high watermark, LSO and log start offset over time.
 #[derive(Debug, Default)]
 pub(super) struct OffsetBounds {
     /// The end offsets of batches acknowledged with `acks=all`, by the time of the acknowledgement.
     pub(super) acknowledged: MaxRegister,
+    /// The end offsets of batches acknowledged with `acks=1` that a client has read, by the time of the
+    /// acknowledgement.
+    leader_acknowledged: MaxRegister,
+    /// The lower bounds of the LSO that follow from `leader_acknowledged` and the open transactions.
+    leader_acknowledged_lso: MaxRegister,
     /// The high watermarks that clients saw.
     pub(super) seen_hw: MaxRegister,
     /// The lower bounds of the LSO that follow from `acknowledged` and the open transactions.
@@ -40,7 +49,7 @@ impl OffsetBounds {
     ) -> Self {
         let mut proofs = Proofs::default();
         for &id in &partition.sends {
-            proofs.add_send(history, id);
+            proofs.add_send(history, values, id);
         }
         proofs.add_fetches(history, partition);
         for &id in &partition.lists {
@@ -49,6 +58,8 @@ impl OffsetBounds {
         proofs.add_final_log_start(history);
         let mut bounds = Self {
             acknowledged: MaxRegister::new(proofs.acknowledged),
+            leader_acknowledged: MaxRegister::new(proofs.leader_acknowledged),
+            leader_acknowledged_lso: MaxRegister::default(),
             seen_hw: MaxRegister::new(proofs.seen_hw),
             acknowledged_lso: MaxRegister::default(),
             seen_lso: MaxRegister::new(proofs.seen_lso),
@@ -57,6 +68,8 @@ impl OffsetBounds {
         };
         let spans = bounds.transaction_spans(history, transactions, partition, values);
         bounds.acknowledged_lso = MaxRegister::new(lso_lower_bounds(&bounds.acknowledged, &spans));
+        bounds.leader_acknowledged_lso =
+            MaxRegister::new(lso_lower_bounds(&bounds.leader_acknowledged, &spans));
         let mut seen_lso = bounds.seen_lso.steps().to_vec();
         seen_lso.extend(lso_lower_bounds(&bounds.seen_hw, &spans));
         bounds.seen_lso = MaxRegister::new(seen_lso);
@@ -68,14 +81,24 @@ impl OffsetBounds {
         max_proof(self.acknowledged.max_before(time_ns), self.seen_hw.max_before(time_ns))
     }
 
-    /// Returns the highest high watermark or LSO, depending on `isolation`, that was proved before `time_ns`.
-    pub(super) fn end_proved_before(&self, isolation: Isolation, time_ns: u64) -> Option<Proof> {
+    /// Returns the highest high watermark or LSO, depending on `isolation`, that follows from the acknowledgements
+    /// with `acks=1` before `time_ns`.
+    pub(super) fn leader_acknowledged_before(&self, isolation: Isolation, time_ns: u64) -> Option<Proof> {
         match isolation {
+            Isolation::ReadUncommitted => self.leader_acknowledged.max_before(time_ns),
+            Isolation::ReadCommitted => self.leader_acknowledged_lso.max_before(time_ns),
+        }
+    }
+
+    /// Returns the lowest end of the log that a request sent at `time_ns` may be told for `isolation`.
+    pub(super) fn end_proved_before(&self, isolation: Isolation, time_ns: u64) -> Option<Proof> {
+        let committed = match isolation {
             Isolation::ReadUncommitted => self.hw_proved_before(time_ns),
             Isolation::ReadCommitted => {
                 max_proof(self.acknowledged_lso.max_before(time_ns), self.seen_lso.max_before(time_ns))
             }
-        }
+        };
+        max_proof(committed, self.leader_acknowledged_before(isolation, time_ns))
     }
 
     /// Returns the highest log start offset that any client saw, or 0 if none was seen.
@@ -190,6 +213,7 @@ struct OpenTransactionSpan {
 #[derive(Debug, Default)]
 struct Proofs {
     acknowledged: Vec<Proof>,
+    leader_acknowledged: Vec<Proof>,
     seen_hw: Vec<Proof>,
     seen_lso: Vec<Proof>,
     seen_log_start: Vec<Proof>,
@@ -197,13 +221,27 @@ struct Proofs {
 }
 
 impl Proofs {
-    fn add_send(&mut self, history: &IndexedHistory<'_>, id: EventId) {
+    fn add_send(&mut self, history: &IndexedHistory<'_>, values: &Values<'_>, id: EventId) {
         let event = history.event(id);
         let Operation::Send(Call { args, result: Some(result) }) = &event.operation else { return };
         let Some(base) = result.offset.filter(|offset| *offset >= 0) else { return };
-        if args.acks == ACKS_ALL && send_outcome(event, args) == SendOutcome::Acknowledged {
-            let number = base.saturating_add(args.values.len() as i64);
-            self.acknowledged.push(Proof { at_ns: history.returned_ns(id), number, event: id });
+        let number = base.saturating_add(args.values.len() as i64);
+        let proof = Proof { at_ns: history.returned_ns(id), number, event: id };
+        // If the batch may have been sent twice, the record that a client read may be a later copy of a lost one.
+        let has_survived = |(text, offset): (&Text, i64)| {
+            let value = values.find(text).map(|value| values.get(value));
+            value.is_some_and(|value| value.offset == offset && !value.may_repeat && args.producer.is_none())
+        };
+        match send_outcome(event, args) {
+            SendOutcome::Acknowledged => self.acknowledged.push(proof),
+            SendOutcome::Provisional
+                if args.acks == ACKS_LEADER
+                    && !args.ungated
+                    && args.values.iter().zip(base..number).any(has_survived) =>
+            {
+                self.leader_acknowledged.push(proof);
+            }
+            _ => {}
         }
     }
 

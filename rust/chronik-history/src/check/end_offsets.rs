@@ -10,6 +10,10 @@
 //! 3. A high watermark of 8 in the response is a `stale-read`, and a response without records is a
 //!    `false-empty`.
 //!
+//! After an `acks=1` acknowledgement of a record that is not lost, the same holds for an empty response and for the
+//! latest offset. A response with records may have a lower high watermark, because it does not wait indefinitely for the
+//! commit.
+//!
 //! The weaker read consistency modes are checked only for what they guarantee. In both, the watermarks of a
 //! fetch and the earliest offset may be stale. A `tail` fetch must not be falsely empty, and a `local` fetch
 //! may be empty only at the end that it reports itself. The offsets that these reads return still count as
@@ -75,10 +79,10 @@ fn check_fetch(mut checker: ResponseChecker<'_, '_, '_>, fetch: &SuccessfulFetch
     let invoked_ns = fetch.event.invoked_ns;
     if fetch.args.consistency == Consistency::Linearizable {
         if let Some(hw) = hw {
-            checker.check_end_offset(Isolation::ReadUncommitted, hw, invoked_ns);
+            checker.check_end_offset(Isolation::ReadUncommitted, hw, invoked_ns, None);
         }
         if let Some(lso) = lso {
-            checker.check_end_offset(Isolation::ReadCommitted, lso, invoked_ns);
+            checker.check_end_offset(Isolation::ReadCommitted, lso, invoked_ns, None);
         }
         if let Some(log_start) = log_start {
             checker.check_log_start(log_start, invoked_ns);
@@ -97,7 +101,10 @@ fn check_list_offsets(mut checker: ResponseChecker<'_, '_, '_>, history: &Indexe
     checker.check_end_excludes_unsent_records(offset, history.returned_ns(checker.id));
     let invoked_ns = history.event(checker.id).invoked_ns;
     match args.timestamp {
-        LATEST => checker.check_end_offset(args.isolation, offset, invoked_ns),
+        LATEST => {
+            let by_leader = checker.bounds.leader_acknowledged_before(args.isolation, invoked_ns);
+            checker.check_end_offset(args.isolation, offset, invoked_ns, by_leader);
+        }
         EARLIEST if args.consistency == Consistency::Linearizable => {
             checker.check_log_start(offset, invoked_ns)
         }
@@ -107,13 +114,22 @@ fn check_list_offsets(mut checker: ResponseChecker<'_, '_, '_>, history: &Indexe
 
 impl ResponseChecker<'_, '_, '_> {
     /// Checks that the reported high watermark or last stable offset (LSO), depending on `isolation`, is at
-    /// least the bound that was proved before the request.
-    fn check_end_offset(&mut self, isolation: Isolation, end: i64, invoked_ns: u64) {
+    /// least the bound that was proved before the request, and at least the bound `by_leader` of the writes with
+    /// `acks=1`.
+    fn check_end_offset(
+        &mut self,
+        isolation: Isolation,
+        end: i64,
+        invoked_ns: u64,
+        by_leader: Option<Proof>,
+    ) {
         let (name, acknowledged, seen) = match isolation {
             Isolation::ReadUncommitted => ("HW", &self.bounds.acknowledged, &self.bounds.seen_hw),
             Isolation::ReadCommitted => ("LSO", &self.bounds.acknowledged_lso, &self.bounds.seen_lso),
         };
-        if let Some(proof) = acknowledged.max_before(invoked_ns).filter(|proof| proof.number > end) {
+        if let Some(proof) =
+            acknowledged.max_before(invoked_ns).into_iter().chain(by_leader).find(|proof| proof.number > end)
+        {
             let number = proof.number;
             self.findings.report(Rule::StaleRead, &self.partition.key, &[proof.event, self.id], || {
                 Explanation {
