@@ -28,6 +28,7 @@ paths! {
     leader_transfers: "leadership is transferred",
     barriers_parked: "a ReadIndex request waits for the leader's first commit in its term",
     read_gate_retries: "a ReadIndex round is lost and retried",
+    read_gate_commit_waits: "a read waits for the commit of a write with acks=1",
     read_gate_timeouts: "the read gate times out",
     barrier_answers_ignored: "a late or duplicate ReadIndex response",
     reads_at_deposed_leader: "a read waits at a leader that is deposed",

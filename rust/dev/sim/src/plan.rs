@@ -172,6 +172,9 @@ pub struct WorkloadPlan {
     pub writers: usize,
     /// Number of idempotent producers, which retry each batch until it is acknowledged.
     pub idempotent_writers: usize,
+    /// Number of clients that write with `acks=1` and immediately read at any node.
+    #[serde(default, skip_serializing_if = "is_none")]
+    pub leader_ack_writers: usize,
     /// Number of batches that an idempotent producer has in flight.
     pub pipeline: usize,
     /// Maximum number of records per batch.

@@ -2,9 +2,10 @@
 
 use std::rc::Rc;
 
-use chronik_history::{Call, Operation, Producer, SendArgs, SendResult, Status, Text};
+use chronik_history::{ACKS_ALL, Call, Operation, Producer, SendArgs, SendResult, Status, Text};
 use chronik_wire::batch::BatchBuilder;
 use chronik_wire::error_code::ErrorCode;
+use chronik_wire::level::Level;
 use chronik_wire::messages::produce::PartitionProduceResponse;
 use chronik_wire::types::NodeId;
 
@@ -49,7 +50,7 @@ impl Batch {
         })
     }
 
-    /// Sends the batch once, without retries, and records the result in the history.
+    /// Sends the batch once with `acks=all`, without retries, and records the result in the history.
     pub(super) async fn send(
         &self,
         client: &Client,
@@ -57,9 +58,27 @@ impl Batch {
         node: NodeId,
         pinned: bool,
     ) -> Result<(), ErrorCode> {
+        let base_offset = self.send_with_acks(client, partition, node, pinned, ACKS_ALL).await?;
+        client.workload.observations.record_acknowledged_batch();
+        client.workload.observations.record_end_offset(partition, base_offset + self.values.len() as i64);
+        Ok(())
+    }
+
+    /// Sends the batch once, records the result in the history, and returns the base offset.
+    pub(super) async fn send_with_acks(
+        &self,
+        client: &Client,
+        partition: &TopicPartition,
+        node: NodeId,
+        pinned: bool,
+        acks: i16,
+    ) -> Result<i64, ErrorCode> {
         let transaction = self.transaction.as_ref();
         let args = SendArgs {
             values: self.values.clone(),
+            acks,
+            ungated: acks != ACKS_ALL
+                && client.workload.env.replica_watch.borrow().level(node) < Some(Level::V7),
             producer: self.producer,
             transaction: transaction.map(|transaction| transaction.name.clone()),
             ..SendArgs::default()
@@ -68,6 +87,7 @@ impl Batch {
         let timeout_ms =
             if client.random.chance(200) { 30 + client.random.below(500) } else { PRODUCE_TIMEOUT_MS };
         let mut request = build_produce_request(partition, self.to_batch_builder(), timeout_ms as i32);
+        request.acks = acks;
         request.transactional_id = transaction.map(|transaction| transaction.transactional_id.to_string());
         let keeps_epoch = transaction.is_some_and(|transaction| !transaction.uses_transaction_v2);
         let version = if keeps_epoch { PRODUCE_VERSION_TRANSACTION_V1 } else { PRODUCE_VERSION };
@@ -98,12 +118,7 @@ impl Batch {
                 call.result = error_code.is_none().then_some(SendResult { offset: Some(base_offset) });
             }
         });
-        if error_code.is_error() {
-            return Err(error_code);
-        }
-        client.workload.observations.record_acknowledged_batch();
-        client.workload.observations.record_end_offset(partition, base_offset + self.values.len() as i64);
-        Ok(())
+        if error_code.is_error() { Err(error_code) } else { Ok(base_offset) }
     }
 }
 

@@ -1,10 +1,10 @@
-//! Non-transactional producers: one sends each batch only once, one does so only rarely, and an idempotent one
-//! retries each batch until it is acknowledged.
+//! Non-transactional producers: one sends each batch only once, one does so only rarely, one uses `acks=1` and
+//! reads its writes, and an idempotent one retries each batch until it is acknowledged.
 
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-use chronik_history::Producer;
+use chronik_history::{ACKS_LEADER, LATEST, Producer};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::init_producer_id::InitProducerIdRequest;
 
@@ -29,6 +29,30 @@ pub(super) async fn produce_without_retries(client: Client, partitions: Rc<[Topi
         if batch.send(&client, partition, node, pinned).await.is_err() {
             leader.invalidate();
             client.back_off().await;
+        }
+        client.pause_between_requests().await;
+    }
+}
+
+/// Produces with `acks=1`, and immediately looks for each acknowledged batch at a random node.
+pub(super) async fn produce_and_read_back(client: Client, partitions: Rc<[TopicPartition]>) {
+    let mut values = ValueGenerator::default();
+    let mut leader = LeaderCache::default();
+    while !client.is_closing() {
+        let Some(partition) = client.random.pick(&partitions) else { return };
+        let (values, keyed) = (values.next_batch(&client), client.workload.plan.keyed);
+        let batch = Batch { values, producer: None, transaction: None, keyed };
+        let node = leader.get(&client, partition).await;
+        // The results of the reads are recorded in the history.
+        match batch.send_with_acks(&client, partition, node, false, ACKS_LEADER).await {
+            Ok(offset) if client.random.chance(500) => {
+                _ = client.fetch(partition, client.random_node(), offset, 0, "").await;
+            }
+            Ok(_) => _ = client.list_offset(partition, client.random_node(), LATEST).await,
+            Err(_) => {
+                leader.invalidate();
+                client.back_off().await;
+            }
         }
         client.pause_between_requests().await;
     }

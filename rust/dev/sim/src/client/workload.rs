@@ -197,7 +197,13 @@ impl Workload {
                 );
             }
         }
-        self.start_wide_clients(&all_partitions, client);
+        self.start_wide_clients(&all_partitions, &mut client);
+        for _ in 0..self.plan.leader_ack_writers {
+            self.spawn_client(producer::produce_and_read_back(
+                client("leader-ack-writer", None),
+                Rc::clone(&partitions),
+            ));
+        }
     }
 
     /// Starts the wide readers and the writers of the idle topic.

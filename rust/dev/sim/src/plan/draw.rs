@@ -124,6 +124,7 @@ fn draw_workload(random: &mut Random, cluster: &ClusterPlan) -> WorkloadPlan {
     let plan = WorkloadPlan {
         writers: random.between(1, 2) as usize,
         idempotent_writers: random.between(0, 2) as usize,
+        leader_ack_writers: 0,
         pipeline: random.between(1, 5) as usize,
         batch_records: random.between(1, 4),
         end_readers: 1,

@@ -1,6 +1,6 @@
 //! Generates the conditions under which reads are expensive or slow: readers of many partitions, idle
-//! partitions that hibernate under those readers, distant nodes, and the weaker read consistency modes. It also
-//! generates networks that deliver old responses to new reads.
+//! partitions that hibernate under those readers, distant nodes, writes with `acks=1`, and the weaker read
+//! consistency modes. It also generates networks that deliver old responses to new reads.
 //!
 //! Each condition has its own random generator, so that changing one does not change the others of a known
 //! seed.
@@ -27,6 +27,7 @@ pub(super) fn add_read_conditions(plan: &mut Plan, random: &mut Random) {
     maybe_add_wide_readers(plan, &mut random.fork(2));
     maybe_weaken_consistency(&mut plan.cluster, &mut random.fork(3));
     maybe_duplicate_most_messages(plan, &mut random.fork(4));
+    plan.workload.leader_ack_writers = usize::from(random.fork(5).chance(400));
 }
 
 /// In some plans, places all nodes far apart, or one node far from the others.
