@@ -14,14 +14,7 @@ BIN := $(VENV)/bin
 CARGO := cargo
 WHEELS := target/wheels
 
-# The extension must not link against libpython, which many systems lack. maturin sets this variable too, and using the
-# same environment keeps cargo from building pyo3 twice.
-export PYO3_BUILD_EXTENSION_MODULE := 1
 export PIP_DISABLE_PIP_VERSION_CHECK := 1
-
-# A fixed seed makes property tests generate the same cases in every run, so a new failure comes from a code change. To
-# explore other cases, set another seed and raise PROPTEST_CASES.
-export PROPTEST_RNG_SEED ?= 1
 
 # Old kafka-python versions. Tests run them in subprocesses, because an environment can hold only one version.
 OLD_CLIENTS := 2.0.2 2.2.21
