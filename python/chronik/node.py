@@ -91,7 +91,7 @@ class Node(RuntimeHandle):
 
     @property
     def pinned_bootstrap_servers(self) -> str:
-        """A second address. This node serves all reads of a client that bootstraps from it, even as a follower."""
+        """A second address. Its clients read from this node, which forwards reads of the partitions that it lacks."""
         return f"{self._host}:{self._pinned_port}"
 
     @property
@@ -272,7 +272,7 @@ class Node(RuntimeHandle):
     def slow_disk(self, seconds: Duration) -> Fault:
         """Makes every sync of the node's disk take longer. The fault outlasts a restart of the node.
 
-        A write is acknowledged when a majority has synced it, so slow down two of three nodes to slow down producers.
+        A write with ``acks=all`` waits until a majority has synced it, so slow down two of three nodes to delay it.
 
         Args:
             seconds: The additional time, from 1 ms to 10 minutes, in seconds or as a ``timedelta``.
@@ -317,6 +317,7 @@ class Node(RuntimeHandle):
         - ``batches_appended``, ``records_appended``: data appended by Produce requests;
         - ``batches_deduplicated``: retried batches of idempotent producers that were not appended again;
         - ``fetches_served_as_leader``, ``fetches_served_as_follower``: partition reads served in each role;
+        - ``fetches_forwarded``: partition reads on the pinned address that another node served;
         - ``read_gate_rounds``: exchanges with other nodes that confirm the end of the log for reads;
         - ``read_gate_waits``, ``read_gate_timeouts``: reads that waited for such a round, and that timed out;
         - ``elections_won``, ``leaderships_lost``, ``leader_transfers``: changes of leadership;

@@ -27,6 +27,14 @@ pub const GATE_WAIT_MS_MIN: u64 = 250;
 /// timeout (after which a silent node counts as down). When it expires, the node assumes that it may be
 /// partitioned.
 pub const METADATA_GATE_PEER_TIMEOUTS: u64 = 6;
+/// Time for which a request keeps waiting after the deadline of a read gate. The gate normally responds by its
+/// deadline, so this only limits the wait for a stalled shard, or for the node to which a read was forwarded.
+pub const GATE_GRACE_MS: u64 = 500;
+/// Maximum bytes of records that a forwarded fetch requests from one node. Other forwarded requests queue behind its
+/// response.
+pub const FORWARDED_FETCH_BYTES_MAX: usize = 4 << 20;
+/// Maximum wait of a forwarded long poll, which cannot be cancelled. It is repeated while the client waits.
+pub const FORWARDED_POLL_MS_MAX: u64 = 5_000;
 /// Maximum time for which a pending read gate may delay a response that already has results from other
 /// partitions.
 pub const GATE_STRAGGLER_MS_MAX: u64 = 250;

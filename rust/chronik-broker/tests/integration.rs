@@ -16,6 +16,7 @@ mod cut_links;
 mod delegation_tokens;
 mod distant_reads;
 mod follower_reads;
+mod forwarded_reads;
 mod groups;
 mod health;
 mod holding;

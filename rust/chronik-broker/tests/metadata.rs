@@ -304,7 +304,7 @@ fn isolated_node_lists_the_other_brokers_and_returns_no_topic_metadata() {
 }
 
 #[test]
-fn pinned_address_lists_only_its_node_as_leader_of_every_local_replica() {
+fn pinned_address_lists_only_its_node_as_leader_of_every_partition() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 3, &[]);
     create_on_node_one(&mut cluster, "alone");
@@ -319,8 +319,7 @@ fn pinned_address_lists_only_its_node_as_leader_of_every_local_replica() {
             assert!(partition.leader_epoch > 0);
         }
         let elsewhere = &response.topics[1].partitions[0];
-        let expected = if node == 1 { (ErrorCode::NONE, 1) } else { (ErrorCode::LEADER_NOT_AVAILABLE, -1) };
-        assert_eq!((elsewhere.error_code, elsewhere.leader_id), expected);
+        assert_eq!((elsewhere.error_code, elsewhere.leader_id), (ErrorCode::NONE, node));
     }
 }
 

@@ -111,7 +111,7 @@ struct Options {
     /// When a node on an empty disk regains its vote by itself: never, safe or always
     #[arg(long, global = true, value_name = "WHEN")]
     auto_readmit: Option<String>,
-    /// Port of a second listener on which this node serves all reads itself
+    /// Port of a second listener on which this node serves reads from its own replicas
     #[arg(long, global = true, value_name = "PORT")]
     pinned_port: Option<String>,
     /// Port (on loopback) or host:port for the web UI, metrics and health checks
@@ -132,7 +132,7 @@ struct Options {
     /// Data directory, created if missing
     #[arg(long, global = true, value_name = "DIRECTORY")]
     data_dir: Option<String>,
-    /// When to acknowledge a write: fsync (synced by a majority) or os (written by a majority)
+    /// When a replica acknowledges a write: fsync (once synced) or os (once written)
     #[arg(long, global = true, value_name = "MODE")]
     durability: Option<String>,
     /// Number of threads that serve partitions

@@ -48,7 +48,7 @@ variables! {
         "host or host:port advertised to clients (default: this node's peer entry)";
     ADVERTISED_PORT = "CHRONIK_ADVERTISED_PORT", "port advertised to clients (default: the bound port)";
     PINNED_PORT = "CHRONIK_PINNED_PORT",
-        "port of a second listener on which this node serves all reads itself (default: off)";
+        "port of a second listener on which this node serves reads from its own replicas (default: off)";
     RACK = "CHRONIK_RACK", "rack of this node, for clients that read from the nearest replica (default: none)";
     FETCH_FROM_FOLLOWERS = "CHRONIK_FETCH_FROM_FOLLOWERS", "whether followers serve reads (default: true)";
     /// The maximum wait at the read gate, in milliseconds.
@@ -58,7 +58,7 @@ variables! {
         "data directory, created if missing (default: ./data, or ./data/node-ID in a cluster)";
     DEFAULT_DATA_DIR = "CHRONIK_DEFAULT_DATA_DIR", "data directory if no other setting names one, for images and units";
     DURABILITY = "CHRONIK_DURABILITY",
-        "fsync: acknowledge once a majority has synced; os: once it has written (default: fsync)";
+        "fsync: a replica acknowledges once it has synced; os: once it has written (default: fsync)";
     WAL_ROTATION_SIZE = "CHRONIK_WAL_ROTATION_SIZE", "segment size in KB, MB or GB (default: 250MB)";
     SHARDS = "CHRONIK_SHARDS", "number of threads that serve partitions (default: cores minus one, from 1 to 64)";
     RUST_LOG = "RUST_LOG", "log filter: a level, or target=level,... (default: info)";

@@ -32,7 +32,7 @@ pub(crate) fn load_and_summarize(settings: &Settings, findings: &mut Findings) -
     for ((name, security), address) in listeners.iter().zip(std::iter::once(kafka.clone()).chain(others)) {
         add_row(name, &address, security);
     }
-    // The pinned port (on which this node serves all reads itself) and the HTTP ports use the
+    // The pinned port and the HTTP ports use the
     // security settings of the first listener.
     let on_kafka_host = |port: u16| HostPort { host: kafka.host.clone(), port };
     for (name, address) in [

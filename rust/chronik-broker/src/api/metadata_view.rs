@@ -2,7 +2,7 @@
 //!
 //! Each response that describes the cluster is built from one view, which is taken after the read gate of the
 //! metadata group. On a connection to the pinned address, the view lists only this node, as the leader of
-//! every partition that it hosts. If the gate could not be passed, this node may be partitioned from the
+//! every partition. If the gate could not be passed, this node may be partitioned from the
 //! others, so it omits itself from the brokers and lists all the others.
 
 use std::sync::Arc;
@@ -147,15 +147,13 @@ impl MetadataView {
             let leader_epoch = known.map_or(UNKNOWN, |known| known.epoch.0);
             let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect::<Vec<_>>();
             if self.pinned {
-                let only_this_node: Vec<i32> = ids(&[own]);
-                let hosted = assignment.replicas.contains(&own);
                 return ListedPartition {
-                    error_code: if hosted { ErrorCode::NONE } else { ErrorCode::LEADER_NOT_AVAILABLE },
+                    error_code: ErrorCode::NONE,
                     index,
-                    leader_id: if hosted { own.0 } else { UNKNOWN },
+                    leader_id: own.0,
                     leader_epoch,
-                    replicas: if hosted { only_this_node.clone() } else { Vec::new() },
-                    isr: if hosted { only_this_node } else { Vec::new() },
+                    replicas: vec![own.0],
+                    isr: vec![own.0],
                     offline: Vec::new(),
                 };
             }

@@ -22,6 +22,7 @@ pub(crate) mod parts;
 pub(crate) mod peer_messages;
 mod permissions;
 mod produce;
+mod read_forwarding;
 pub(crate) mod request;
 pub(crate) mod required_permissions;
 mod share_groups;

@@ -17,6 +17,7 @@ const STATS_METRICS: &[(&str, &str, &str)] = &[
     ("connections_refused", "chronik_connections_refused_total", "Connections rejected because of a connection limit."),
     ("fetches_served_as_leader", "chronik_leader_reads_total", "Partition reads that this node served as the leader."),
     ("fetches_served_as_follower", "chronik_follower_reads_total", "Partition reads that this node served as a follower."),
+    ("fetches_forwarded", "chronik_forwarded_reads_total", "Partition reads on the pinned address that another node served."),
     ("read_gate_passes", "chronik_read_gate_passes_total", "Requests that passed the read gate."),
     ("read_gate_rounds", "chronik_read_gate_rounds_total", "Exchanges with other nodes that the read gate started."),
     ("read_gate_fallbacks", "chronik_read_gate_fallbacks_total", "Reads that fell back to a ReadIndex round for their partition."),

@@ -89,8 +89,7 @@ impl ListenerSecurity {
 /// The security settings of all Kafka listeners of a node.
 #[derive(Default)]
 pub(crate) struct ClientSecurity {
-    /// The settings of the default listener. The pinned listener, on which this node serves every read
-    /// itself, shares them.
+    /// The settings of the default listener. The pinned listener shares them.
     default_listener: Arc<ListenerSecurity>,
     named: BTreeMap<Arc<str>, Arc<ListenerSecurity>>,
 }

@@ -22,7 +22,7 @@ pub struct NodeInfo {
     pub host: String,
     /// The port of the default Kafka listener.
     pub port: u16,
-    /// The port of the pinned listener, on which this node serves every read itself.
+    /// The port of the pinned listener, on which this node serves reads from its own replicas.
     pub pinned_port: u16,
     /// The URL at which only this node serves the Schema Registry, if the registry is on.
     pub schema_registry_url: Option<String>,

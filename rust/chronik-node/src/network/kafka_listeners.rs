@@ -18,7 +18,7 @@ pub(crate) enum ListenerKind {
     /// The default listener, which every node has. On a server with several `listeners` it is `Named`
     /// instead.
     Default,
-    /// The listener of the pinned address: this node serves every read that arrives through it.
+    /// The listener of the pinned address: its clients see only this node.
     Pinned,
     /// One of several entries of `listeners`. Its clients receive the addresses advertised under this name.
     Named(Arc<str>),
@@ -39,7 +39,7 @@ pub struct KafkaListener {
     /// The address advertised to clients, where port 0 stands for the bound port. `None` if the listener is
     /// not in `advertised.listeners`.
     pub advertised: Option<HostPort>,
-    /// Whether the listener is a pinned address, so that this node serves every read that arrives through it.
+    /// Whether the listener is a pinned address, whose clients see only this node.
     pub is_pinned: bool,
 }
 

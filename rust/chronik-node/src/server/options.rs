@@ -43,7 +43,7 @@ pub struct NodeOptions {
     /// The address that Metadata responses advertise to clients, or `None` for the bound address. Port 0
     /// stands for the bound port.
     pub advertised: Option<HostPort>,
-    /// The port of the pinned listener, on which this node serves every read itself. It binds the same host
+    /// The port of the pinned listener, on which this node serves reads from its replicas. It binds the same host
     /// as `kafka`. `None` disables it.
     pub pinned_port: Option<u16>,
     /// The bind address for the web UI, metrics and health checks. `None` disables the listener.

@@ -73,7 +73,7 @@ pub struct Settings {
     pub kafka: Sourced<HostPort>,
     /// The address that is advertised to clients.
     pub advertised: Sourced<Advertised>,
-    /// The port of the pinned listener, on which this node serves all reads itself.
+    /// The port of the pinned listener, on which this node serves reads from its own replicas.
     pub pinned_port: Option<Sourced<u16>>,
     /// The listeners for the web UI, metrics and health checks.
     pub http: HttpSettings,

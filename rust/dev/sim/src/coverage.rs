@@ -70,6 +70,7 @@ paths! {
     fetches_refused_by_gate: "a fetch is rejected because the read gate did not open",
     preferred_replica_hints: "a consumer is given a preferred read replica",
     fetch_sessions_created: "a fetch session",
+    fetches_forwarded: "a fetch at a pinned address of a partition that the node lacks",
     produces_forwarded: "a produce at a pinned address",
     snapshot_chunks_sent: "a snapshot is sent in chunks",
     snapshot_chunk_retries: "chunks of a snapshot are requested again",

@@ -3,7 +3,7 @@
 //!
 //! A *straggler* is a partition whose gate is still closed when other partitions have something to return. It
 //! fails after `GATE_STRAGGLER_MS_MAX`. The wait for the response of a distant leader does not count toward that
-//! time, up to `GATE_DISTANT_STRAGGLER_MS_MAX`.
+//! time, up to `GATE_DISTANT_STRAGGLER_MS_MAX`. A forwarded partition waits here too, for the gate of another node.
 
 use std::future::poll_fn;
 use std::rc::Rc;
@@ -22,9 +22,6 @@ use crate::state::counters::increment;
 use crate::state::node_state::NodeState;
 use crate::state::runtime::timeout_at;
 
-/// How long the fetch keeps waiting after the read gate's deadline. The gate normally responds by its
-/// deadline, so this only limits the wait for a shard that is stalled.
-const GATE_GRACE_MS: u64 = 500;
 /// The interval at which a waiting fetch checks whether it should give up.
 const CHECK_INTERVAL_MS: u64 = limits::GATE_STRAGGLER_MS_MAX / 2;
 
@@ -92,7 +89,7 @@ impl ActiveFetch {
                 }
                 Some(GateWait::Entries) => entries_due_ms.min(at_ms),
                 Some(GateWait::Contact) => if_silent_ms,
-                // The results are on their way from other shards.
+                // The results are on their way from other shards or nodes.
                 None => at_ms,
             };
             let is_straggling = now_ms >= due_ms;
@@ -100,7 +97,9 @@ impl ActiveFetch {
                 self.finish_failed_gates().await;
                 self.read_partitions().await;
             }
-            if (is_straggling && self.has_result()) || now_ms >= self.gate_deadline.at_ms + GATE_GRACE_MS {
+            if (is_straggling && self.has_result())
+                || now_ms >= self.gate_deadline.at_ms + limits::GATE_GRACE_MS
+            {
                 self.partitions.iter_mut().for_each(PartitionFetch::give_up_at_gate);
                 break;
             }

@@ -1,6 +1,8 @@
 //! A Fetch request in progress: which partitions it visits, their admission, and the long poll. Its waits at the
-//! read gate are in `gates`, its log reads in `reads`, and its response in `response`.
+//! read gate are in `gates`, its log reads in `reads`, its reads at other nodes in `forwarding`, and its response in
+//! `response`.
 
+mod forwarding;
 mod gates;
 mod reads;
 mod response;
@@ -18,7 +20,7 @@ use crate::api::admin::throttling::find_quota;
 use crate::api::fetch::partition::{self, FetchSpec, FetchTarget, ReadOptions};
 use crate::api::fetch::preferred_replica::RackInfo;
 use crate::api::fetch::progress::{FetchState, PartitionFetch};
-use crate::api::fetch::subscription::{Basis, Subscription};
+use crate::api::fetch::subscription::{Basis, Event, Subscription};
 use crate::api::request::Context;
 use crate::limits;
 use crate::shard::metadata::lookup::find_partition;
@@ -135,7 +137,12 @@ impl ActiveFetch {
             if let Some(found) = find_partition(&image, &part.topic, part.request.partition) {
                 let settings = broker.topic_configs.get(&image, &found.topic, &broker.node.config);
                 self.subscription.watch(part, found.key);
-                part.on_resolved(FetchTarget { key: found.key, consistency: settings.read_consistency });
+                let forward_to = self.context.forwarding_node(&image, found.key);
+                part.on_resolved(FetchTarget {
+                    key: found.key,
+                    consistency: settings.read_consistency,
+                    forward_to,
+                });
             }
         }
     }
@@ -156,6 +163,7 @@ impl ActiveFetch {
 
     /// Submits the `Resolved` partitions to their replicas, where they enter the read gate if they need to.
     async fn submit_to_replicas(&mut self) {
+        self.forward_partitions();
         let (ticket, deadline) = (self.ticket, self.gate_deadline);
         let now_ms = self.context.broker.runtime.now_ms();
         let specs = self.select_partitions(|part| {
@@ -219,14 +227,17 @@ impl ActiveFetch {
         increment(&broker.node.counters.fetches_parked);
         self.context.add_trace_step("waits for records");
         while !self.can_respond() {
-            let changes = self.subscription.changes().wait_for_changes();
-            let Some(changed) = timeout_at(&*broker.runtime, self.long_poll_deadline_ms, changes).await
-            else {
-                return;
-            };
-            let woken = changed.iter().filter_map(|key| self.subscription.take_quiet(*key)).collect();
-            self.add_partitions(woken);
-            self.record_changes(&changed);
+            self.start_forwarded_polls();
+            let event = self.subscription.next_event();
+            match timeout_at(&*broker.runtime, self.long_poll_deadline_ms, event).await {
+                Some(Event::Changed(changed)) => {
+                    let woken = changed.iter().filter_map(|key| self.subscription.take_quiet(*key)).collect();
+                    self.add_partitions(woken);
+                    self.record_changes(&changed);
+                }
+                Some(Event::PollEnded(node, response)) => self.on_forwarded_poll(node, response),
+                None => return,
+            }
             self.read_partitions().await;
         }
     }

@@ -26,7 +26,7 @@ struct ShardReads {
 }
 
 impl ActiveFetch {
-    /// Reads the `Readable` partitions.
+    /// Reads the `Readable` partitions, and gives the `Received` ones their share of the response.
     pub(crate) async fn read_partitions(&mut self) {
         let broker = &self.context.broker;
         let mut shards: Vec<ShardReads> =
@@ -39,12 +39,18 @@ impl ActiveFetch {
                     shards[broker.hosts.shard(permit.target.key)].unread.push_back((spec, permit));
                 }
                 // A read replaces the result of an earlier one, so only the other partitions count.
-                None => used_bytes += part.record_bytes(),
+                None if part.received().is_none() => used_bytes += part.record_bytes(),
+                None => {}
             }
         }
         let (max_bytes, shard_count) =
             (self.max_bytes, shards.iter().filter(|shard| !shard.unread.is_empty()).count());
         for part in &mut self.partitions {
+            if let Some(data) = part.received() {
+                let limit = ReadLimit::new(&part.request, max_bytes, used_bytes);
+                part.result = limit.cut(data.clone());
+                used_bytes += part.record_bytes();
+            }
             let Some(permit) = readable(part) else { continue };
             let key = permit.target.key;
             let shard = &mut shards[broker.hosts.shard(key)];

@@ -116,6 +116,7 @@ fn log_fetch(context: &Context, part: &PartitionFetch) {
         partition = part.key().map(tracing::field::debug),
         offset = part.request.fetch_offset,
         role = ?diagnostics.role,
+        forwarded_to = part.forwarded_to().map(|node| node.0),
         gate_waited = diagnostics.gate_waited,
         error = part.result.error_code.0,
         bytes = part.record_bytes(),
@@ -133,11 +134,10 @@ fn update_counters(counters: &BrokerCounters, part: &PartitionFetch) {
     if part.result.preferred_read_replica >= 0 {
         increment(&counters.preferred_replica_hints);
     } else if part.result.error_code == ErrorCode::NONE {
-        let is_leader = part.diagnostics().role == Some(Role::Leader);
-        increment(if is_leader {
-            &counters.fetches_served_as_leader
-        } else {
-            &counters.fetches_served_as_follower
+        increment(match part.diagnostics().role {
+            _ if part.forwarded_to().is_some() => &counters.fetches_forwarded,
+            Some(Role::Leader) => &counters.fetches_served_as_leader,
+            _ => &counters.fetches_served_as_follower,
         });
     }
 }

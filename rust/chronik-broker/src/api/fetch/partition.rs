@@ -40,6 +40,8 @@ pub(crate) struct FetchTarget {
     pub(crate) key: PartitionKey,
     /// The topic's `chronik.read.consistency`, which decides whether a read must pass the read gate.
     pub(crate) consistency: ReadConsistency,
+    /// The node that serves the partition, if the client is pinned to this node and the partition is not hosted here.
+    pub(crate) forward_to: Option<NodeId>,
 }
 
 /// The admission of a partition. It permits a read once the partition has passed the read gate, or if it does not
@@ -122,6 +124,25 @@ impl ReadLimit {
             at_least_one: used_bytes == 0,
         }
     }
+
+    /// Drops the batches that exceed this limit from a result that was read with a higher one.
+    pub(crate) fn cut(self, mut data: PartitionData) -> PartitionData {
+        if data.records.len() > self.max_bytes {
+            let mut kept = Records::EMPTY;
+            for batch in data.records.chunks() {
+                if kept.len() + batch.len() > self.max_bytes && !(kept.is_empty() && self.at_least_one) {
+                    break;
+                }
+                kept.push(batch.clone());
+            }
+            let end = end_offset_of(kept.chunks()).unwrap_or(Offset::ZERO);
+            data.aborted_transactions
+                .iter_mut()
+                .for_each(|list| list.retain(|aborted| aborted.first_offset < end.0));
+            data.records = kept;
+        }
+        data
+    }
 }
 
 /// The result of [`admit`] for one partition.
@@ -150,22 +171,9 @@ pub(crate) struct PartitionReadResult {
 impl PartitionReadResult {
     /// Drops the batches that exceed a limit which is lower than the one of the read.
     pub(crate) fn cut_to(mut self, limit: ReadLimit) -> PartitionReadResult {
-        if self.data.records.len() > limit.max_bytes {
-            let mut kept = Records::EMPTY;
-            for batch in self.data.records.chunks() {
-                if kept.len() + batch.len() > limit.max_bytes && !(kept.is_empty() && limit.at_least_one) {
-                    break;
-                }
-                kept.push(batch.clone());
-            }
-            let end = end_offset_of(kept.chunks()).unwrap_or(Offset::ZERO);
-            self.data
-                .aborted_transactions
-                .iter_mut()
-                .for_each(|list| list.retain(|aborted| aborted.first_offset < end.0));
-            self.reaches_end &= kept.len() == self.data.records.len();
-            self.data.records = kept;
-        }
+        let read_bytes = self.data.records.len();
+        self.data = limit.cut(self.data);
+        self.reaches_end &= self.data.records.len() == read_bytes;
         self
     }
 }

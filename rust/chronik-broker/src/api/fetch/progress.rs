@@ -8,7 +8,8 @@
 //!                    +---------------------+  the read needs no gate
 //! ```
 //!
-//! `Served` returns to `Gated` once if the read must wait for a write with `acks=1`.
+//! `Served` returns to `Gated` once if the read must wait for a write with `acks=1`. A partition that another node
+//! serves goes from `Resolved` through `Forwarded` to `Received`.
 //!
 //! Every state can end in `Done`. Records are read in `Readable`, so a read that needs the gate cannot skip it. The
 //! transitions are here and do not wait; `ActiveFetch` does the waiting and calls the replicas.
@@ -19,10 +20,11 @@ use std::rc::Rc;
 use std::task::{Context, Poll};
 
 use chronik_replica::{GateError, GateErrorKind, GatePass, LogPosition, Role};
+use chronik_wire::batch::{BatchView, split_batches};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::TopicNameOrId;
 use chronik_wire::messages::fetch::{FetchPartition, PartitionData};
-use chronik_wire::types::PartitionKey;
+use chronik_wire::types::{NodeId, PartitionKey};
 use tokio::sync::oneshot;
 
 use crate::api::fetch::partition::{Admission, FetchTarget, PartitionReadResult, ReadPermit, error_data};
@@ -41,6 +43,10 @@ pub(crate) enum FetchState {
     Readable(ReadPermit),
     /// The log has been read. A long poll may read it again and replace the result.
     Served(ReadPermit),
+    /// Waiting for the result from the node that the read was forwarded to.
+    Forwarded(oneshot::Receiver<PartitionData>),
+    /// That node has served the partition. The response gets as many of these records as fit.
+    Received(Box<PartitionData>),
     /// The result is an error, a redirect, a diverging epoch or another result that ends the long poll.
     Done,
 }
@@ -62,7 +68,7 @@ pub(crate) struct PartitionFetch {
     pub(crate) rank: u64,
     pub(crate) result: PartitionData,
     /// `None` until the partition is resolved.
-    key: Option<PartitionKey>,
+    target: Option<FetchTarget>,
     state: FetchState,
     /// Whether the last read found the fetch offset at the end of the log.
     is_at_end: bool,
@@ -79,7 +85,7 @@ impl PartitionFetch {
             topic,
             request,
             rank,
-            key: None,
+            target: None,
             is_at_end: false,
             reaches_end: false,
             has_changed: false,
@@ -106,7 +112,7 @@ impl PartitionFetch {
     }
 
     pub(crate) fn is_waiting_at_gate(&self) -> bool {
-        matches!(self.state, FetchState::Gated { .. })
+        matches!(self.state, FetchState::Gated { .. } | FetchState::Forwarded(_))
     }
 
     pub(crate) fn is_done(&self) -> bool {
@@ -114,7 +120,21 @@ impl PartitionFetch {
     }
 
     pub(crate) fn key(&self) -> Option<PartitionKey> {
-        self.key
+        self.target.map(|target| target.key)
+    }
+
+    pub(crate) fn target(&self) -> Option<FetchTarget> {
+        self.target
+    }
+
+    /// Returns the other node that serves the partition, if any.
+    pub(crate) fn forwarded_to(&self) -> Option<NodeId> {
+        self.target?.forward_to
+    }
+
+    /// Returns the successful result of that node.
+    pub(crate) fn received(&self) -> Option<&PartitionData> {
+        if let FetchState::Received(data) = &self.state { Some(data) } else { None }
     }
 
     /// Returns the permit if the next request gets the same empty result, provided that nothing changes and the
@@ -146,7 +166,7 @@ impl PartitionFetch {
 
     /// Moves from `Unresolved` to `Resolved`.
     pub(crate) fn on_resolved(&mut self, target: FetchTarget) {
-        self.key = Some(target.key);
+        self.target = Some(target);
         self.state = FetchState::Resolved(target);
     }
 
@@ -159,9 +179,24 @@ impl PartitionFetch {
         }
     }
 
+    /// Moves from `Resolved` to `Forwarded`.
+    pub(crate) fn on_forwarded(&mut self, result: oneshot::Receiver<PartitionData>) {
+        self.state = FetchState::Forwarded(result);
+    }
+
+    /// Takes the result of another node, and moves to `Received`, or to `Done` if the result is final.
+    pub(crate) fn on_received(&mut self, mut data: PartitionData) {
+        if data.error_code.is_error() || data.diverging_epoch.end_offset >= 0 {
+            return self.finish(data);
+        }
+        // A result can only be cut between its chunks.
+        data.records = split_batches(data.records.to_bytes()).flatten().map(BatchView::into_bytes).collect();
+        self.state = FetchState::Received(Box::new(data));
+    }
+
     /// Moves a quiet partition, which has been confirmed together with the others, to `Readable`.
     pub(crate) fn resume(&mut self, permit: ReadPermit) {
-        self.key = Some(permit.target.key);
+        self.target = Some(permit.target);
         self.diagnostics.role = Some(permit.role);
         self.state = FetchState::Readable(permit);
     }
@@ -173,9 +208,16 @@ impl PartitionFetch {
         }
     }
 
-    /// Moves from `Gated` to `Readable` or `GateFailed` if the read gate has responded. Returns false if the
-    /// partition is still `Gated`.
+    /// Moves from `Gated` to `Readable` or `GateFailed` if the read gate has responded, and from `Forwarded` if the
+    /// other node has. Returns false if the partition is still waiting.
     pub(crate) fn poll_gate(&mut self, task: &mut Context<'_>) -> bool {
+        if let FetchState::Forwarded(result) = &mut self.state {
+            match Pin::new(result).poll(task) {
+                Poll::Ready(Ok(data)) => self.on_received(data),
+                Poll::Ready(Err(_)) => self.fail(ErrorCode::NOT_LEADER_OR_FOLLOWER),
+                Poll::Pending => return false,
+            }
+        }
         let FetchState::Gated { permit, ref mut gate } = self.state else { return true };
         let Poll::Ready(reply) = Pin::new(gate).poll(task) else { return false };
         self.diagnostics.role = Some(permit.role);
@@ -195,10 +237,14 @@ impl PartitionFetch {
         true
     }
 
-    /// Moves from `Gated` to `GateFailed`; does nothing in other states.
+    /// Moves from `Gated` to `GateFailed`, and from `Forwarded` to `Done`; does nothing in other states.
     pub(crate) fn give_up_at_gate(&mut self) {
-        if let FetchState::Gated { permit, .. } = self.state {
-            self.state = FetchState::GateFailed { permit, error: GateErrorKind::Behind };
+        match self.state {
+            FetchState::Gated { permit, .. } => {
+                self.state = FetchState::GateFailed { permit, error: GateErrorKind::Behind };
+            }
+            FetchState::Forwarded(_) => self.fail(ErrorCode::NOT_LEADER_OR_FOLLOWER),
+            _ => {}
         }
     }
 

@@ -6,21 +6,24 @@
 //! however many partitions there are (see `gate` in `chronik_replica`). All other partitions are *pending*.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
+use std::future::poll_fn;
 use std::rc::Rc;
 use std::sync::{Arc, Weak};
+use std::task::Poll;
 
 use chronik_metadata::MetaImage;
 use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::{Role, StatusBoard, Watch, Witnesses};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::TopicNameOrId;
-use chronik_wire::messages::fetch::{FetchPartition, FetchRequest, PartitionData};
-use chronik_wire::types::PartitionKey;
+use chronik_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, PartitionData};
+use chronik_wire::types::{NodeId, PartitionKey};
 
 use super::ignored_redirects::IgnoredRedirects;
 use super::partition::{ReadOptions, ReadPermit, Watermarks};
 use super::progress::PartitionFetch;
 use crate::state::authentication::state::AuthenticationState;
+use crate::state::runtime::LocalFuture;
 
 /// A partition as a request names it.
 type PartitionId = (Rc<TopicNameOrId>, i32);
@@ -71,6 +74,19 @@ pub(crate) struct QuietCounts {
     pub(crate) gated: usize,
 }
 
+/// A long poll in flight at a node that serves partitions for a client of the pinned address.
+pub(crate) struct ForwardedPoll {
+    pub(crate) request: FetchRequest,
+    pub(crate) response: LocalFuture<Option<FetchResponse>>,
+}
+
+/// What makes a waiting fetch check its partitions again.
+pub(crate) enum Event {
+    Changed(Vec<PartitionKey>),
+    /// The poll at this node has returned a response, or has failed.
+    PollEnded(NodeId, Option<FetchResponse>),
+}
+
 /// The partitions of a fetch session, or of the last sessionless fetch on a connection. The handler limits their
 /// number.
 pub(crate) struct Subscription {
@@ -84,6 +100,9 @@ pub(crate) struct Subscription {
     next_rank: u64,
     basis: Option<Basis>,
     watch: Watch,
+    /// A poll cannot be cancelled, so the next request continues it. Otherwise a busy local partition would leave one
+    /// behind with every request.
+    pub(crate) forwarded_polls: BTreeMap<NodeId, ForwardedPoll>,
 }
 
 impl Subscription {
@@ -97,6 +116,7 @@ impl Subscription {
             next_rank: 0,
             basis: None,
             watch: Watch::new(board),
+            forwarded_polls: BTreeMap::new(),
         }
     }
 
@@ -223,6 +243,26 @@ impl Subscription {
 
     pub(crate) fn changes(&self) -> &Watch {
         &self.watch
+    }
+
+    /// Waits until local partitions change or a forwarded poll ends.
+    pub(crate) async fn next_event(&mut self) -> Event {
+        let ended = poll_fn(|task| {
+            let mut polls = self.forwarded_polls.iter_mut();
+            let ready = polls.find_map(|(node, poll)| match poll.response.as_mut().poll(task) {
+                Poll::Ready(response) => Some((*node, response)),
+                Poll::Pending => None,
+            });
+            ready.map_or(Poll::Pending, Poll::Ready)
+        });
+        tokio::select! {
+            biased;
+            changed = self.watch.wait_for_changes() => Event::Changed(changed),
+            (node, response) = ended => {
+                self.forwarded_polls.remove(&node);
+                Event::PollEnded(node, response)
+            }
+        }
     }
 
     /// Returns the distinct witnesses of the quiet partitions.

@@ -33,6 +33,10 @@ pub(crate) async fn handle(
     if count > limits::REQUEST_PARTITIONS_MAX {
         return Err(CloseReason::CannotRespond("too many partitions in DescribeProducers request"));
     }
+    context.serve_or_forward(request, serve).await
+}
+
+async fn serve(context: Context, request: DescribeProducersRequest) -> DescribeProducersResponse {
     let deadline_ms = context.gate_deadline_ms();
     let topic_partitions = |topic: &TopicRequest| {
         let name = TopicNameOrId::Name(topic.name.clone());
@@ -58,7 +62,7 @@ pub(crate) async fn handle(
         }
         topics.push(TopicResponse { name: topic.name, partitions });
     }
-    Ok(Some(DescribeProducersResponse { throttle_time_ms: 0, topics }))
+    DescribeProducersResponse { throttle_time_ms: 0, topics }
 }
 
 type PendingGate = HostReply<oneshot::Receiver<Result<GatePass, GateError>>>;

@@ -36,6 +36,8 @@
 //! pinned address. A follower that cannot pass its gate redirects such a consumer back to the leader, if it
 //! knows one, and the leader then serves the consumer for a while.
 //!
+//! On the pinned address, partitions that this node does not host are forwarded (see `active_fetch/forwarding`).
+//!
 //! # Quotas
 //!
 //! The record bytes of the response count toward `consumer_byte_rate`. A client over its quota gets a

@@ -63,6 +63,10 @@ pub(crate) async fn handle(
     if count > limits::REQUEST_PARTITIONS_MAX {
         return Err(CloseReason::CannotRespond("too many partitions in ListOffsets request"));
     }
+    context.serve_or_forward(request, serve).await
+}
+
+async fn serve(context: Context, request: ListOffsetsRequest) -> ListOffsetsResponse {
     let committed_only = request.isolation_level == READ_COMMITTED;
     let deadline_ms = context.gate_deadline_ms();
     let name = |topic: &ListOffsetsTopic| TopicNameOrId::Name(topic.name.clone());
@@ -127,7 +131,7 @@ pub(crate) async fn handle(
         }
         topics.push(ListOffsetsTopicResponse { name: topic.name, partitions });
     }
-    Ok(Some(ListOffsetsResponse { throttle_time_ms: 0, topics }))
+    ListOffsetsResponse { throttle_time_ms: 0, topics }
 }
 
 type PendingGate = crate::state::hosts::HostReply<

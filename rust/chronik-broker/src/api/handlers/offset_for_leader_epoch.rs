@@ -36,6 +36,10 @@ pub(crate) async fn handle(
     if count > limits::REQUEST_PARTITIONS_MAX {
         return Err(CloseReason::CannotRespond("too many partitions in OffsetForLeaderEpoch request"));
     }
+    context.serve_or_forward(request, serve).await
+}
+
+async fn serve(context: Context, request: OffsetForLeaderEpochRequest) -> OffsetForLeaderEpochResponse {
     let deadline_ms = context.gate_deadline_ms();
     let name = |topic: &OffsetForLeaderTopic| TopicNameOrId::Name(topic.topic.clone());
     let requested: Vec<_> = request
@@ -83,7 +87,7 @@ pub(crate) async fn handle(
         }
         topics.push(OffsetForLeaderTopicResult { topic: topic.topic, partitions });
     }
-    Ok(Some(OffsetForLeaderEpochResponse { throttle_time_ms: 0, topics }))
+    OffsetForLeaderEpochResponse { throttle_time_ms: 0, topics }
 }
 
 type PendingGate = HostReply<oneshot::Receiver<Result<GatePass, GateError>>>;

@@ -1,7 +1,7 @@
 //! Forwards batches that arrive on the pinned address to the partition's leader.
 //!
-//! On that address this node presents itself as the only broker, so the client knows no other. Its reads are
-//! served locally, but only the leader can append its writes.
+//! On that address this node presents itself as the only broker, so the client knows no other. Any replica can
+//! serve its reads, but only the leader can append its writes.
 
 use std::sync::Arc;
 
