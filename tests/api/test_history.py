@@ -12,7 +12,7 @@ from kafka import KafkaConsumer, KafkaProducer, TopicPartition
 import chronik
 from chronik._common import clock
 from chronik.errors import HistoryError, InvalidTypeError, InvalidValueError
-from chronik.testing import ClusterRecording, History
+from chronik.testing import ClusterRecording, Connection, History
 
 STALE_READ_ANOMALIES = {"stale-read", "false-empty", "end-went-back"}
 
@@ -206,6 +206,17 @@ def test_wrapped_kafka_python_clients_are_recorded_and_behave_normally(chronik_c
     history.check()
     recorded = [(event["client"], event["op"]) for event in events(history, tmp_path)]
     assert recorded == [("p", "send")] * 3 + [("c", "assign"), ("c", "fetch"), ("c", "fetch")]
+
+
+@pytest.mark.parametrize(("kafka_version", "is_gated"), [(None, True), ("2.3", False), ("3.9", False)])
+def test_reads_must_include_a_write_with_acks_1_only_if_the_broker_advertises_level_7(
+    chronik_cluster_factory, tmp_path, kafka_version, is_gated
+):
+    cluster, history = chronik_cluster_factory(1, topics=["orders"], kafka_version=kafka_version), History()
+    with Connection(cluster.bootstrap_servers) as connection:
+        history.wrap(connection, client_name="p").produce("orders", [b"a"], acks=1)
+    (send,) = events(history, tmp_path)
+    assert send["args"].get("ungated", False) != is_gated
 
 
 def test_unsupported_client_and_zero_writers_are_rejected(chronik_cluster, chronik_topic):

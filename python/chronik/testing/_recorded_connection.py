@@ -13,7 +13,10 @@ from .connection import Connection
 from .operation import Operation, Recorder
 from .responses import FetchResult, ListOffsetsResult, ProduceResult
 
-ACKS_ALL = -1
+ACKS_ALL, ACKS_LEADER = -1, 1
+LEADER_ACKS_LEVEL = 7
+"""The cluster level from which the read gate covers writes with ``acks=1``."""
+API_VERSIONS_KEY, FEATURES_VERSION = 18, 3
 ISOLATION_LEVELS = ("read_uncommitted", "read_committed")
 INDETERMINATE_ERRORS = {7, 20}
 """The Produce errors that leave the outcome unknown: REQUEST_TIMED_OUT and NOT_ENOUGH_REPLICAS_AFTER_APPEND."""
@@ -42,9 +45,10 @@ class RecordedConnection:
         timeout_ms: int | timedelta = 10_000,
     ) -> ProduceResult:
         """Produces one batch of values. If no response arrives, the outcome is recorded as unknown."""
-        operation = self._begin(
-            "send", topic, partition, {"values": [as_text(value) for value in values], "acks": acks}
-        )
+        args: dict[str, Any] = {"values": [as_text(value) for value in values], "acks": acks}
+        if acks == ACKS_LEADER and not self._gates_leader_acks():
+            args["ungated"] = True
+        operation = self._begin("send", topic, partition, args)
         try:
             response = self._connection.produce(topic, values, partition=partition, acks=acks, timeout_ms=timeout_ms)
         except ChronikError:
@@ -57,6 +61,16 @@ class RecordedConnection:
         else:
             operation.fail(response.error_code)
         return response
+
+    def _gates_leader_acks(self) -> bool:
+        """Whether the broker's reads wait for writes with ``acks=1``. Those of Apache Kafka do not."""
+        _, version_max = self._connection.api_versions()[API_VERSIONS_KEY]
+        if version_max < FEATURES_VERSION:
+            return False
+        software = {"client_software_name": "chronik", "client_software_version": "1"}
+        features = self._connection.ask("ApiVersions", FEATURES_VERSION, **software)["finalized_features"]
+        levels = {feature["name"]: feature["max_version_level"] for feature in features}
+        return bool(levels.get("chronik.level", 0) >= LEADER_ACKS_LEVEL)
 
     def fetch(
         self,

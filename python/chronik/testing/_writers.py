@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from .._kafka.protocol.batch import encode_batch
 from ..errors import AddressError, ClusterTimeoutError
-from ._recorded_connection import ACKS_ALL, INDETERMINATE_ERRORS, RecordedConnection
+from ._recorded_connection import ACKS_ALL, ACKS_LEADER, INDETERMINATE_ERRORS, RecordedConnection
 from ._workload import WRITE_TIMEOUT_SECONDS, SharedState, Target, WorkloadClient
 from .operation import Operation
 from .responses import ProducerIdentity
@@ -13,7 +13,6 @@ REQUEST_TIMEOUT_MS = 1000
 IN_FLIGHT_MAX = 5
 """The maximum number of requests that Kafka allows an idempotent producer to have in flight."""
 VALUES_MAX = 3
-ACKS_LEADER = 1
 ACKS_LEADER_PROBABILITY = 0.05
 NO_IDENTITY = ProducerIdentity(0, -1, -1)
 OUT_OF_ORDER_SEQUENCE = 45
