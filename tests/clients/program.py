@@ -6,8 +6,9 @@ shows its standard error. Programs only report what they observe, and the scenar
 
 These are the jobs and their arguments. Every job also takes `bootstrap`.
 
-produce topic partitions values
+produce topic partitions values [defaults]
     Writes value i to partition i modulo `partitions`. Reports `produced` (partition, offset) for each, in order.
+    A client whose default is `acks=1` uses `acks=all`, unless `defaults` is given. The others keep their default.
 read topic count [rack] [isolation]
     Reads partition 0 from the beginning, without a group. Reports `record` (partition, offset, value).
 member topic group

@@ -1,4 +1,4 @@
-"""The scenarios that each client runs against a three-node cluster, and their assertions.
+"""The scenarios that each client runs against a cluster, and their assertions.
 
 Each class covers one client feature. A client's test class inherits from the classes for the features that the
 client supports, and sets `recipe` to define how its program is built.
@@ -6,6 +6,7 @@ client supports, and sets `recipe` to define how its program is built.
 
 from __future__ import annotations
 
+import itertools
 import re
 from pathlib import Path
 from typing import Any
@@ -18,13 +19,17 @@ from tests.support.replicas import CounterDeltas
 
 from .builds import Recipe, ToolMissingError
 from .client_settings import MECHANISMS, TOKEN_MECHANISM, token_with_wrong_signature, write_json
-from .program import Event, Program, run
+from .program import JOB_SECONDS, Event, Program, run
 
 JOIN_SECONDS = 30.0
 # The shortest record lock that Kafka allows by default. It must be shorter than JOIN_SECONDS: a client may drop
 # acquired records when it loses a partition, and they are redelivered only after their lock expires.
 RECORD_LOCK_MS = 15_000
 PARTITIONS = 4
+# The delay between nodes. It must exceed the time that a program needs to report an acknowledgement to the test.
+LAG_MS = 50
+# A leader change may lose a write with `acks=1`, so neither the delay nor a busy machine may cause one.
+WITHOUT_ELECTIONS = {"chronik.raft.election.timeout.ms": 30_000, "chronik.node.timeout.ms": 60_000}
 # With KIP-848 the broker sets the heartbeat interval, which is five seconds by default.
 FAST_HEARTBEATS = pytest.mark.chronik(
     config={"group.consumer.min.heartbeat.interval.ms": 100, "group.consumer.heartbeat.interval.ms": 200}
@@ -82,13 +87,29 @@ class Client:
 
 
 class ProduceConsume(Client):
-    """Produces records with `acks=all` and reads them back."""
+    """Produces records and reads them back."""
 
     def test_produced_records_are_consumed_in_order(self, chronik_cluster, topic):
         values = [f"value-{number}" for number in range(10)]
         assert [event["offset"] for event in self.produce(chronik_cluster, topic, values)] == list(range(10))
         records = self.run(chronik_cluster, "read", topic=topic, count=10)
         assert [(record["offset"], record["value"]) for record in records] == list(enumerate(values))
+
+    @pytest.mark.parametrize("nodes", [3, 5])
+    def test_a_lagging_follower_has_a_write_with_default_settings(self, chronik_cluster_factory, tmp_path, nodes):
+        """Every link is delayed, so that a write with `acks=1` is still uncommitted when the read begins."""
+        cluster = chronik_cluster_factory(nodes, data_dir=tmp_path, topics={"orders": 6}, config=WITHOUT_ELECTIONS)
+        leader, followers = cluster.leader("orders"), cluster.followers("orders")
+        for a, b in itertools.combinations(cluster.nodes, 2):
+            cluster.delay(a, b, ms=LAG_MS)
+        with self.start(cluster, "produce", topic="orders", partitions=1, values="mine", defaults="yes") as producer:
+            producer.wait_for(lambda: bool(producer.events_named("produced")), JOB_SECONDS, "the acknowledgement")
+            values = [record.text for record in cluster.records("orders", partition=0, node=followers[0])]
+            assert values == ["mine"], f"node {followers[0].id} returned {values} after the acknowledgement"
+            cluster.recover()
+            producer.finish()
+        if without_replica := [node for node in cluster.nodes if node not in (leader, *followers)]:
+            assert self.read(cluster, "orders", 1, bootstrap=without_replica[0].pinned_bootstrap_servers) == ["mine"]
 
 
 class PinnedFollowerReads(Client):

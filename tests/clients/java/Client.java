@@ -73,7 +73,7 @@ public final class Client {
     }
 
     private void produce() throws Exception {
-        try (KafkaProducer<String, String> producer = producer(Map.of("acks", "all"))) {
+        try (KafkaProducer<String, String> producer = producer(Map.of())) {
             int partitions = Integer.parseInt(named.get("partitions"));
             List<Future<RecordMetadata>> sent = new ArrayList<>();
             for (String value : named.get("values").split(",")) {

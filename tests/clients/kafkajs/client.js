@@ -21,7 +21,7 @@ async function produce(named) {
   await producer.connect()
   for (const [number, value] of named.values.split(',').entries()) {
     const partition = number % Number(named.partitions)
-    const [written] = await producer.send({ topic: named.topic, acks: -1, messages: [{ partition, value }] })
+    const [written] = await producer.send({ topic: named.topic, messages: [{ partition, value }] })
     say('produced', { partition: written.partition, offset: Number(written.baseOffset) })
   }
   await producer.disconnect()

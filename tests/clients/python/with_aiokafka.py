@@ -13,8 +13,11 @@ from reporting import HEARTBEAT_MS, MEMBER_POLL_MS, TRANSACTIONS, parse_argument
 from users import run_attempts, security_options
 
 
-async def produce(bootstrap: str, topic: str, partitions: str, values: str, **security: Any) -> None:
-    async with AIOKafkaProducer(bootstrap_servers=bootstrap, acks="all", **security) as producer:
+async def produce(
+    bootstrap: str, topic: str, partitions: str, values: str, defaults: str = "", **security: Any
+) -> None:
+    options = {} if defaults else {"acks": "all"}
+    async with AIOKafkaProducer(bootstrap_servers=bootstrap, **options, **security) as producer:
         sent = [
             await producer.send(topic, value.encode(), partition=number % int(partitions))
             for number, value in enumerate(values.split(","))

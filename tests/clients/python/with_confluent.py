@@ -26,7 +26,7 @@ PROTOCOL = os.environ.get("GROUP_PROTOCOL", "classic")
 TOKEN_SECONDS = 600
 
 
-def produce(bootstrap: str, topic: str, partitions: str, values: str, **security: Any) -> None:
+def produce(bootstrap: str, topic: str, partitions: str, values: str, defaults: str = "", **security: Any) -> None:
     written: dict[str, Message] = {}
 
     def on_delivery(error: Any, message: Message) -> None:
@@ -34,7 +34,7 @@ def produce(bootstrap: str, topic: str, partitions: str, values: str, **security
             raise RuntimeError(error)
         written[message.value().decode()] = message
 
-    producer = Producer({"bootstrap.servers": bootstrap, "acks": "all", **security})
+    producer = Producer({"bootstrap.servers": bootstrap, **security})
     names = values.split(",")
     for number, value in enumerate(names):
         producer.produce(topic, value.encode(), partition=number % int(partitions), on_delivery=on_delivery)

@@ -30,8 +30,9 @@ else:
 JOINING_POLL_MS = 1_000
 
 
-def produce(bootstrap: str, topic: str, partitions: str, values: str, **security: Any) -> None:
-    producer = KafkaProducer(bootstrap_servers=bootstrap, acks="all", **security)
+def produce(bootstrap: str, topic: str, partitions: str, values: str, defaults: str = "", **security: Any) -> None:
+    options = {} if defaults else {"acks": "all"}
+    producer = KafkaProducer(bootstrap_servers=bootstrap, **options, **security)
     sent = [
         producer.send(topic, value.encode(), partition=number % int(partitions))
         for number, value in enumerate(values.split(","))

@@ -30,7 +30,7 @@ func client(arguments Arguments, options ...kgo.Opt) *kgo.Client {
 }
 
 func produce(arguments Arguments) {
-	producer := client(arguments, kgo.RequiredAcks(kgo.AllISRAcks()), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	producer := client(arguments, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	defer producer.Close()
 	var records []*kgo.Record
 	for number, value := range arguments.List("values") {

@@ -35,7 +35,11 @@ func configuration() *sarama.Config {
 }
 
 func produce(arguments Arguments) {
-	producer, err := sarama.NewSyncProducer(arguments.List("bootstrap"), secured(arguments))
+	config := secured(arguments)
+	if arguments["defaults"] != "" {
+		config.Producer.RequiredAcks = sarama.NewConfig().Producer.RequiredAcks
+	}
+	producer, err := sarama.NewSyncProducer(arguments.List("bootstrap"), config)
 	Must(err)
 	for number, value := range arguments.List("values") {
 		partition := int32(number % arguments.Number("partitions"))

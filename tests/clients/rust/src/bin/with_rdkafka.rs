@@ -49,7 +49,7 @@ fn configuration(named: &Arguments) -> ClientConfig {
 }
 
 async fn produce(named: &Arguments) {
-    let producer: FutureProducer = configuration(named).set("acks", "all").create().expect("a producer");
+    let producer: FutureProducer = configuration(named).create().expect("a producer");
     let partitions = named.number("partitions");
     let mut sent = Vec::new();
     for (number, value) in named.get("values").split(',').enumerate() {
