@@ -131,6 +131,7 @@ def test_a_measurement_runs_at_a_small_size(name, tmp_path):
         ("hot-partition", ["librdkafka", "kafka-python"]),
         ("shards", ["in a session", "without a session"]),
         ("read-latency", [CHRONIK, "relative to the baseline"]),
+        ("leader-acks", [CHRONIK, "relative to the baseline"]),
         ("distance", [CHRONIK]),
         ("backlog", ["linearizable", "tail"]),
     ],
