@@ -68,7 +68,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
         host: The address that the nodes listen on and advertise.
         data_dir: A directory for the data. By default the data is kept in memory. A simulated crash loses unsynced
             writes only in memory, not in a directory.
-        durability: With ``"fsync"``, a record is acknowledged after a majority of its replicas has synced it to disk.
+        durability: With ``"fsync"``, a replica acknowledges a record after it has synced it to disk.
             With ``"os"``, writing it to the OS page cache is enough.
         transport: How the nodes communicate with each other: ``"inproc"`` or ``"tcp"``.
         shards: The number of threads over which the partitions are distributed.

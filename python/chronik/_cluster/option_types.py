@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Literal, TypeAlias
 
 Durability: TypeAlias = Literal["fsync", "os"]
-"""When a record is acknowledged: once a majority has synced it to disk, or has written it to the OS page cache."""
+"""When a replica acknowledges a record: once it has synced it to disk, or has written it to the OS page cache."""
 Transport: TypeAlias = Literal["inproc", "tcp"]
 """How nodes communicate with each other: through in-process queues or over TCP."""
 KafkaVersion: TypeAlias = Literal[

@@ -9,7 +9,14 @@ from pathlib import Path
 from tests.support.paths import ROOT
 
 # The last commit of each earlier release.
-COMMITS = {"0.1": "ccd64b2", "0.2": "fb99f0eb", "0.3": "5f852401", "0.4": "3495496d", "0.5": "412bf0ed", "0.6": "a2f86052"}
+COMMITS = {
+    "0.1": "ccd64b2",
+    "0.2": "fb99f0eb",
+    "0.3": "5f852401",
+    "0.4": "3495496d",
+    "0.5": "412bf0ed",
+    "0.6": "a2f86052",
+}
 CACHE = ROOT / "target" / "upgrade"
 
 
