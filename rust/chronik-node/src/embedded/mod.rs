@@ -6,6 +6,7 @@
 //! In this module, a node is **live** if it is running and not frozen.
 
 mod access;
+mod commits;
 mod control;
 mod disk;
 mod error;
@@ -284,6 +285,8 @@ impl Cluster {
     /// # Errors
     /// The cluster has a data directory.
     pub fn snapshot(&self) -> Result<Arc<Snapshot>, ClusterError> {
+        // The leader that a restored cluster elects may lack an uncommitted write.
+        commits::await_acknowledged_writes(&self.runner)?;
         Snapshot::take(&self.options, &self.context, &self.nodes, &self.shards).map(Arc::new)
     }
 

@@ -10,7 +10,7 @@ use chronik_wire::types::PartitionKey;
 use super::error::{ClusterError, timeout_error};
 use super::quorums::{Quorums, await_coordinator_call, poll_until};
 use super::runner::NodeRunner;
-use super::{Cluster, log_cleanup};
+use super::{Cluster, commits, log_cleanup};
 use crate::limits;
 
 impl Cluster {
@@ -31,6 +31,7 @@ impl Cluster {
             Ok(_) | Err(ClusterError::NoLiveNode) => {}
             Err(error) => return Err(error),
         }
+        commits::await_acknowledged_writes(&self.runner)?;
         self.context.clock.advance(by_ms);
         let wall_ms = self.context.clock.wall_ms();
         // Run retention on leaders without a quorum too, which `run_due_work` skips. Their proposals take

@@ -155,6 +155,14 @@ impl Replica {
         self.member.applied_index()
     }
 
+    /// Returns the last entry that this leader has acknowledged with `acks=1` and has not applied yet.
+    pub fn unapplied_acknowledgement(&self) -> Option<LogPosition> {
+        self.read_index
+            .at_commit(self.applied_index(), &self.member)
+            .acknowledged
+            .filter(|_| self.is_leader())
+    }
+
     /// Returns the leader epoch that clients see, which is the term of the last applied entry.
     pub fn leader_epoch(&self) -> LeaderEpoch {
         epoch_of(self.member.applied_term())
