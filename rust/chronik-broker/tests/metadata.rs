@@ -304,7 +304,7 @@ fn isolated_node_lists_the_other_brokers_and_returns_no_topic_metadata() {
 }
 
 #[test]
-fn pinned_address_lists_only_its_node_as_leader_of_every_partition() {
+fn pinned_address_lists_only_its_node_as_leader_of_every_partition_that_it_can_serve() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 3, &[]);
     create_on_node_one(&mut cluster, "alone");
@@ -321,6 +321,11 @@ fn pinned_address_lists_only_its_node_as_leader_of_every_partition() {
         let elsewhere = &response.topics[1].partitions[0];
         assert_eq!((elsewhere.error_code, elsewhere.leader_id), (ErrorCode::NONE, node));
     }
+    cluster.kill(NodeId(1));
+    cluster.advance_ms(2_000);
+    let offline =
+        &call_pinned(&mut cluster, NodeId(2), &topics_request(&["alone"], false)).topics[0].partitions[0];
+    assert_eq!((offline.error_code, offline.leader_id), (ErrorCode::LEADER_NOT_AVAILABLE, -1));
 }
 
 #[test]

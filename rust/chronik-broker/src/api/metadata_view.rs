@@ -2,8 +2,8 @@
 //!
 //! Each response that describes the cluster is built from one view, which is taken after the read gate of the
 //! metadata group. On a connection to the pinned address, the view lists only this node, as the leader of
-//! every partition. If the gate could not be passed, this node may be partitioned from the
-//! others, so it omits itself from the brokers and lists all the others.
+//! every partition that it hosts or can forward to a leader. If the gate could not be passed, this node may be
+//! partitioned from the others, so it omits itself from the brokers and lists all the others.
 
 use std::sync::Arc;
 
@@ -146,18 +146,21 @@ impl MetadataView {
             let known = view.leadership(key);
             let leader_epoch = known.map_or(UNKNOWN, |known| known.epoch.0);
             let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect::<Vec<_>>();
+            let leader = view.live_leader(key).map(|(leader, _)| leader);
             if self.pinned {
+                // aiokafka reads no partition for as long as the offset lookup of one with a listed leader fails.
+                let is_served = leader.is_some() || assignment.replicas.contains(&own);
+                let only_this_node = Vec::from_iter(is_served.then_some(own.0));
                 return ListedPartition {
-                    error_code: ErrorCode::NONE,
+                    error_code: if is_served { ErrorCode::NONE } else { ErrorCode::LEADER_NOT_AVAILABLE },
                     index,
-                    leader_id: own.0,
+                    leader_id: if is_served { own.0 } else { UNKNOWN },
                     leader_epoch,
-                    replicas: vec![own.0],
-                    isr: vec![own.0],
+                    replicas: only_this_node.clone(),
+                    isr: only_this_node,
                     offline: Vec::new(),
                 };
             }
-            let leader = view.live_leader(key).map(|(leader, _)| leader);
             // As in Kafka, a removed broker stays listed as an offline replica until it is replaced, so that every tool
             // counts the partition as under-replicated.
             let vacancies = || {
