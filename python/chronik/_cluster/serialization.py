@@ -95,9 +95,8 @@ def all_to_bytes(argument: str, items: list[Any]) -> list[bytes | None]:
 def to_list(argument: str, items: object) -> list[Any]:
     """Returns the items of an iterable as a list. Rejects a str, bytes or a dict, which is probably a single value."""
     if isinstance(items, str | bytes | bytearray | memoryview | Mapping) or not isinstance(items, Iterable):
-        raise InvalidTypeError(
-            f"{argument}={reprlib.repr(items)} is not a list of values; use produce() to write a single record"
-        )
+        remedy = "put it in a list" if isinstance(items, Record) else "use produce() to write a single record"
+        raise InvalidTypeError(f"{argument}={reprlib.repr(items)} is not a list of values; {remedy}")
     return list(items)
 
 
