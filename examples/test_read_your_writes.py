@@ -3,6 +3,8 @@
 Run it with ``pytest examples/test_read_your_writes.py``; the fixtures come with the package. No test sleeps or polls.
 """
 
+from contextlib import closing
+
 from kafka import KafkaConsumer, KafkaProducer, TopicPartition
 
 
@@ -11,7 +13,7 @@ def test_a_lagging_follower_returns_each_write(chronik_cluster):
     leader, follower = chronik_cluster.leader("orders"), chronik_cluster.followers("orders")[0]
     chronik_cluster.delay(leader, follower, ms=50)
 
-    with KafkaProducer(bootstrap_servers=chronik_cluster.bootstrap_servers) as producer:
+    with closing(KafkaProducer(bootstrap_servers=chronik_cluster.bootstrap_servers)) as producer:
         written = []
         for value in (b"apples", b"pears", b"plums"):
             producer.send("orders", value).get(timeout=10)
@@ -27,8 +29,8 @@ def test_a_client_of_a_lagging_follower_sees_the_end_of_the_log(chronik_cluster)
 
     # A node serves the reads that are made through its pinned address.
     with (
-        KafkaConsumer(bootstrap_servers=follower.pinned_bootstrap_servers) as consumer,
-        KafkaProducer(bootstrap_servers=chronik_cluster.bootstrap_servers) as producer,
+        closing(KafkaConsumer(bootstrap_servers=follower.pinned_bootstrap_servers)) as consumer,
+        closing(KafkaProducer(bootstrap_servers=chronik_cluster.bootstrap_servers)) as producer,
     ):
         assert consumer.end_offsets([partition]) == {partition: 0}
         producer.send("orders", b"apples").get(timeout=10)
@@ -36,7 +38,8 @@ def test_a_client_of_a_lagging_follower_sees_the_end_of_the_log(chronik_cluster)
 
 
 def test_a_write_survives_a_leader_crash(chronik_cluster):
-    with KafkaProducer(bootstrap_servers=chronik_cluster.bootstrap_servers) as producer:
+    # As in Kafka, a write with acks=1 can be lost with its leader.
+    with closing(KafkaProducer(bootstrap_servers=chronik_cluster.bootstrap_servers, acks="all")) as producer:
         producer.send("orders", b"apples").get(timeout=10)
 
     chronik_cluster.leader("orders").crash()
