@@ -428,7 +428,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
     def snapshot(self) -> Snapshot:
         """Captures the state of the cluster: topics, records, groups, transactions and settings.
 
-        All nodes pause while the snapshot is taken.
+        It first waits for the commit of writes with ``acks=1``. All nodes then pause while the snapshot is taken.
 
         Returns:
             A snapshot, for :meth:`restore` or for ``save(path)``.
