@@ -20,16 +20,15 @@ def main() -> None:
         produce(producer, b"before")
 
         old = cluster.leader(TOPIC)
-        cluster.isolate(old)  # from the other nodes; clients still reach it
-        cluster.wait_for(lambda: cluster.leader(TOPIC) != old)
-        produce(producer, b"after")
+        with cluster.isolate(old):  # from the other nodes; clients still reach it
+            cluster.wait_for(lambda: cluster.leader(TOPIC) != old)
+            produce(producer, b"after")
 
-        response = fetch_at(old, TOPIC, offset=1, wait_ms=250)
-        print(f"the deposed leader, node {old.id}, returns Kafka error {response.error_code} and no records")
-        assert response.error_code in (6, 78)
-        assert response.records == []
+            response = fetch_at(old, TOPIC, offset=1, wait_ms=250)
+            print(f"the deposed leader, node {old.id}, returns Kafka error {response.error_code} and no records")
+            assert response.error_code in (6, 78)
+            assert response.records == []
 
-        cluster.recover()
         consumer = Consumer(
             {
                 "bootstrap.servers": old.pinned_bootstrap_servers,

@@ -17,12 +17,12 @@ def main() -> None:
         sent = []
         for number in range(CRASHES):
             leader = cluster.leader(TOPIC)
-            leader.crash()  # unsynced bytes are lost, as in a power failure
-            begun = time.perf_counter()
-            sent.append(b"after crash %d" % number)
-            producer.send(TOPIC, sent[-1]).get(timeout=30)
-            print(f"leader {leader.id} crashed; the next write took {(time.perf_counter() - begun) * 1000:.0f} ms")
-            leader.restart()
+            with leader.crash():  # unsynced bytes are lost, as in a power failure
+                begun = time.perf_counter()
+                sent.append(b"after crash %d" % number)
+                producer.send(TOPIC, sent[-1]).get(timeout=30)
+                took_ms = (time.perf_counter() - begun) * 1000
+            print(f"leader {leader.id} crashed; the next write took {took_ms:.0f} ms")
         producer.close()
 
         # Every replica holds exactly what was acknowledged, once and in order.

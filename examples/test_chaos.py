@@ -14,9 +14,8 @@ def test_the_guarantees_hold_whatever_happens_to_the_leader(chronik_cluster, chr
     chance = random.Random(1)
     with chronik_cluster.history(chronik_topic) as history:
         for _ in range(10):
-            chance.choice(faults)(chronik_cluster.leader(chronik_topic))
-            history.wait_for_writes(20)
-            history.heal()
+            with chance.choice(faults)(chronik_cluster.leader(chronik_topic)):
+                history.wait_for_writes(20)
         chronik_cluster.power_cut()
         history.wait_for_writes(20)
     history.check()

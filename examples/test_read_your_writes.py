@@ -11,9 +11,9 @@ from kafka import KafkaConsumer, KafkaProducer, TopicPartition
 def test_a_lagging_follower_returns_each_write(chronik_cluster):
     chronik_cluster.create_topic("orders")
     leader, follower = chronik_cluster.leader("orders"), chronik_cluster.followers("orders")[0]
-    chronik_cluster.delay(leader, follower, ms=50)
+    producer = KafkaProducer(bootstrap_servers=chronik_cluster.bootstrap_servers)
 
-    with closing(KafkaProducer(bootstrap_servers=chronik_cluster.bootstrap_servers)) as producer:
+    with closing(producer), chronik_cluster.delay(leader, follower, ms=50):
         written = []
         for value in (b"apples", b"pears", b"plums"):
             producer.send("orders", value).get(timeout=10)
@@ -24,11 +24,11 @@ def test_a_lagging_follower_returns_each_write(chronik_cluster):
 def test_a_client_of_a_lagging_follower_sees_the_end_of_the_log(chronik_cluster):
     chronik_cluster.create_topic("orders")
     leader, follower = chronik_cluster.leader("orders"), chronik_cluster.followers("orders")[0]
-    chronik_cluster.delay(leader, follower, ms=50)
     partition = TopicPartition("orders", 0)
 
     # A node serves the reads that are made through its pinned address.
     with (
+        chronik_cluster.delay(leader, follower, ms=50),
         closing(KafkaConsumer(bootstrap_servers=follower.pinned_bootstrap_servers)) as consumer,
         closing(KafkaProducer(bootstrap_servers=chronik_cluster.bootstrap_servers)) as producer,
     ):
@@ -42,6 +42,5 @@ def test_a_write_survives_a_leader_crash(chronik_cluster):
     with closing(KafkaProducer(bootstrap_servers=chronik_cluster.bootstrap_servers, acks="all")) as producer:
         producer.send("orders", b"apples").get(timeout=10)
 
-    chronik_cluster.leader("orders").crash()
-
-    assert [record.value for record in chronik_cluster.records("orders")] == [b"apples"]
+    with chronik_cluster.leader("orders").crash():
+        assert [record.value for record in chronik_cluster.records("orders")] == [b"apples"]

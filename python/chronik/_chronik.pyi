@@ -476,6 +476,9 @@ class Cluster:
     def set_quota(self, client_id: str | None, user: str | None, rates: dict[str, float | None]) -> None:
         """Sets or removes client quotas."""
 
+    def end_throttling(self, client_id: str | None, user: str | None) -> None:
+        """Refills the quotas of clients, and closes their throttled connections."""
+
     def stop_node(self, node: int) -> None:
         """Shuts a node down in an orderly way."""
 
@@ -497,11 +500,8 @@ class Cluster:
     def transfer_leader(self, topic: str, partition: int, to: int) -> None:
         """Moves leadership, and waits until every running, unfrozen node reports the new leader."""
 
-    def cut(self, a: int, b: int, one_way: bool) -> None:
-        """Cuts the link between two nodes, or only from a to b."""
-
-    def isolate(self, node: int) -> None:
-        """Cuts all links of a node."""
+    def set_links_cut(self, links: list[tuple[int, int]], is_cut: bool) -> None:
+        """Cuts or restores links, each given as its sender and its receiver."""
 
     def delay(self, a: int, b: int, ms: int) -> None:
         """Delays the messages between two nodes."""

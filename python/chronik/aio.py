@@ -5,19 +5,29 @@ Each call that can block runs on its own thread, so the event loop is never bloc
 
 from __future__ import annotations
 
+import functools
 import os
 from collections.abc import Awaitable, Callable, Generator, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from datetime import timedelta
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
 
 from ._cluster.async_records import AsyncRecords
 from ._cluster.group_waits import GroupWait, create_commit_wait, create_members_wait
 from ._cluster.records import connect_function
 from ._cluster.unknown_names import SuggestsAttributes
 from ._common.durations import Duration
-from ._waiting.asynchronous import AsyncWrapper, as_coroutine, on_thread, run_to_completion, sleep, wait_for
+from ._waiting.asynchronous import (
+    AsyncWrapper,
+    Opening,
+    as_coroutine,
+    on_thread,
+    opening,
+    run_to_completion,
+    sleep,
+    wait_for,
+)
 from ._waiting.blocking import poll_intervals
 from .application import Application
 from .cluster import Cluster
@@ -27,17 +37,19 @@ from .interception import InterceptedRequest, Interception, waiting_for
 from .node import Node
 
 if TYPE_CHECKING:
-    from typing_extensions import Unpack
+    from typing_extensions import Self, Unpack
 
     from ._cluster.kafka_names import ApiName, ErrorName
     from .testing.cluster_recording import ClusterRecording
     from .verdict import Verdict
 
-_Handle = TypeVar("_Handle", Fault, Interception)
+_Handle = TypeVar("_Handle", bound=Fault)
+_Blocking = TypeVar("_Blocking")
+_Arguments = ParamSpec("_Arguments")
 
 
 class AsyncFault:
-    """A disk or link fault; see :class:`chronik.Fault`: ``async with await node.stall_disk(): ...``."""
+    """A :class:`chronik.Fault`: ``async with node.kill(): ...``, or ``fault = await node.kill()``."""
 
     def __init__(self, fault: Fault) -> None:
         """Created by the cluster."""
@@ -52,7 +64,7 @@ class AsyncFault:
         """As :meth:`chronik.Fault.remove`. It runs to completion even if the caller is cancelled."""
         await run_to_completion(self._fault.remove)
 
-    async def __aenter__(self) -> AsyncFault:
+    async def __aenter__(self) -> Self:
         return self
 
     async def __aexit__(
@@ -75,12 +87,25 @@ async def _inject(inject: Callable[[], _Handle]) -> _Handle:
     return handles[0]
 
 
+def _as_fault(
+    method: Callable[Concatenate[_Blocking, _Arguments], Fault],
+) -> Callable[Concatenate[AsyncWrapper[_Blocking], _Arguments], Opening[AsyncFault]]:
+    """Like ``as_coroutine``, for a method that injects a fault."""
+
+    @functools.wraps(method)
+    async def run(self: AsyncWrapper[_Blocking], /, *args: _Arguments.args, **kwargs: _Arguments.kwargs) -> AsyncFault:
+        return AsyncFault(await _inject(lambda: getattr(self._blocking, method.__name__)(*args, **kwargs)))
+
+    return opening(run)
+
+
 class AsyncNode(AsyncWrapper[Node], SuggestsAttributes):
     """A node of an :class:`AsyncCluster`. It has the methods of :class:`chronik.Node` as coroutines.
 
     Example:
         leader = await cluster.leader("orders")
-        await leader.kill()
+        async with leader.kill():
+            await cluster.produce("orders", "acknowledged by the next leader")
     """
 
     def __init__(self, node: Node) -> None:
@@ -133,24 +158,18 @@ class AsyncNode(AsyncWrapper[Node], SuggestsAttributes):
         return self._blocking.has_vote
 
     client_config = as_coroutine(Node.client_config)
-    stop = as_coroutine(Node.stop)
-    kill = as_coroutine(Node.kill)
-    crash = as_coroutine(Node.crash)
-    wipe = as_coroutine(Node.wipe)
+    stop = _as_fault(Node.stop)
+    kill = _as_fault(Node.kill)
+    crash = _as_fault(Node.crash)
+    wipe = _as_fault(Node.wipe)
     readmit = as_coroutine(Node.readmit)
     restart = as_coroutine(Node.restart)
-    freeze = as_coroutine(Node.freeze)
+    freeze = _as_fault(Node.freeze)
     thaw = as_coroutine(Node.thaw)
     stats = as_coroutine(Node.stats)
     logs = as_coroutine(Node.logs)
-
-    async def slow_disk(self, seconds: Duration) -> AsyncFault:
-        """As :meth:`chronik.Node.slow_disk`."""
-        return AsyncFault(await _inject(lambda: self._blocking.slow_disk(seconds)))
-
-    async def stall_disk(self) -> AsyncFault:
-        """As :meth:`chronik.Node.stall_disk`."""
-        return AsyncFault(await _inject(self._blocking.stall_disk))
+    slow_disk = _as_fault(Node.slow_disk)
+    stall_disk = _as_fault(Node.stall_disk)
 
     def __eq__(self, other: object) -> bool:
         return self._blocking == other._blocking if isinstance(other, AsyncNode) else NotImplemented
@@ -209,11 +228,12 @@ class AsyncRecording:
         return await on_thread(self.history.check, raise_on_anomaly=raise_on_anomaly)
 
 
-class AsyncInterception:
-    """An interception; see :class:`chronik.Interception`: ``async with await cluster.intercept(...) as it: ...``."""
+class AsyncInterception(AsyncFault):
+    """An interception; see :class:`chronik.Interception`: ``async with cluster.intercept(...) as it: ...``."""
 
     def __init__(self, interception: Interception) -> None:
         """Created by the cluster."""
+        super().__init__(interception)
         self._interception = interception
 
     @property
@@ -231,11 +251,6 @@ class AsyncInterception:
         """As :attr:`chronik.Interception.seed`."""
         return self._interception.seed
 
-    @property
-    def is_active(self) -> bool:
-        """As :attr:`chronik.Interception.is_active`."""
-        return self._interception.is_active
-
     async def wait(self, count: int = 1, timeout: Duration = 5.0) -> None:
         """As :meth:`chronik.Interception.wait`."""
         with waiting_for(self._interception, count, timeout) as condition:
@@ -245,20 +260,14 @@ class AsyncInterception:
         """As :meth:`chronik.Interception.remove`."""
         self._interception.remove()
 
-    async def __aenter__(self) -> AsyncInterception:
-        return self
-
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None:
         self._interception.__exit__(kind, error, traceback)
 
-    def __repr__(self) -> str:
-        return repr(self._interception)
-
 
 class AsyncApplication:
-    """An application; see :class:`chronik.Application`: ``async with await cluster.application(argv) as app: ...``."""
+    """An application; see :class:`chronik.Application`: ``async with cluster.application(argv) as app: ...``."""
 
     def __init__(self, application: Application) -> None:
         """Created by the cluster."""
@@ -449,6 +458,7 @@ class AsyncCluster(AsyncRecords, SuggestsAttributes):
         """As :meth:`chronik.Cluster.transfer_leader`."""
         await on_thread(self._blocking.transfer_leader, topic, partition, _unwrap_node(node))
 
+    @opening
     async def intercept(
         self,
         *,
@@ -488,12 +498,14 @@ class AsyncCluster(AsyncRecords, SuggestsAttributes):
         )
         return AsyncInterception(interception)
 
+    @opening
     async def unreachable(self, client_id: str | None = None) -> AsyncInterception:
-        """As :meth:`chronik.Cluster.unreachable`: ``async with await cluster.unreachable(): ...``."""
+        """As :meth:`chronik.Cluster.unreachable`: ``async with cluster.unreachable(): ...``."""
         return AsyncInterception(await _inject(lambda: self._blocking.unreachable(client_id)))
 
     disconnect = as_coroutine(Cluster.disconnect)
 
+    @opening
     async def application(
         self,
         argv: Sequence[str | os.PathLike[str]],
@@ -502,7 +514,7 @@ class AsyncCluster(AsyncRecords, SuggestsAttributes):
         cwd: str | os.PathLike[str] | None = None,
         restart: bool = True,
     ) -> AsyncApplication:
-        """As :meth:`chronik.Cluster.application`: ``async with await cluster.application(argv) as app: ...``."""
+        """As :meth:`chronik.Cluster.application`: ``async with cluster.application(argv) as app: ...``."""
         __tracebackhide__ = True  # pytest would show the variables, which may contain passwords
         return AsyncApplication(self._blocking.application(argv, env=env, cwd=cwd, restart=restart))
 
@@ -512,7 +524,7 @@ class AsyncCluster(AsyncRecords, SuggestsAttributes):
     add_acls = as_coroutine(Cluster.add_acls)
     remove_acls = as_coroutine(Cluster.remove_acls)
     token = as_coroutine(Cluster.token)
-    use_certificate = as_coroutine(Cluster.use_certificate)
+    use_certificate = _as_fault(Cluster.use_certificate)
 
     snapshot = as_coroutine(Cluster.snapshot)
     restore = as_coroutine(Cluster.restore)
@@ -521,26 +533,31 @@ class AsyncCluster(AsyncRecords, SuggestsAttributes):
     rebalance = as_coroutine(Cluster.rebalance)
     evict = as_coroutine(Cluster.evict)
     compact = as_coroutine(Cluster.compact)
-    set_quota = as_coroutine(Cluster.set_quota)
+    set_quota = _as_fault(Cluster.set_quota)
     mark = as_coroutine(Cluster.mark)
     timeline = as_coroutine(Cluster.timeline)
 
-    async def cut(self, a: AsyncNode | int, b: AsyncNode | int, one_way: bool = False) -> None:
+    @opening
+    async def cut(self, a: AsyncNode | int, b: AsyncNode | int, one_way: bool = False) -> AsyncFault:
         """As :meth:`chronik.Cluster.cut`."""
-        await on_thread(self._blocking.cut, _unwrap_node(a), _unwrap_node(b), one_way)
+        return AsyncFault(await _inject(lambda: self._blocking.cut(_unwrap_node(a), _unwrap_node(b), one_way)))
 
-    async def isolate(self, node: AsyncNode | int) -> None:
+    @opening
+    async def isolate(self, node: AsyncNode | int) -> AsyncFault:
         """As :meth:`chronik.Cluster.isolate`."""
-        await on_thread(self._blocking.isolate, _unwrap_node(node))
+        return AsyncFault(await _inject(lambda: self._blocking.isolate(_unwrap_node(node))))
 
-    async def delay(self, a: AsyncNode | int, b: AsyncNode | int, ms: int | timedelta) -> None:
+    @opening
+    async def delay(self, a: AsyncNode | int, b: AsyncNode | int, ms: int | timedelta) -> AsyncFault:
         """As :meth:`chronik.Cluster.delay`."""
-        await on_thread(self._blocking.delay, _unwrap_node(a), _unwrap_node(b), ms)
+        return AsyncFault(await _inject(lambda: self._blocking.delay(_unwrap_node(a), _unwrap_node(b), ms)))
 
-    async def drop(self, a: AsyncNode | int, b: AsyncNode | int, ratio: float) -> None:
+    @opening
+    async def drop(self, a: AsyncNode | int, b: AsyncNode | int, ratio: float) -> AsyncFault:
         """As :meth:`chronik.Cluster.drop`."""
-        await on_thread(self._blocking.drop, _unwrap_node(a), _unwrap_node(b), ratio)
+        return AsyncFault(await _inject(lambda: self._blocking.drop(_unwrap_node(a), _unwrap_node(b), ratio)))
 
+    @opening
     async def limit_bandwidth(self, a: AsyncNode | int, b: AsyncNode | int, bytes_per_second: int) -> AsyncFault:
         """As :meth:`chronik.Cluster.limit_bandwidth`."""
         first, second = _unwrap_node(a), _unwrap_node(b)
@@ -581,10 +598,11 @@ class AsyncCluster(AsyncRecords, SuggestsAttributes):
         cluster = self._blocking
         await _wait_for_group(create_members_wait(connect_function(cluster), group, count, topic, timeout, cluster))
 
+    @opening
     async def history(
         self, topic: str = "history", *, partitions: int = 1, writers: int = 1, seed: int = 0
     ) -> AsyncRecording:
-        """As :meth:`chronik.Cluster.history`: ``async with await cluster.history() as history: ...``."""
+        """As :meth:`chronik.Cluster.history`: ``async with cluster.history() as history: ...``."""
         return AsyncRecording(
             await on_thread(self._blocking.history, topic, partitions=partitions, writers=writers, seed=seed)
         )

@@ -12,14 +12,14 @@ from typing import TYPE_CHECKING, Literal
 
 from . import _chronik
 from ._chronik import Snapshot
-from ._cluster import group_waits, initial_schemas, initial_topics, options
+from ._cluster import faults, group_waits, initial_schemas, initial_topics, options
 from ._cluster.applications import Applications
 from ._cluster.base import runtime_of
 from ._cluster.client_faults import ClientFaults
 from ._cluster.control import Control
+from ._cluster.fault_table import Kind
 from ._cluster.initial_topics import PARTITIONS_MAX
 from ._cluster.internal_client import WAIT_RESPONSE_SECONDS
-from ._cluster.lasting_faults import LINKS, LastingFaults
 from ._cluster.links import LinkFaults
 from ._cluster.members import describe_running_consumers
 from ._cluster.option_types import Durability, KafkaVersion, SecurityProtocol, Transport
@@ -27,7 +27,6 @@ from ._cluster.records import Records
 from ._cluster.runtime import Runtime
 from ._cluster.scope import Scopes
 from ._cluster.security import Security
-from ._cluster.slow_parts import Disk
 from ._cluster.topic_admin import TopicAdmin
 from ._cluster.unknown_names import suggests_options
 from ._common import hooks
@@ -464,13 +463,14 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
         self._warn_of_running_consumers("restore()")
         with self._runtime.inject_fault("restore of a snapshot", prepares=True) as engine:
             engine.restore(snapshot)
+        faults.forget(self._runtime, [Kind.STOP, Kind.FREEZE, Kind.VOTE])
         self._rewind_scopes()
 
     def reset(self) -> None:
-        """Returns the cluster to its state right after the start, and ends all faults between clients and brokers.
+        """Returns the cluster to its state right after the start, and ends its faults.
 
-        This includes the users, the ACLs and the certificate that the nodes present. Every :class:`Fault` ends. Other
-        link faults stay active, the counters of :meth:`stats` keep their values, and the broker clock does not go back.
+        This includes the users, the ACLs and the certificate that the nodes present. Only cuts, delays and message
+        loss stay active, the counters of :meth:`stats` keep their values, and the broker clock does not go back.
         As with :meth:`restore`, a :class:`ChronikWarning` reports running consumers.
 
         Raises:
@@ -481,36 +481,46 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
         """
         self._warn_of_running_consumers("reset()")
         with self._runtime.inject_fault("reset", prepares=True) as engine:
-            self._runtime.slow_parts.end(engine, lambda _: True)
+            faults.end(self._runtime, lambda _, part: part.kind in (Kind.DISK, Kind.BANDWIDTH))
             engine.reset()
-        self._runtime.steps.end_spans()
-        self._runtime.lasting_faults.discard(lambda kind: kind != LINKS)
+        faults.forget(self._runtime, set(Kind) - {Kind.CUT, Kind.DELAY, Kind.LOSS})
         self._rewind_scopes()
         self._writers = {}
         self._users = dict(self._runtime.options.users)
         initial_topics.create(self._initial_topics, self.create_topic)
         initial_schemas.seed(self._initial_schemas, self._registry())
 
-    def heal(self) -> None:
-        """Ends all faults of nodes, disks and links. Frozen nodes are thawed, and stopped nodes are restarted.
-
-        Use :meth:`recover` to restore only the links. Faults between clients and brokers, such as interceptions, stay
-        active.
+    def recover(self) -> None:
+        """Ends every :class:`Fault`. Stopped nodes run again, and interceptions that only count continue.
 
         Example:
             cluster.node(1).kill()
             cluster.isolate(2)
+            cluster.recover()
+        """
+        runtime = self._runtime
+        runtime.faults.recovered_nodes.update(node.id for node in self.nodes if not node.is_running)
+        # Not only the links in the table, because a process that shares the cluster may have injected faults.
+        runtime.running_engine().recover()
+        faults.end(runtime, lambda *_: True)
+
+    def heal(self) -> None:
+        """Ends the faults of disks and links, thaws frozen nodes, and restarts stopped nodes.
+
+        Unlike :meth:`recover`, it readmits no node, and interceptions, quotas and certificates stay in effect.
+
+        Example:
+            cluster.node(1).kill()
             cluster.heal()
         """
         nodes, engine = self.nodes, self._runtime.running_engine()
-        self._runtime.slow_parts.end(engine, lambda _: True)
+        faults.end(self._runtime, lambda _, part: Kind.DISK <= part.kind <= Kind.CUT)
+        # A process that shares the cluster, or a snapshot, may have caused what this process has no record of.
+        engine.recover()
         for node in nodes:
-            if self._runtime.is_shared:
-                # Another process may have injected the fault.
-                Disk(node.id).apply(engine)
+            engine.delay_syncs(node.id, 0)
             if node.is_running:
                 node.thaw()
-        self.recover()
         for node in nodes:
             if not node.is_running:
                 node.restart()
@@ -527,6 +537,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
         """
         with self._runtime.inject_fault("power cut of all nodes") as engine:
             engine.power_cut()
+        faults.forget(self._runtime, [Kind.FREEZE])
 
     # Waiting and diagnostics.
 
@@ -544,8 +555,8 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
 
         Example:
             old = cluster.leader("orders")
-            cluster.isolate(old)
-            cluster.wait_for(lambda: cluster.leader("orders") != old)
+            with cluster.isolate(old):
+                cluster.wait_for(lambda: cluster.leader("orders") != old)
         """
         wait_for(predicate, timeout)
 
@@ -705,9 +716,6 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
 
     def _connect(self, timeout: float) -> Brokers:
         return self._runtime.connect(timeout)
-
-    def _lasting_faults(self) -> LastingFaults:
-        return self._runtime.lasting_faults
 
     def _advanced_ms(self) -> int:
         return self._runtime.advanced_ms

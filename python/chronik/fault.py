@@ -1,46 +1,57 @@
-"""The handle of a slow disk, a stalled disk or a bandwidth limit."""
+"""The handle of a fault."""
 
 from __future__ import annotations
 
 from types import TracebackType
 from typing import TYPE_CHECKING
 
+from ._cluster import faults
+from ._cluster.fault_table import Kind
+
 if TYPE_CHECKING:
+    from typing_extensions import Self
+
+    from ._cluster.fault_table import Entry
     from ._cluster.runtime import Runtime
-    from ._cluster.slow_parts import Slowdown
 
 
 class Fault:
-    """The handle that :meth:`Node.slow_disk`, :meth:`Node.stall_disk` and :meth:`Cluster.limit_bandwidth` return.
+    """What every call that injects a fault returns, such as :meth:`Cluster.isolate` or :meth:`Node.kill`.
 
-    As a context manager, it ends the fault at the end of the block. :meth:`Cluster.heal` and :meth:`Cluster.reset` end
-    it too. While several faults affect the same disk or link, the newest applies.
+    The fault is already in effect. It lasts until the end of its ``with`` block, its :meth:`remove`, the end of its
+    scope, or :meth:`Cluster.recover`. Discarding the object ends nothing. Ending one fault leaves overlapping ones in
+    force. While several faults give different values to one thing, such as the delay of a link, the newest applies.
+
+    Example:
+        with cluster.leader("orders").kill():
+            cluster.produce("orders", "acknowledged by the next leader")
     """
 
-    def __init__(self, runtime: Runtime, slowdown: Slowdown) -> None:
+    def __init__(self, runtime: Runtime, entry: Entry) -> None:
         """Created by the cluster."""
         self._runtime = runtime
-        self._slowdown = slowdown
+        self._entry = entry
+        # A cluster that is started again has a new table, and none of the earlier faults.
+        self._table = runtime.faults
 
     @property
     def is_active(self) -> bool:
         """True until the fault has ended or the cluster has stopped."""
-        return self._runtime.engine is not None and self._runtime.slow_parts.is_active(self._slowdown)
+        return self._runtime.engine is not None and self._runtime.faults is self._table and bool(self._entry.settings)
 
     def remove(self) -> None:
-        """Ends the fault. Calling it again has no effect.
+        """Ends the fault, so that a stopped node, for example, runs again. Calling it again has no effect.
 
         Example:
             stall = cluster.node(1).stall_disk()
             ...
             stall.remove()
         """
-        engine = self._runtime.engine
         # After a fork, the cluster and its faults belong to the parent.
-        if engine is not None and self._runtime.is_in_own_process:
-            self._runtime.slow_parts.end(engine, lambda slowdown: slowdown is self._slowdown)
+        if self._runtime.engine is not None and self._runtime.is_in_own_process:
+            faults.end(self._runtime, lambda entry, _: entry is self._entry)
 
-    def __enter__(self) -> Fault:
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(
@@ -49,4 +60,15 @@ class Fault:
         self.remove()
 
     def __repr__(self) -> str:
-        return f"<chronik.Fault: {self._slowdown.span.text}, {'active' if self.is_active else 'over'}>"
+        return f"<chronik.Fault: {self._entry.text}, {'active' if self.is_active else 'over'}>"
+
+
+def has_effect(fault: Fault) -> bool:
+    """Whether a fault is active, and newer faults have not replaced all of its values."""
+    entry = fault._entry  # noqa: SLF001
+    return fault.is_active and (entry.span is not None or not entry.has_span or entry.last_kind == Kind.INTERCEPTION)
+
+
+def ending_order(fault: Fault) -> int:
+    """Returns the key by which faults are sorted to end them together."""
+    return fault._entry.last_kind  # noqa: SLF001

@@ -3,20 +3,23 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager
 from types import TracebackType
 from typing import TYPE_CHECKING, NamedTuple
 
 from ._cluster import lifetime, options
+from ._cluster.fault_table import Entry, Kind, Part
 from ._common.durations import Duration
 from ._common.false_passes import warn_of_false_pass
 from ._common.suggestions import did_you_mean
 from ._waiting.blocking import Condition, wait_for
 from .errors import ClusterTimeoutError, NotFoundError
+from .fault import Fault
 
 if TYPE_CHECKING:
     from . import _chronik
+    from ._cluster.runtime import Runtime
     from ._cluster.steps import FaultSpan
 
 REQUESTS_MAX = 2**63 - 1
@@ -76,30 +79,35 @@ def unknown_client_message(client_id: str, known: list[str]) -> str:
     return f"no client with client_id={client_id!r} has connected to this cluster{hint}"
 
 
-class Interception:
-    """The handle that :meth:`Cluster.intercept` and :meth:`Cluster.unreachable` return.
+class Interception(Fault):
+    """The :class:`Fault` that :meth:`Cluster.intercept` and :meth:`Cluster.unreachable` return.
 
-    As a context manager, it is removed at the end of the block. Its counters remain readable afterwards. If an
+    Its counters remain readable after it has ended. If an
     error, a delay or an outage ends without having affected a request, a :class:`ChronikWarning` reports that, unless
     :attr:`count` or :attr:`requests` was read before.
     """
 
     def __init__(
         self,
+        runtime: Runtime,
         engine: _chronik.Interception,
         filters: Filters,
-        client_ids: Callable[[], list[str] | None],
         *,
         span: FaultSpan | None,
         seed: int | None = None,
         requires_client: bool = False,
         has_fired: bool = False,
     ) -> None:
-        """Created by the cluster."""
+        """Created by the cluster. Without a ``span``, it only counts, so ``recover()`` does not end it."""
+        part = Part(Kind.INTERCEPTION, (engine,))
+        super().__init__(runtime, Entry(filters.describe(), {part: True}, lambda: not engine.is_active()))
+        if span is not None:
+            self._entry.span = span
+            runtime.faults.add(self._entry)
+            # Lets the pytest plugin warn about a fault that never fired, even if the test does not end it.
+            runtime.fault_checks.append(self._describe_unfired)
         self._engine = engine
         self._filters = filters
-        self._client_ids = client_ids
-        self._span = span
         self._seed = seed
         self._requires_client = requires_client
         # Whether a fault needs no warning: it has had an effect, the test has looked at its requests, or was warned.
@@ -184,8 +192,7 @@ class Interception:
         # After a fork, the cluster and its interceptions belong to the parent.
         if os.getpid() == self._pid:
             self._engine.remove()
-            if self._span is not None:
-                self._span.end()
+            super().remove()
 
     @contextmanager
     def _waiting(self, count: int, timeout: Duration) -> Iterator[Condition]:
@@ -207,15 +214,9 @@ class Interception:
     def _describe_unknown_client(self) -> str | None:
         """Returns a message if the ``client_id`` filter names a client that has never connected."""
         client_id = self._filters.client_id
-        known = None if client_id is None or self._engine.count() else self._client_ids()
-        return (
-            None
-            if client_id is None or known is None or client_id in known
-            else unknown_client_message(client_id, known)
-        )
-
-    def __enter__(self) -> Interception:
-        return self
+        if client_id is None or self._engine.count() or (engine := self._runtime.engine) is None:
+            return None
+        return None if client_id in (known := engine.client_ids()) else unknown_client_message(client_id, known)
 
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
@@ -233,11 +234,6 @@ class Interception:
     def __repr__(self) -> str:
         state = "active" if self.is_active else "over"
         return f"<chronik.Interception of {self._filters.describe()}, {state}, {self._engine.count()} matched>"
-
-
-def unfired_check(interception: Interception) -> Callable[[], str | None]:
-    """Returns a function that returns a warning if the interception is a fault that never fired."""
-    return interception._describe_unfired  # noqa: SLF001
 
 
 def waiting_for(interception: Interception, count: int, timeout: Duration) -> AbstractContextManager[Condition]:

@@ -2,17 +2,15 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, NamedTuple, get_args
 
-from ._cluster import options
+from ._cluster import faults, options
 from ._cluster.base import RuntimeHandle
+from ._cluster.fault_table import Entry, Kind, Part
 from ._cluster.option_types import ClientCertificate, ClientLibrary, SaslMechanism, Unsynced
 from ._cluster.runtime import Runtime, require_schema_registry
-from ._cluster.slow_parts import Disk
 from ._common.durations import Duration, duration
-from .errors import ChronikWarning
 from .fault import Fault
 
 if TYPE_CHECKING:
@@ -48,9 +46,8 @@ class Node(RuntimeHandle):
     Two objects are equal if they refer to the same node of the same cluster.
 
     Example:
-        leader = cluster.leader("orders")
-        leader.kill()
-        leader.restart()
+        with cluster.leader("orders").kill():
+            cluster.produce("orders", "acknowledged by the next leader")
     """
 
     def __init__(self, runtime: Runtime, info: NodeInfo, cluster_config: Callable[..., dict[str, Any]]) -> None:
@@ -147,25 +144,32 @@ class Node(RuntimeHandle):
         name = "bootstrap.servers" if "bootstrap.servers" in settings else "bootstrap_servers"
         return settings | {name: self.pinned_bootstrap_servers}
 
-    def stop(self) -> None:
+    def stop(self) -> Fault:
         """Shuts the node down in an orderly way, as ``chronik-server`` does on SIGTERM.
 
         The node first transfers its leaderships to other replicas, so that clients do not wait for an election, and
-        then closes its connections. :meth:`restart` starts it again.
+        then closes its connections.
+
+        Returns:
+            The fault. When it ends, the node runs again.
 
         Raises:
             ClusterStateError: The node is not running, or is frozen.
 
         Example:
             for node in cluster.nodes:  # a rolling restart
-                node.stop()
-                node.restart()
+                with node.stop():
+                    cluster.produce("orders", "written without this node")
         """
         with self._runtime.inject_fault(f"orderly stop of node {self._id}", self._id) as engine:
             engine.stop_node(self._id)
+        return self._record("orderly stop", Kind.STOP)
 
-    def kill(self) -> None:
+    def kill(self) -> Fault:
         """Stops the node immediately, like ``kill -9``. Writes that are already in the OS page cache survive.
+
+        Returns:
+            The fault. When it ends, the node runs again.
 
         Raises:
             ClusterStateError: The node is not running.
@@ -175,8 +179,9 @@ class Node(RuntimeHandle):
         """
         with self._runtime.inject_fault(f"kill of node {self._id}", self._id) as engine:
             engine.kill(self._id)
+        return self._record("kill", Kind.STOP)
 
-    def crash(self, unsynced: Unsynced = "drop") -> None:
+    def crash(self, unsynced: Unsynced = "drop") -> Fault:
         """Stops the node as a power failure would.
 
         In a cluster with ``data_dir``, this is the same as :meth:`kill`: the files keep all writes.
@@ -184,6 +189,9 @@ class Node(RuntimeHandle):
         Args:
             unsynced: What happens to writes that were not synced to disk: ``"drop"`` loses them, ``"torn"`` leaves them
                 partly written, and ``"keep"`` keeps them.
+
+        Returns:
+            The fault. When it ends, the node runs again.
 
         Raises:
             ClusterStateError: The node is not running.
@@ -194,13 +202,17 @@ class Node(RuntimeHandle):
         options.choice("unsynced", unsynced, UNSYNCED)
         with self._runtime.inject_fault(f"crash of node {self._id}, unsynced={unsynced}", self._id) as engine:
             engine.crash(self._id, unsynced)
+        return self._record("crash", Kind.STOP)
 
-    def wipe(self) -> None:
+    def wipe(self) -> Fault:
         """Simulates the loss of the node's disk, and stops the node if it is running.
 
         After :meth:`restart`, the node replicates and serves reads but does not vote until :meth:`readmit`. A
         three-node cluster therefore needs both other nodes for every acknowledgement and election. A node that was
         added with ``add_node`` or readmitted before receives no data until :meth:`readmit`, and its clients wait.
+
+        Returns:
+            The fault. Its end restarts and readmits the node.
 
         Example:
             node.wipe()
@@ -209,6 +221,7 @@ class Node(RuntimeHandle):
         """
         with self._runtime.inject_fault(f"wipe of node {self._id}", self._id) as engine:
             engine.wipe(self._id)
+        return self._record("wipe", Kind.STOP, Kind.VOTE)
 
     def readmit(self) -> None:
         """Makes a wiped and restarted node a voter again, as a new member of each of its Raft groups.
@@ -226,26 +239,31 @@ class Node(RuntimeHandle):
             node.readmit()
             assert node.has_vote
         """
-        with self._runtime.inject_fault(f"readmission of node {self._id}", self._id) as engine:
-            lost_partitions = engine.readmit(self._id)
-        if lost_partitions:
-            warnings.warn(lost_partitions, ChronikWarning, stacklevel=2)
+        faults.readmit(self._runtime, self._id)
+        faults.forget(self._runtime, [Kind.VOTE], self._id)
 
     def restart(self) -> None:
         """Starts a stopped node with the same addresses and the data on its disk.
 
         Raises:
-            ClusterStateError: The node is already running.
+            ClusterStateError: The node is already running, unless :meth:`Cluster.recover` has started it.
 
         Example:
             node.kill()
             node.restart()
         """
-        with self._runtime.inject_fault(f"restart of node {self._id}", self._id) as engine:
-            engine.restart(self._id)
+        # In release 0.6, recover() left nodes stopped, so programs restart them afterwards.
+        recovered = self._runtime.faults.recovered_nodes
+        if not (self._id in recovered and self.is_running):
+            faults.restart(self._runtime, self._id)
+        recovered.discard(self._id)
+        faults.forget(self._runtime, [Kind.STOP, Kind.FREEZE], self._id)
 
-    def freeze(self) -> None:
-        """Pauses the node, like SIGSTOP. Its connections stay open, but it sends no responses until :meth:`thaw`.
+    def freeze(self) -> Fault:
+        """Pauses the node, like SIGSTOP. Its connections stay open, but it sends no responses.
+
+        Returns:
+            The fault.
 
         Raises:
             ClusterStateError: The node is not running.
@@ -253,8 +271,8 @@ class Node(RuntimeHandle):
         Example:
             cluster.leader("orders").freeze()
         """
-        with self._runtime.inject_fault(f"freeze of node {self._id}", self._id) as engine:
-            engine.freeze(self._id)
+        faults.set_frozen(self._runtime, self._id, True)
+        return self._record("freeze", Kind.FREEZE)
 
     def thaw(self) -> None:
         """Resumes a frozen node. Does nothing if the node is running and not frozen.
@@ -266,8 +284,8 @@ class Node(RuntimeHandle):
             node.freeze()
             node.thaw()
         """
-        with self._runtime.inject_fault(f"thaw of node {self._id}", self._id) as engine:
-            engine.thaw(self._id)
+        faults.set_frozen(self._runtime, self._id, False)
+        faults.forget(self._runtime, [Kind.FREEZE], self._id)
 
     def slow_disk(self, seconds: Duration) -> Fault:
         """Makes every sync of the node's disk take longer. The fault outlasts a restart of the node.
@@ -278,7 +296,7 @@ class Node(RuntimeHandle):
             seconds: The additional time, from 1 ms to 10 minutes, in seconds or as a ``timedelta``.
 
         Returns:
-            The handle that ends the fault.
+            The fault.
 
         Raises:
             InvalidValueError: The time is out of range, or writes do not wait for syncs (``durability="os"``).
@@ -289,7 +307,9 @@ class Node(RuntimeHandle):
         """
         checked = duration("seconds", seconds, SYNC_DELAY_SECONDS_MIN, SYNC_DELAY_SECONDS_MAX)
         description = f"slow disk of node {self._id}, {checked:.10g} s per sync"
-        return Fault(self._runtime, self._runtime.slow_down(Disk(self._id), round(checked * 1e6), description))
+        return Fault(
+            self._runtime, faults.inject(self._runtime, description, Kind.DISK, {(self._id,): round(checked * 1e6)})
+        )
 
     def stall_disk(self) -> Fault:
         """Keeps all syncs of the node's disk from returning. The fault outlasts a restart of the node.
@@ -297,7 +317,7 @@ class Node(RuntimeHandle):
         After ``chronik.disk.stall.timeout.ms``, 3 seconds by default, the node hands over its leaderships.
 
         Returns:
-            The handle that ends the fault. The pending syncs then complete.
+            The fault. When it ends, the pending syncs complete.
 
         Raises:
             InvalidValueError: Writes do not wait for syncs (``durability="os"``).
@@ -306,7 +326,8 @@ class Node(RuntimeHandle):
             with cluster.leader("orders").stall_disk():
                 cluster.produce("orders", "acknowledged by the next leader")
         """
-        return Fault(self._runtime, self._runtime.slow_down(Disk(self._id), None, f"stalled disk of node {self._id}"))
+        description = f"stalled disk of node {self._id}"
+        return Fault(self._runtime, faults.inject(self._runtime, description, Kind.DISK, {(self._id,): "stalled"}))
 
     def stats(self) -> dict[str, int]:
         """Reads the node's counters, which a restart does not reset. These are the most useful in tests:
@@ -342,6 +363,12 @@ class Node(RuntimeHandle):
         """
         lines = self._runtime.node_logs(self._id)
         return [LogLine(line.at_ms, line.level, line.target, line.text) for line in lines]
+
+    def _record(self, name: str, *kinds: Kind) -> Fault:
+        """Returns the handle of a fault that has just been injected into this node."""
+        entry = Entry(f"{name} of node {self._id}", {Part(kind, (self._id,)): True for kind in kinds})
+        self._runtime.faults.add(entry)
+        return Fault(self._runtime, entry)
 
     def __eq__(self, other: object) -> bool:
         if not isinstance(other, Node):

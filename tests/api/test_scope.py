@@ -19,7 +19,7 @@ def texts(records: list[chronik.Record]) -> list[str | None]:
 
 
 def link_faults(cluster: chronik.Cluster) -> list[str]:
-    return [event["text"] for event in runtime_of(cluster).steps.unhealed_link_faults()]
+    return [span.text for span in runtime_of(cluster).steps.active_spans()]
 
 
 @pytest.fixture(params=["in-process", "external"])
@@ -134,7 +134,7 @@ def test_faults_from_outside_the_scope_remain(chronik_cluster):
         chronik_cluster.cut(1, 3)
         chronik_cluster.node(3).kill()
     assert (outer.is_active, inner.is_active, chronik_cluster.node(3).is_running) == (True, False, False)
-    assert link_faults(chronik_cluster) == ["delay of 1 ms between nodes 1 and 2", "cut between nodes 1 and 3"]
+    assert link_faults(chronik_cluster) == ["cut between nodes 1 and 3", "delay of 1 ms between nodes 1 and 2"]
 
 
 def test_links_work_again_after_the_scope_and_healed_faults_do_not_return(chronik_cluster):

@@ -59,12 +59,12 @@ def test_cluster_start_prints_the_url(tmp_path):
 def test_nodes_are_their_ids(cluster, control):
     leader = control("leader", topic="orders")
     assert leader == cluster.leader("orders").id
-    assert control(f"nodes/{leader}/crash", unsynced="torn") is None
+    crash = control(f"nodes/{leader}/crash", unsynced="torn")
     assert (control(f"nodes/{leader}/is_running"), cluster.node(leader).is_running) == (False, False)
     assert leader in control("followers", topic="orders")
     control("mark", text="<b>crashed</b>")
     assert f"crash of node {leader}" in control("timeline_html")
-    control("heal")
+    control(f"handles/{crash}/remove")
     assert cluster.node(leader).is_running
     assert control("logs")["1"][0].keys() == {"at_ms", "level", "target", "text"}
 

@@ -40,8 +40,7 @@ SAMPLE_EVENTS = [
     leader(0, 1, 1),
     leader(600, 2, 2),
     event("node", 500, node=1, state="down", text="kill"),
-    event("fault", 300, text="cut between nodes 1 and 2", lasts=True),
-    event("fault", 700, text="links recover", heals=True),
+    event("fault", 300, text="cut between nodes 1 and 2", end_us=700_000),
     event("mark", 50, text="order paid"),
     event("log", 550, node=2, level="WARN", text="peer is down"),
     event("members", 220, node=1, group="billing", generation=1, members=[{"id": "m-1", "client": "biller"}]),
@@ -173,9 +172,8 @@ def test_topics_groups_and_clients_are_on_the_first_screen(show_timeline, page, 
         expect_text(page, '.lane[title="a-499"]', "writes")
 
 
-def test_delay_fault_ends_at_the_next_delay_change_on_the_same_link(show_timeline):
-    changes = [(100, "delay of 5 ms", [1, 2]), (200, "loss of 0", [1, 2]), (400, "delay of 0 ms", [2, 1])]
-    page = show_timeline([event("fault", ms, text=text, nodes=nodes, lasts=ms == 100) for ms, text, nodes in changes])
+def test_a_lasting_fault_shows_its_duration(show_timeline):
+    page = show_timeline([event("fault", 100, text="delay of 5 ms", end_us=400_000)])
     page.click("#list >> text=delay of 5 ms")
     expect_text(page, "#story", "for 300.0 ms")
 

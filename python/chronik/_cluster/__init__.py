@@ -20,7 +20,8 @@
 - ``applications``, ``supervisor`` and ``process_members``: processes, their restarts, and their group members;
 - ``internal_client``: the Kafka client that the methods of ``Cluster`` use to reach the brokers;
 - ``records`` and ``async_records``: the base classes for writing and reading records and offsets;
-- ``scope``, ``scoped_faults`` and ``lasting_faults``: the views of ``Cluster.scope``, and the end of their faults;
+- ``fault_table`` and ``faults``: the faults that are in effect, and how they begin and end;
+- ``scope``: the views of ``Cluster.scope``;
 - ``serialization`` and ``loading``: records from Python values and from files;
 - ``record_waits``: waiting for records;
 - ``summaries``: records, topics and groups in error messages and reports;

@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 import os
-import weakref
-from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from .. import _chronik
 from .._common.durations import Duration, duration
 from .._common.false_passes import warn_of_false_pass
 from ..errors import InvalidValueError, NotFoundError
-from ..interception import REQUESTS_MAX, Filters, Interception, unfired_check, unknown_client_message
+from ..interception import REQUESTS_MAX, Filters, Interception, unknown_client_message
 from ..node import Node
 from . import options
 from .mixin import ClusterBase
@@ -83,7 +81,7 @@ class ClientFaults(ClusterBase):
             times: How many requests to intercept. The default is all, until the interception is removed.
 
         Returns:
-            The interception, which is already active. It ends with its ``with`` block or with ``remove()``.
+            The interception, which is already active and ends like any :class:`Fault`.
 
         Raises:
             InvalidValueError: A name is unknown, options contradict each other, or requests of ``api`` do not have a
@@ -125,10 +123,10 @@ class ClientFaults(ClusterBase):
         fault = _describe_fault(checked, filters)
         self._runtime.first_fault = self._runtime.first_fault or fault
         span = None if fault is None else self._runtime.steps.begin_span(fault, seed_line, handle.used_up_after_us)
-        return self._track(Interception(handle, filters, self._client_id_reader(), span=span, seed=checked.seed))
+        return Interception(self._runtime, handle, filters, span=span, seed=checked.seed)
 
     def unreachable(self, client_id: str | None = None) -> Interception:
-        """Makes the cluster unreachable for one client, or for all, until the end of a ``with`` block.
+        """Makes the cluster unreachable for one client, or for all.
 
         The client's connections are closed before this method returns. The client can open new connections, but each
         is closed at its first request. Replication and the cluster's own methods continue to work.
@@ -138,8 +136,7 @@ class ClientFaults(ClusterBase):
                 including those of the Schema Registry.
 
         Returns:
-            An interception that counts the client's failed attempts. It ends with its ``with`` block, with
-            ``remove()`` or with :meth:`reset`.
+            An interception that counts the client's failed attempts.
 
         Raises:
             NotFoundError: At the end of the block, if no client with this id has connected, so that a misspelt id
@@ -162,9 +159,8 @@ class ClientFaults(ClusterBase):
             raise
         span = self._runtime.steps.begin_span(f"cluster unreachable for {clients}")
         filters = Filters(client_id=client_id)
-        client_ids = self._client_id_reader()
-        return self._track(
-            Interception(handle, filters, client_ids, span=span, requires_client=closed == 0, has_fired=closed > 0)
+        return Interception(
+            self._runtime, handle, filters, span=span, requires_client=closed == 0, has_fired=closed > 0
         )
 
     def disconnect(self, client_id: str | None = None) -> int:
@@ -191,22 +187,6 @@ class ClientFaults(ClusterBase):
         if client_id is None and closed == 0:
             warn_of_false_pass("disconnect() had no effect, because no client is connected; wait until one is")
         return closed
-
-    def _track(self, interception: Interception) -> Interception:
-        """Lets the pytest plugin warn about a fault that never fired, even if the test does not end it."""
-        self._runtime.fault_checks.append(unfired_check(interception))
-        return interception
-
-    def _client_id_reader(self) -> Callable[[], list[str] | None]:
-        """Returns a function that lists the client ids while the cluster runs, and does not keep the cluster alive."""
-        reference = weakref.ref(self._runtime)
-
-        def read() -> list[str] | None:
-            runtime = reference()
-            engine = None if runtime is None else runtime.engine
-            return None if engine is None else engine.client_ids()
-
-        return read
 
 
 def _optional_text(argument: str, value: object) -> str | None:

@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-import functools
 from typing import TYPE_CHECKING, TypedDict
 
 from .._common.durations import Duration, duration
 from .._common.suggestions import did_you_mean
 from ..errors import InvalidTypeError, InvalidValueError
+from ..fault import Fault
 from ..node import Node
 from . import options
-from .lasting_faults import quota_kind
+from .fault_table import Kind
 from .listeners import default_protocol
 from .mixin import ClusterBase
 
@@ -126,7 +126,7 @@ class Control(ClusterBase):
         ):
             engine.compact(topic)
 
-    def set_quota(self, *, client_id: str | None = None, user: str | None = None, **rates: Unpack[QuotaRates]) -> None:
+    def set_quota(self, *, client_id: str | None = None, user: str | None = None, **rates: Unpack[QuotaRates]) -> Fault:
         """Sets or removes client quotas. Every running node enforces the change when the call returns.
 
         Each node measures separately, and lets a burst of ten seconds' worth of bytes pass before it throttles. Without
@@ -139,13 +139,16 @@ class Control(ClusterBase):
                 ``controller_mutation_rate`` in partitions created or deleted per second. ``None`` removes a quota.
                 Quotas that are not named keep their values.
 
+        Returns:
+            The fault. Its end also closes the connections that it is throttling, so that their clients continue.
+
         Raises:
             InvalidTypeError: A quota name is unknown, or a rate has the wrong type.
             InvalidValueError: No rate is given, a rate is not positive, or the cluster does not authenticate users.
 
         Example:
-            cluster.set_quota(client_id="importer", producer_byte_rate=1024)
-            cluster.set_quota(client_id="importer", producer_byte_rate=None)
+            with cluster.set_quota(client_id="importer", producer_byte_rate=1024):
+                producer.send("orders", b"v").get(timeout=30)
         """
         checked = {name: _validate_rate(name, rate) for name, rate in rates.items()}
         if not checked:
@@ -161,11 +164,8 @@ class Control(ClusterBase):
         if client_id is not None:
             entity.append(f"client {options.text('client_id', client_id)}")
         changes = ", ".join(f"{name}={rate}" for name, rate in rates.items())
-        with self._runtime.inject_fault(f"quota for {' and '.join(entity) or 'all clients'}: {changes}") as engine:
-            engine.set_quota(client_id, user, checked)
-        for name, rate in checked.items():
-            repeat = functools.partial(engine.set_quota, client_id, user, {name: rate})
-            self._runtime.lasting_faults.add(quota_kind(client_id, user, name), repeat)
+        settings = {(client_id, user, name): rate for name, rate in checked.items()}
+        return self._inject(f"quota for {' and '.join(entity) or 'all clients'}: {changes}", Kind.QUOTA, settings)
 
     def advance(self, seconds: Duration) -> None:
         """Advances the broker clock of all nodes, and returns when the cluster reflects the new time.

@@ -3,14 +3,20 @@
 from __future__ import annotations
 
 from contextlib import AbstractContextManager
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
+from ..fault import Fault
 from ..node import Node
+from . import faults
 from .base import RuntimeHandle
+from .fault_table import Kind
 
 
 class ClusterBase(RuntimeHandle):
     """The base of ``Cluster``'s mixins. It declares, for type checkers, the members of ``Cluster`` that they use."""
+
+    def _inject(self, description: str, kind: Kind, settings: dict[tuple[Any, ...], Any]) -> Fault:
+        return Fault(self._runtime, faults.inject(self._runtime, description, kind, settings))
 
     if TYPE_CHECKING:
 

@@ -31,10 +31,8 @@ from ..record import DecodeFunction, Record, enable_decoding
 from ..schema import SchemaLike
 from . import misleading_results, options, serialization, summaries
 from .internal_client import CALL_SECONDS, WAIT_RESPONSE_SECONDS
-from .lasting_faults import LastingFaults
 from .record_waits import RecordWait, Selection
 from .scope import Scopes, open_scope
-from .scoped_faults import ScopedFaults
 from .serialization import Data, Headers
 
 if TYPE_CHECKING:
@@ -80,9 +78,8 @@ class Records:
         report, cover only records that were committed after the block began, also in topics that are created or
         recreated later. Nothing is deleted, so offsets keep rising, and clients stay connected.
 
-        At the end of the block, the faults that were injected through the view or its nodes end, including quotas and
-        certificates, and the nodes that it stopped run again. Other faults stay active. Changes to topics, groups,
-        users, ACLs, the set of nodes and the clock remain.
+        At the end of the block, every :class:`Fault` that the view or its nodes have returned ends. Other faults stay
+        active. Changes to topics, groups, users, ACLs, the set of nodes and the clock remain.
 
         Returns:
             A context manager that yields the view.
@@ -96,7 +93,7 @@ class Records:
                 scoped.leader("orders").kill()
                 assert scoped.records("orders") == []
         """
-        return open_scope(self, self._take_checkpoint, self._scopes, ScopedFaults(self, self._lasting_faults()))
+        return open_scope(self, self._take_checkpoint, self._scopes)
 
     def as_async(self) -> AsyncCluster:
         """Returns the same cluster or scope with coroutines as methods, which do not block an event loop.
@@ -495,10 +492,6 @@ class Records:
     def _take_checkpoint(self) -> Checkpoint:
         with self._open_client() as brokers:
             return brokers.retry(lambda: Checkpoint.take(brokers))
-
-    def _lasting_faults(self) -> LastingFaults:
-        """Returns the faults without a handle that this process knows of."""
-        return LastingFaults()
 
     def _advanced_ms(self) -> int:
         """Returns how far ``advance()`` has moved the broker clock, as far as this process knows."""

@@ -17,10 +17,9 @@ from .._kafka.connection import credential_registry, limited_nodes
 from .._schemas.registry import Registry
 from ..errors import ChronikError, ClusterStateError, InvalidValueError
 from . import auth, internal_client, lifetime, logs, settings
+from .fault_table import FaultTable
 from .kafka_version import SETTING as KAFKA_VERSION
-from .lasting_faults import LINKS, LastingFaults
 from .options import Options
-from .slow_parts import Disk, Link, Slowdown, SlowParts
 from .steps import StepLog
 
 if TYPE_CHECKING:
@@ -52,7 +51,7 @@ class Runtime:
         engine: The Rust cluster, or None while the cluster is not running.
         nodes: The racks and addresses of the nodes by ID. They remain after the cluster has stopped.
         internal_password: The password with which this process authenticates to the cluster.
-        had_faults: Whether :meth:`inject_fault` was called, as it also is for ``advance``, ``compact`` and similar
+        had_faults: Whether a fault was announced, as one also is for ``advance``, ``compact`` and similar
             calls, or an interception with ``drop_response`` was created. The pytest plugin does not reuse such a
             cluster: ``reset()`` restores neither the clock nor the links, and disconnected clients can return.
         first_fault: The first fault of the current timeline that the test has injected, other than to prepare data.
@@ -63,8 +62,7 @@ class Runtime:
         fault_checks: For each recent interception of the current timeline, a function that returns a warning if it
             never fired.
         steps: The marks and faults of the current timeline.
-        lasting_faults: The faults without a handle that are in effect.
-        slow_parts: The slow disks and limited links that are in effect.
+        faults: The faults that are in effect.
         interception_seeds: One line for the failure report per interception with a probability.
         fault_listeners: Called with the description of each fault, to add it to the histories that are being recorded.
         history_logs: The events of the most recent histories, which the timeline shows.
@@ -92,8 +90,7 @@ class Runtime:
         self._earlier_stats: dict[int, dict[str, int]] = {}
         self._earlier_logs: dict[int, tuple[int, str]] = {}
         self.steps = StepLog()
-        self.lasting_faults = LastingFaults()
-        self.slow_parts = SlowParts()
+        self.faults = FaultTable()
         self.interception_seeds: deque[str] = deque(maxlen=SEEDS_MAX)
         self.fault_listeners: set[Callable[[str], None]] = set()
         self.history_logs: deque[EventLog] = deque(maxlen=TIMELINE_HISTORIES_MAX)
@@ -139,9 +136,7 @@ class Runtime:
         self.nodes = {}
         self.refresh_nodes(engine)
         self._is_node_list_current = True
-        self.steps = StepLog()  # a restarted cluster inherits no link faults
-        self.lasting_faults = LastingFaults()
-        self.slow_parts = SlowParts()
+        self.steps, self.faults = StepLog(), FaultTable()
         return engine, ignored
 
     def stop(self) -> None:
@@ -267,47 +262,15 @@ class Runtime:
     # Faults and the timeline.
 
     @contextmanager
-    def inject_fault(
-        self, description: str, *nodes: int, lasts: bool = False, heals: bool = False, prepares: bool = False
-    ) -> Iterator[_chronik.Cluster]:
-        """Yields the engine to inject a fault, and records the fault in the timeline and in the active histories.
-
-        ``lasts`` marks a link fault that stays in effect after the block. ``heals`` marks a call that ends all link
-        faults. ``prepares`` marks a call with which a test may only be preparing its data.
-        """
+    def inject_fault(self, description: str, *nodes: int, prepares: bool = False) -> Iterator[_chronik.Cluster]:
+        """Yields the engine for a disruptive call, and records the call in the timeline and in the active histories."""
         engine = self.running_engine()
-        self._announce_fault(description, prepares=prepares)
-        with self.steps.fault(description, nodes, lasts=lasts, heals=heals):
+        self.announce_fault(description, prepares=prepares)
+        with self.steps.fault(description, nodes):
             yield engine
-        if heals:
-            self.lasting_faults.discard(lambda kind: kind == LINKS)
 
-    def inject_link_fault(
-        self, inject: Callable[[_chronik.Cluster], None], description: str, *nodes: int, lasts: bool = True
-    ) -> None:
-        """Like :meth:`inject_fault`. The fault is injected again when a scope has healed the links to end its own."""
-
-        def repeat() -> None:
-            with self.inject_fault(description, *nodes, lasts=lasts) as engine:
-                inject(engine)
-
-        repeat()
-        self.lasting_faults.add(LINKS, repeat)
-
-    def restore_links(self) -> None:
-        """Ends the link faults that have no handle."""
-        with self.inject_fault("recovery of all links", heals=True) as engine:
-            engine.recover()
-        self.slow_parts.limit_links_again(engine)
-
-    def slow_down(self, part: Disk | Link, setting: int | None, description: str) -> Slowdown:
-        """Injects a fault into a disk or a link, and records it like :meth:`inject_fault`, but with its duration."""
-        engine = self.running_engine()
-        slowdown = self.slow_parts.begin(engine, part, setting, lambda: self.steps.begin_span(description))
-        self._announce_fault(description)
-        return slowdown
-
-    def _announce_fault(self, description: str, *, prepares: bool = False) -> None:
+    def announce_fault(self, description: str, *, prepares: bool = False) -> None:
+        """Notifies the active histories. ``prepares`` marks a call with which a test may only be preparing its data."""
         self.had_faults = True
         if not prepares:
             self.first_fault = self.first_fault or description
@@ -315,7 +278,7 @@ class Runtime:
             listener(description)
 
     def begin_timeline(self) -> None:
-        """Starts a new timeline, keeping only the current node states, leaders and link faults."""
+        """Starts a new timeline, keeping only the current node states, leaders and faults."""
         self.running_engine().begin_timeline()
         self.steps = StepLog(self.steps)
         self.interception_seeds = deque(self.steps.seed_lines(), maxlen=SEEDS_MAX)

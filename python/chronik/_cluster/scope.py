@@ -7,31 +7,31 @@ is a proxy instead of a subclass, so that it also works for an external cluster,
 from __future__ import annotations
 
 import functools
-import inspect
 import os
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
-from typing import Any, Final
+from contextlib import ExitStack, contextmanager
+from types import MethodType
+from typing import Any
 
 from .._kafka.client.checkpoint import Checkpoint
-from .scoped_faults import ScopedFaults
+from ..application import Application
+from ..fault import Fault, ending_order
+from ..node import Node
+from .fault_table import FAULTS_MAX
 
 # pytest shows the arguments of frames that are not hidden, and these may contain passwords.
 __tracebackhide__ = True
 
-# The methods that run with the view as ``self``, so that they see its checkpoint.
-_SCOPED_METHODS: Final = ("records", "wait_for_records", "scope", "as_async")
-_RETURNING_NODES: Final = ("nodes", "node", "leader", "followers", "controller", "coordinator", "add_node")
-
 
 class _View:
-    """A view of a node, and the base of the view of a cluster."""
+    """A view of a node, and the base of the view of a cluster. It collects what its methods return for the scope."""
 
     _target: Any
-    _faults: ScopedFaults
+    _owned: list[Fault | Application]
 
-    def __init__(self, target: Any, faults: ScopedFaults, **own: object) -> None:
-        vars(self).update(_target=target, _faults=faults, **own)
+    def __init__(self, target: Any, owned: list[Fault | Application], **own: object) -> None:
+        # A nested scope refers to the cluster itself, not to the view of the outer scope.
+        vars(self).update(_target=vars(target).get("_target", target), _owned=owned, **own)
 
     @property  # type: ignore[misc]
     def __class__(self) -> type:
@@ -43,19 +43,25 @@ class _View:
         if name.startswith("__"):
             raise AttributeError(name)
         value = getattr(self._target, name)
-        if name.startswith("_") or not callable(value):
-            return self._with_node_views(name, value)
-
-        @functools.wraps(value)
-        def call(*arguments: Any, **keywords: Any) -> Any:
-            return self._with_node_views(name, self._faults.call(self._target, name, arguments, keywords))
-
-        return call
-
-    def _with_node_views(self, name: str, value: Any) -> Any:
-        if name not in _RETURNING_NODES:
+        if name.startswith("_"):
             return value
-        return [_View(node, self._faults) for node in value] if isinstance(value, list) else _View(value, self._faults)
+        if not callable(value):
+            return self._adopt(value)
+        # A public method runs with the view as `self`, so that it sees the scope's checkpoint.
+        is_own_method = isinstance(value, MethodType) and value.__self__ is self._target
+        method = MethodType(value.__func__, self) if is_own_method else value
+        return functools.wraps(value)(lambda *arguments, **keywords: self._adopt(method(*arguments, **keywords)))
+
+    def _adopt(self, value: Any) -> Any:
+        if isinstance(value, Node):
+            return _View(value, self._owned)
+        if isinstance(value, list) and value and isinstance(value[0], Node):
+            return [_View(node, self._owned) for node in value]
+        if isinstance(value, Fault | Application):
+            self._owned.append(value)
+            if len(self._owned) % FAULTS_MAX == 0:
+                self._owned[:] = [item for item in self._owned if not isinstance(item, Fault) or item.is_active]
+        return value
 
     def __setattr__(self, name: str, value: object) -> None:
         setattr(self._target, name, value)
@@ -79,11 +85,6 @@ class _View:
 class _ClusterView(_View):
     """A view of a cluster, with a ``_checkpoint`` of its own."""
 
-    def __getattr__(self, name: str) -> Any:
-        if name in _SCOPED_METHODS:
-            return inspect.getattr_static(self.__class__, name).__get__(self)
-        return super().__getattr__(name)
-
     def __repr__(self) -> str:
         return f"<scope of {super().__repr__()[1:]}"
 
@@ -103,22 +104,22 @@ class Scopes:
 
 
 @contextmanager
-def open_scope(
-    cluster: Any, take_checkpoint: Callable[[], Checkpoint], scopes: Scopes, faults: ScopedFaults
-) -> Iterator[Any]:
-    """Yields a view of the cluster that begins now, and ends its faults afterwards."""
+def open_scope(cluster: Any, take_checkpoint: Callable[[], Checkpoint], scopes: Scopes) -> Iterator[Any]:
+    """Yields a view of the cluster that begins now, and ends its faults and its applications afterwards."""
     pid, checkpoint = os.getpid(), take_checkpoint()
+    owned: list[Fault | Application] = []
     scopes.failed = None
     scopes.open.append(checkpoint)
-    error = None
-    try:
-        yield _ClusterView(cluster, faults, _checkpoint=checkpoint)
-    except BaseException as raised:
-        scopes.failed = scopes.failed or checkpoint
-        error = raised
-        raise
-    finally:
-        scopes.open.remove(checkpoint)
-        # A forked child that leaves the block must not control the cluster, which belongs to its parent.
-        if os.getpid() == pid:
-            faults.end(error)
+    with ExitStack() as endings:
+        try:
+            yield _ClusterView(cluster, owned, _checkpoint=checkpoint)
+        except BaseException:
+            scopes.failed = scopes.failed or checkpoint
+            raise
+        finally:
+            scopes.open.remove(checkpoint)
+            # A forked child that leaves the block must not control the cluster, which belongs to its parent.
+            if os.getpid() == pid and cluster.is_running:
+                # The stack runs in reverse, and continues after an error.
+                for item in sorted(owned, key=lambda item: -ending_order(item) if isinstance(item, Fault) else 0):
+                    endings.push(item)

@@ -10,8 +10,9 @@ from .._common.suggestions import did_you_mean
 from .._kafka.protocol.security import MECHANISMS, OAUTHBEARER
 from ..acl import Acl, validate_acls
 from ..errors import InvalidValueError
+from ..fault import Fault
 from . import auth, options
-from .lasting_faults import CERTIFICATE
+from .fault_table import Kind
 from .listeners import default_protocol
 from .mixin import ClusterBase
 from .option_types import ClientCertificate, ClientLibrary, SaslMechanism, ServerCertificate
@@ -230,11 +231,14 @@ class Security(ClusterBase):
         """
         self._runtime.running_engine().remove_acls(validate_acls("acls", acls))
 
-    def use_certificate(self, certificate: ServerCertificate) -> None:
+    def use_certificate(self, certificate: ServerCertificate) -> Fault:
         """Changes the TLS certificate that the nodes present to new connections.
 
         Args:
             certificate: ``"valid"``, ``"expired"``, ``"wrong-host"`` or ``"revoked"``.
+
+        Returns:
+            The fault.
 
         Raises:
             InvalidValueError: The cluster does not generate its own certificates. That requires ``security="SSL"`` or
@@ -243,6 +247,6 @@ class Security(ClusterBase):
         Example:
             cluster.use_certificate("expired")
         """
-        engine = self._runtime.running_engine()
-        engine.use_certificate(options.choice("certificate", certificate, get_args(ServerCertificate)))
-        self._runtime.lasting_faults.add(CERTIFICATE, lambda: engine.use_certificate(certificate))
+        options.choice("certificate", certificate, get_args(ServerCertificate))
+        setting = None if certificate == "valid" else certificate
+        return self._inject(f"{certificate} certificate", Kind.CERTIFICATE, {(): setting})

@@ -58,26 +58,12 @@ class StepLog:
     """The most recent marks and faults of the current timeline."""
 
     def __init__(self, previous: StepLog | None = None) -> None:
-        """Starts a timeline. Link faults and spans that are still active are carried over from ``previous``."""
+        """Starts a timeline. Spans that are still active are carried over from ``previous``."""
         self.began_ns = clock.monotonic_ns()
         self._began_at = clock.unix_time()
-        self._events: deque[dict[str, Any]] = deque(
-            previous.unhealed_link_faults() if previous else [], maxlen=STEPS_MAX
-        )
+        self._events: deque[dict[str, Any]] = deque(maxlen=STEPS_MAX)
         self._spans: deque[FaultSpan] = deque(previous.active_spans() if previous else [], maxlen=STEPS_MAX)
-        self._count = len(self._events) + len(self._spans)
-
-    def unhealed_link_faults(self) -> list[dict[str, Any]]:
-        """Returns the link faults since the links were last healed, as events at the start of a new timeline."""
-        lasting: list[dict[str, Any]] = []
-        for event in list(self._events):
-            if event.get("heals"):
-                lasting.clear()
-            # An event with two nodes but without `lasts` sets a delay or a loss to 0. It is kept because it ends an
-            # earlier fault on that link.
-            elif event.get("lasts") or len(event.get("nodes", ())) > 1:
-                lasting.append(event | {"at_us": 0})
-        return lasting
+        self._count = len(self._spans)
 
     def active_spans(self) -> list[FaultSpan]:
         """Returns the spans that have neither ended nor been used up."""
@@ -106,20 +92,14 @@ class StepLog:
         """Returns the seeds of the random faults on this timeline, oldest first."""
         return [span.seed_line for span in list(self._spans) if span.seed_line is not None]
 
-    def end_spans(self) -> None:
-        """Ends every fault that was recorded with :meth:`begin_span`."""
-        for span in list(self._spans):
-            span.end()
-
     @contextmanager
-    def fault(self, text: str, nodes: Sequence[int], *, lasts: bool, heals: bool) -> Iterator[None]:
+    def fault(self, text: str, nodes: Sequence[int]) -> Iterator[None]:
         """Records the fault that the ``with`` block injects, or only a mark if the block raises ``ChronikError``."""
-        event = self.add("fault", text, nodes=nodes, lasts=lasts, heals=heals)
+        event = self.add("fault", text, nodes=nodes)
         try:
             yield
         except ChronikError as error:
-            for name in ("nodes", "lasts", "heals"):
-                event.pop(name, None)
+            event.pop("nodes", None)
             event.update(kind="mark", text=f"{event['text']} failed: {type(error).__name__}")
             raise
 

@@ -11,6 +11,7 @@ from .._cluster.base import runtime_of
 from .._common.suggestions import did_you_mean
 from ..cluster import Cluster
 from ..errors import ChronikError, InvalidTypeError, InvalidValueError, NotFoundError
+from ..fault import Fault, has_effect
 from .handles import Handles
 from .routes import HANDLE, Route, routes_of
 from .values import ResultEncoder, to_arguments
@@ -25,7 +26,7 @@ class Calls:
     def __init__(self, cluster: Cluster) -> None:
         """The cluster must be running when a call arrives."""
         self._cluster = cluster
-        self._handles = Handles(lambda value: not getattr(value, "is_active", True))
+        self._handles = Handles(lambda value: isinstance(value, Fault) and not has_effect(value))
 
     def dispatch(self, path: list[str], given: dict[str, Any]) -> object:
         """Executes ``[handles/ID/][nodes/ID/]METHOD``."""

@@ -168,7 +168,7 @@ class _ConductedCluster:
         # The clients may remain affected, so the pytest plugin must not reuse the cluster.
         self._runtime.had_faults = True
         try:
-            with self._runtime.steps.fault(text, (), lasts=False, heals=False):
+            with self._runtime.steps.fault(text, ()):
                 self._change(action.change)
         except ChronikError:
             self._progress.retract(action.fired)

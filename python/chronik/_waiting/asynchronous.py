@@ -10,8 +10,10 @@ import asyncio
 import contextlib
 import functools
 import inspect
-from collections.abc import Awaitable, Callable, Coroutine
-from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
+from collections.abc import Awaitable, Callable, Coroutine, Generator
+from contextlib import AbstractAsyncContextManager
+from types import MethodType
+from typing import Any, Concatenate, Generic, ParamSpec, TypeVar, cast
 
 from .._common import clock
 from .._common.durations import Duration
@@ -23,6 +25,8 @@ from .threads import start_call
 P = ParamSpec("P")
 T = TypeVar("T")
 S = TypeVar("S")
+M = TypeVar("M", bound=AbstractAsyncContextManager[Any])
+_CODE_ATTRIBUTES = ("__annotations__", "__code__", "__defaults__", "__kwdefaults__")
 # Covariant, so that the wrapper of a class can also wrap the methods that the class inherits.
 S_co = TypeVar("S_co", covariant=True)
 
@@ -45,6 +49,60 @@ def as_coroutine(
         return result
 
     return run
+
+
+class Opening(Coroutine[Any, Any, M]):
+    """A coroutine whose result is an async context manager. ``async with`` takes it without an ``await``."""
+
+    def __init__(self, coroutine: Coroutine[Any, Any, M]) -> None:
+        """Wraps a coroutine that has not started."""
+        self._coroutine = coroutine
+
+    def __await__(self) -> Generator[Any, None, M]:
+        return self._coroutine.__await__()
+
+    def send(self, value: Any) -> Any:
+        """Lets an event loop run it as a task."""
+        return self._coroutine.send(value)
+
+    def throw(self, *error: Any) -> Any:
+        """Lets an event loop cancel its task."""
+        return self._coroutine.throw(*error)
+
+    def close(self) -> None:
+        """Discards the coroutine."""
+        self._coroutine.close()
+
+    def __getattr__(self, name: str) -> Any:
+        # trio and anyio inspect the frame of a task's coroutine.
+        return getattr(self._coroutine, name)
+
+    async def __aenter__(self) -> M:
+        self._manager = await self._coroutine
+        return cast("M", await self._manager.__aenter__())
+
+    async def __aexit__(self, *error: Any) -> None:
+        await self._manager.__aexit__(*error)
+
+
+class _OpeningMethod:
+    """A method that returns an ``Opening``. It has its function's code, so ``inspect`` reports it as async."""
+
+    def __init__(self, function: Any) -> None:
+        self._function = function
+        functools.update_wrapper(self, function, (*functools.WRAPPER_ASSIGNMENTS, *_CODE_ATTRIBUTES))
+
+    def __get__(self, instance: object, owner: type | None = None) -> object:
+        return self if instance is None else MethodType(self, instance)
+
+    def __call__(self, *args: Any, **kwargs: Any) -> Opening[Any]:
+        __tracebackhide__ = True  # pytest would show the arguments, which may contain passwords
+        return Opening(self._function(*args, **kwargs))
+
+
+def opening(method: Callable[P, Coroutine[Any, Any, M]]) -> Callable[P, Opening[M]]:
+    """Decorates an async method that returns a context manager, so that ``async with`` needs no ``await``."""
+    return _OpeningMethod(method)
 
 
 async def on_thread(function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:

@@ -94,7 +94,9 @@ fn invalid_calls_fail_with_descriptive_errors() {
             .contains("node 9 does not exist; the cluster has nodes 1, 2, 3")
     );
     assert!(error_message(cluster.restart(node)).contains("is already running"));
-    assert!(error_message(cluster.cut_link(node, node, false)).contains("pass two different nodes"));
+    assert!(
+        error_message(cluster.set_links_cut(vec![(node, node)], true)).contains("pass two different nodes")
+    );
     assert!(
         error_message(cluster.set_drop_ratio(node, cluster.leader("t", 0).unwrap(), 1.5))
             .contains("ratio is 1.5")

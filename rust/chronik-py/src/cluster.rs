@@ -476,6 +476,16 @@ impl Cluster {
         })
     }
 
+    /// Refills the quotas of clients, and closes their throttled connections.
+    fn end_throttling(
+        &self,
+        py: Python<'_>,
+        client_id: Option<String>,
+        user: Option<String>,
+    ) -> PyResult<()> {
+        self.call_on_worker(py, move |cluster| cluster.end_throttling(client_id.as_deref(), user.as_deref()))
+    }
+
     /// Shuts a node down in an orderly way.
     fn stop_node(&self, py: Python<'_>, node: i32) -> PyResult<()> {
         self.call_on_worker(py, move |cluster| cluster.stop_node(NodeId(node)))
@@ -524,14 +534,10 @@ impl Cluster {
         self.call_on_worker(py, move |cluster| cluster.transfer_leader(&topic, partition, NodeId(to)))
     }
 
-    /// Cuts the link between two nodes, or only the direction from `a` to `b` if `one_way` is set.
-    fn cut(&self, py: Python<'_>, a: i32, b: i32, one_way: bool) -> PyResult<()> {
-        self.call_on_worker(py, move |cluster| cluster.cut_link(NodeId(a), NodeId(b), one_way))
-    }
-
-    /// Cuts all links of a node.
-    fn isolate(&self, py: Python<'_>, node: i32) -> PyResult<()> {
-        self.call_on_worker(py, move |cluster| cluster.isolate(NodeId(node)))
+    /// Cuts or restores links, each given as its sender and its receiver.
+    fn set_links_cut(&self, py: Python<'_>, links: Vec<(i32, i32)>, is_cut: bool) -> PyResult<()> {
+        let ends = links.into_iter().map(|(from, to)| (NodeId(from), NodeId(to))).collect();
+        self.call_on_worker(py, move |cluster| cluster.set_links_cut(ends, is_cut))
     }
 
     /// Delays the messages between two nodes by `ms` milliseconds in each direction.

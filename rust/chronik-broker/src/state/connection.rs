@@ -112,6 +112,11 @@ impl Connection {
         self.mute.until_ms.fetch_max(until_ms, Ordering::Relaxed);
     }
 
+    /// Whether a quota delays this connection's requests at `now_ms`.
+    pub fn is_throttled(&self, now_ms: u64) -> bool {
+        now_ms < self.mute.until_ms.load(Ordering::Relaxed)
+    }
+
     /// Waits until the connection is no longer muted. Does not yield if it is not muted and no earlier
     /// request is waiting.
     pub(crate) async fn wait_until_unmuted(&self, runtime: &dyn Runtime) {

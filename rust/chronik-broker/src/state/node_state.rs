@@ -143,6 +143,11 @@ impl NodeState {
         settings
     }
 
+    /// Gives the clients with this user and client id a full quota again. `None` matches any.
+    pub fn refill_quotas(&self, user: Option<&str>, client_id: Option<&str>) {
+        self.quotas.refill(user, client_id);
+    }
+
     /// Reads or changes the view of the other nodes.
     pub fn with_cluster_view<R>(&self, access: impl FnOnce(&mut ClusterView) -> R) -> R {
         self.view.with(access)

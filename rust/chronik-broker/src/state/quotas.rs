@@ -85,6 +85,13 @@ impl ClientQuotas {
         let mut buckets = self.0.lock();
         buckets.charge(quota, count, runtime.wall_ms())
     }
+
+    /// Drops the buckets of a user and a client id, which makes them full. `None` matches any.
+    pub(crate) fn refill(&self, user: Option<&str>, client_id: Option<&str>) {
+        let matches =
+            |filter: Option<&str>, name: &Option<String>| filter.is_none() || filter == name.as_deref();
+        self.0.lock().0.retain(|key, _| !(matches(user, &key.1) && matches(client_id, &key.2)));
+    }
 }
 
 /// A quota that applies to a request.

@@ -161,29 +161,13 @@ impl Cluster {
         membership::readmit(&self.shards, node)
     }
 
-    /// Drops all messages from `a` to `b` and, unless `one_way` is set, from `b` to `a`. Messages that are
-    /// already in flight on a delayed link still arrive.
-    pub fn cut_link(&self, a: NodeId, b: NodeId, one_way: bool) -> Result<(), ClusterError> {
-        self.check_link_endpoints(a, b)?;
-        self.links.update(move |links| {
-            links.cut(a, b);
-            if !one_way {
-                links.cut(b, a);
-            }
-        })
-    }
-
-    /// Cuts the links between a node and all other nodes in both directions. Clients can still reach the
-    /// node.
-    pub fn isolate(&self, node: NodeId) -> Result<(), ClusterError> {
-        self.nodes.get(node)?;
-        let others: Vec<NodeId> = self.nodes.ids().into_iter().filter(|other| *other != node).collect();
-        self.links.update(move |links| {
-            for other in &others {
-                links.cut(node, *other);
-                links.cut(*other, node);
-            }
-        })
+    /// Cuts or restores links, each given as its sender and its receiver, at the same instant. Messages that are
+    /// already in flight on a delayed link still arrive, and clients can still reach the nodes.
+    pub fn set_links_cut(&self, ends: Vec<(NodeId, NodeId)>, is_cut: bool) -> Result<(), ClusterError> {
+        if is_cut {
+            ends.iter().try_for_each(|(from, to)| self.check_link_endpoints(*from, *to))?;
+        }
+        self.links.update(move |links| ends.iter().for_each(|(from, to)| links.set_cut(*from, *to, is_cut)))
     }
 
     /// Delays messages between `a` and `b` by `delay_ms` in each direction. A value of 0 removes the delay.

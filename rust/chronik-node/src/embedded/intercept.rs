@@ -91,12 +91,21 @@ impl Cluster {
 
     /// Closes the connections of one client, or of all clients, at every node. Returns their number once they are closed.
     pub fn disconnect(&self, client_id: Option<String>) -> Result<usize, ClusterError> {
+        self.close_connections(client_id, None)
+    }
+
+    /// With `throttled_at_ms`, closes only the connections that a quota delays at that time.
+    pub(super) fn close_connections(
+        &self,
+        client_id: Option<String>,
+        throttled_at_ms: Option<u64>,
+    ) -> Result<usize, ClusterError> {
         let counts = self.shards.call_all("closing the connections of clients", move |shard| {
             let client_id = client_id.clone();
             Box::pin(async move {
                 let mut count = 0;
                 for hosted in shard.hosted_nodes() {
-                    count += hosted.connections.close_matching(client_id.as_deref()).await;
+                    count += hosted.connections.close_matching(client_id.as_deref(), throttled_at_ms).await;
                 }
                 count
             })

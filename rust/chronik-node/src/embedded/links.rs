@@ -45,7 +45,7 @@ impl NodeLinks {
         &self,
         update: impl Fn(&mut Links) + Clone + Send + 'static,
     ) -> Result<(), ClusterError> {
-        self.shards.run_on_all(move |shard| update(&mut shard.links().borrow_mut()))?;
+        self.shards.run_on_all(move |shard| shard.update_links(&update))?;
         let check_faults = |shard: std::rc::Rc<crate::shard::Shard>| {
             let links = shard.links().borrow();
             launch::ready_future((links.has_faults(), links.severed().collect::<Vec<_>>()))

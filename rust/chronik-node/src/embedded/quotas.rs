@@ -49,4 +49,12 @@ impl Cluster {
             None => Ok(()),
         }
     }
+
+    /// Ends the effects of a quota that has been removed: forgets what its clients have used, and closes their
+    /// throttled connections. Unmuting those would not be enough, because clients also wait for the throttle time of
+    /// their last response, unless they reconnect (KIP-219).
+    pub fn end_throttling(&self, client_id: Option<&str>, user: Option<&str>) -> Result<(), ClusterError> {
+        self.nodes.live_states().iter().for_each(|state| state.refill_quotas(user, client_id));
+        self.close_connections(client_id.map(str::to_owned), Some(self.context.clock.now_ms())).map(drop)
+    }
 }

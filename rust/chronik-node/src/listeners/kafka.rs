@@ -209,7 +209,7 @@ impl Service for BrokerService<'_> {
     }
 
     fn execute(&self, frame: Bytes) -> RequestFuture {
-        self.registration.record_client_id(&frame);
+        self.registration.record_client(&self.connection, &frame);
         let (broker, connection) = (Rc::clone(&self.broker), Rc::clone(&self.connection));
         Box::pin(async move { broker.handle(&connection, frame).await })
     }

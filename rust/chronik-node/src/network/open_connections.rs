@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use chronik_broker::Interceptions;
+use chronik_broker::{Connection, Interceptions};
 use chronik_wire::codec::Reader;
 use chronik_wire::header::RequestHeader;
 use tokio::sync::Notify;
@@ -23,6 +23,8 @@ pub(crate) struct OpenConnections {
 struct ConnectionEntry {
     /// The client ID of the first request that had a valid header.
     client_id: OnceCell<Option<String>>,
+    /// Set at the first request.
+    connection: OnceCell<Rc<Connection>>,
     task: OnceCell<AbortHandle>,
 }
 
@@ -47,17 +49,24 @@ impl OpenConnections {
         entry.task.get_or_init(|| task);
     }
 
-    /// Closes the connections with the given client ID, or all connections for `None`. Returns their number
-    /// once their sockets are closed.
+    /// Closes the connections with the given client ID, or all connections for `None`. With `throttled_at_ms`, closes
+    /// only those that a quota delays at that time. Returns their number once their sockets are closed.
     ///
     /// Aborting a task drops its socket and its in-flight requests, even if the task is waiting for a TLS
     /// handshake, a long poll or the end of a freeze.
-    pub(crate) async fn close_matching(&self, client_id: Option<&str>) -> usize {
+    pub(crate) async fn close_matching(
+        &self,
+        client_id: Option<&str>,
+        throttled_at_ms: Option<u64>,
+    ) -> usize {
         let mut aborted = Vec::new();
         for (id, entry) in self.open.borrow().iter() {
             let is_match =
                 client_id.is_none() || entry.client_id.get().and_then(Option::as_deref) == client_id;
-            if let Some(task) = entry.task.get().filter(|_| is_match) {
+            let is_throttled = |now_ms| entry.connection.get().is_some_and(|open| open.is_throttled(now_ms));
+            if let Some(task) =
+                entry.task.get().filter(|_| is_match && throttled_at_ms.is_none_or(is_throttled))
+            {
                 task.abort();
                 aborted.push(*id);
             }
@@ -76,11 +85,12 @@ impl OpenConnections {
 }
 
 impl Registration {
-    /// Records the connection's client ID from a request header, unless it is already known.
-    pub(crate) fn record_client_id(&self, frame: &Bytes) {
+    /// Records the connection and its client ID from a request header, unless they are already known.
+    pub(crate) fn record_client(&self, connection: &Rc<Connection>, frame: &Bytes) {
         if self.entry.client_id.get().is_some() {
             return;
         }
+        self.entry.connection.get_or_init(|| Rc::clone(connection));
         let Ok(header) = RequestHeader::read(&mut Reader::new(frame.clone())) else { return };
         if let Some(client_id) = self.entry.client_id.get_or_init(|| header.client_id) {
             self.connections.interceptions.note_client_id(client_id);

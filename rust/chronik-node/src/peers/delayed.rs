@@ -47,6 +47,19 @@ impl DelayQueue {
         true
     }
 
+    /// Makes no message arrive later than `latest_ms` returns for its sender and receiver, so that a delay has no effect
+    /// after it has ended. The order on each link stays the same.
+    pub(crate) fn limit_arrivals(&mut self, latest_ms: impl Fn(NodeId, NodeId) -> u64) {
+        let mut in_flight: Vec<_> = std::mem::take(&mut self.by_arrival).into_iter().collect();
+        for ((arrival, _), delayed_message) in &mut in_flight {
+            *arrival = latest_ms(delayed_message.from, delayed_message.to).min(*arrival);
+        }
+        self.by_arrival = in_flight.into_iter().collect();
+        for ((from, to), link) in &mut self.links {
+            link.last_arrival = latest_ms(*from, *to).min(link.last_arrival);
+        }
+    }
+
     /// Whether the link has messages in flight. Later messages must then queue behind them, even if the delay
     /// has been removed.
     pub(crate) fn has_in_flight(&self, from: NodeId, to: NodeId) -> bool {

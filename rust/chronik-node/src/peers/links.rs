@@ -56,14 +56,19 @@ impl Links {
         }
     }
 
-    /// Drops all further messages from `from` to `to`.
-    pub(crate) fn cut(&mut self, from: NodeId, to: NodeId) {
-        self.update_fault(from, to, |fault| fault.cut = true);
+    /// Drops all further messages from `from` to `to`, or ends that.
+    pub(crate) fn set_cut(&mut self, from: NodeId, to: NodeId, is_cut: bool) {
+        self.update_fault(from, to, |fault| fault.cut = is_cut);
     }
 
     /// Whether the link from `from` to `to` is cut.
     pub(crate) fn is_cut(&self, from: NodeId, to: NodeId) -> bool {
         self.faults.get(&(from, to)).is_some_and(|fault| fault.cut)
+    }
+
+    /// Returns the delay of the link from `from` to `to`.
+    pub(crate) fn delay_ms(&self, from: NodeId, to: NodeId) -> u64 {
+        self.faults.get(&(from, to)).map_or(0, |fault| fault.delay_ms)
     }
 
     /// Returns the links that drop every message, as pairs of sender and receiver.
@@ -111,7 +116,7 @@ mod tests {
     #[test]
     fn cut_affects_one_direction_until_faults_are_cleared() {
         let mut links = Links::new(1);
-        links.cut(A, B);
+        links.set_cut(A, B, true);
         assert_eq!(links.decide_delivery(A, B), LinkDecision::Drop);
         assert!(links.is_cut(A, B) && !links.is_cut(B, A));
         assert_eq!(links.decide_delivery(B, A), LinkDecision::Pass);

@@ -118,6 +118,13 @@ impl Shard {
         &self.links
     }
 
+    /// Changes the link faults. A message in flight then takes at most the new delay of its link.
+    pub(crate) fn update_links(&self, update: impl FnOnce(&mut Links)) {
+        let (mut links, now_ms) = (self.links.borrow_mut(), self.config.clock.now_ms());
+        update(&mut links);
+        self.delayed.borrow_mut().limit_arrivals(|from, to| now_ms.saturating_add(links.delay_ms(from, to)));
+    }
+
     /// Returns the given node if it is running on this shard.
     pub(crate) fn hosted_node(&self, node: NodeId) -> Option<Rc<HostedNode>> {
         self.hosted_nodes.borrow().iter().find(|hosted| hosted.node == node).cloned()

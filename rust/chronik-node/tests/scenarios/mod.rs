@@ -151,7 +151,8 @@ pub fn killed_isolated_or_frozen_leader_is_replaced(setup: ScenarioSetup) {
     wait_until_readable_on_all_nodes(&cluster, 2);
 
     let second = cluster.leader("t", 0).unwrap();
-    cluster.isolate(second).unwrap();
+    let others = cluster.node_ids().into_iter().filter(|node| *node != second);
+    cluster.set_links_cut(others.flat_map(|node| [(second, node), (node, second)]).collect(), true).unwrap();
     // The isolated leader must respond to its clients with an error, not with an empty success.
     let mut isolated_client = Client::connect_to_node(&cluster, second);
     let isolated_fetch = isolated_client.fetch("t", 2, 300).unwrap();
@@ -372,7 +373,7 @@ pub fn cut_off_follower_never_reports_a_stale_high_watermark(setup: ScenarioSetu
     let cluster = setup.start_cluster();
     let leader = cluster.leader("t", 0).unwrap();
     let followers = cluster.followers("t", 0).unwrap();
-    cluster.cut_link(leader, followers[0], true).unwrap();
+    cluster.set_links_cut(vec![(leader, followers[0])], true).unwrap();
     let mut reader = Client::connect_to_node(&cluster, followers[0]);
     for _ in 0..5 {
         let offset = produce_acked(&cluster, "t", b"x");

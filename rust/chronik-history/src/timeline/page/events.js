@@ -164,15 +164,6 @@ export const logs = eventsOf("log").map((event) => {
   return itemAt(event, colour, `${event.level} ${event.text}`);
 });
 
-/**
- * Identifies a link's delay or loss setting. Such a fault ends when the same setting changes again.
- * @param {Kinds["fault"]} fault
- */
-const settingOf = ({ text, nodes = [] }) => /^(delay|loss) /.exec(text)?.[0].concat([...nodes].sort().join());
-
-export const faults = eventsOf("fault").map((event, index, all) => {
-  const setting = settingOf(event);
-  const endsIt = (/** @type {Kinds["fault"]} */ later) => later.heals || (setting && setting === settingOf(later));
-  const until = event.lasts ? (all.slice(index + 1).find(endsIt)?.at_us ?? end) : event.at_us;
-  return itemAt(event, event.heals ? "produce" : "fault", event.text, { to: event.end_us ?? until });
-});
+export const faults = eventsOf("fault").map((event) =>
+  itemAt(event, "fault", event.text, { to: event.end_us ?? event.at_us }),
+);

@@ -56,8 +56,8 @@ export interface Kinds {
   transaction: Timed & { transaction: string; state: string; producer_id: number; producer_epoch: number };
   /** A change to the Schema Registry. An empty subject stands for the default context. */
   schema: Timed & { subject: string; change: string; version?: number; id?: number };
-  /** A fault with `lasts` set ends at the next fault event with `heals` set. */
-  fault: Timed & { text: string; nodes?: number[]; lasts?: boolean; heals?: boolean };
+  /** A fault that lasts has `end_us`. */
+  fault: Timed & { text: string; nodes?: number[] };
   mark: Timed & { text: string };
   log: Timed & { level: string; text: string };
   failure: Timed & { text: string; details?: string };
