@@ -200,6 +200,8 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
     def start(self) -> Cluster:
         """Starts all nodes, and waits until the metadata of every node lists all of them.
 
+        The cluster runs until :meth:`stop` or the end of the process, even if nothing refers to it.
+
         Returns:
             The cluster itself. A ``with`` block on it stops the cluster at its end.
 
@@ -280,18 +282,6 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
         clone = object.__new__(type(self))
         vars(clone).update(vars(self), _runtime=copy.copy(self._runtime), _scopes=Scopes())
         return clone
-
-    def __del__(self) -> None:
-        # The runtime is missing if the constructor rejected its arguments.
-        engine = self._runtime.abandon() if hasattr(self, "_runtime") else None
-        if engine is None:
-            return
-        warnings.warn(
-            f"a chronik cluster at {engine.bootstrap_servers()} was garbage-collected without stop()",
-            ResourceWarning,
-            stacklevel=2,
-            source=self,
-        )
 
     # Addresses and nodes.
 
@@ -754,7 +744,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
 
     def _node_for(self, info: _chronik.NodeInfo) -> Node:
         """Returns the same object for a node until the cluster is started again."""
-        return self._nodes.get(info) or self._nodes.setdefault(info, Node(self._runtime, info, self.client_config))
+        return self._nodes.get(info) or self._nodes.setdefault(info, Node(self._runtime, info))
 
     def _replica_id(self, node: Node | int) -> int:
         """Returns the ID of the node that must serve a read. The child of a fork cannot check that it is running."""

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, NamedTuple, get_args
 
 from ._cluster import faults, options
@@ -50,10 +49,9 @@ class Node(RuntimeHandle):
             cluster.produce("orders", "acknowledged by the next leader")
     """
 
-    def __init__(self, runtime: Runtime, info: NodeInfo, cluster_config: Callable[..., dict[str, Any]]) -> None:
+    def __init__(self, runtime: Runtime, info: NodeInfo) -> None:
         """For internal use; get nodes from the cluster."""
         self._runtime = runtime
-        self._cluster_config = cluster_config
         self._id = info.id
         self._rack = info.rack
         self._host = info.host
@@ -138,7 +136,8 @@ class Node(RuntimeHandle):
         Example:
             consumer = KafkaConsumer("orders", **cluster.followers("orders")[0].client_config(client="kafka-python"))
         """
-        settings = self._cluster_config(
+        self._runtime.running_engine()
+        settings: dict[str, Any] = self._runtime.owner.client_config(
             user, client, mechanism=mechanism, certificate=certificate, token=token, check_revocation=check_revocation
         )
         name = "bootstrap.servers" if "bootstrap.servers" in settings else "bootstrap_servers"

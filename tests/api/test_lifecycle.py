@@ -114,15 +114,13 @@ def test_import_starts_no_python_threads_and_loads_no_heavy_modules():
     assert done.returncode == 0, done.stderr
 
 
-def test_a_node_keeps_its_cluster_running():
+def test_a_cluster_runs_without_a_reference_and_is_freed_as_soon_as_it_stops():
     # The pytest plugin would keep a cluster that has a timeline alive.
-    cluster = chronik.Cluster(1, timeline=False).start()
-    node, reference = cluster.node(1), weakref.ref(cluster)
-    assert node is cluster.controller()
-    del cluster
+    reference = weakref.ref(chronik.Cluster(1, timeline=False).start())
     gc.collect()
-    assert node.is_running
+    assert reference().nodes[0].client_config()
     reference().stop()
+    assert reference() is None
 
 
 def test_a_copy_of_a_cluster_that_has_not_started_is_independent():
@@ -372,40 +370,6 @@ def test_process_exits_promptly_and_silently_with_a_running_cluster(scenario: st
         """
     done = run_python(textwrap.dedent(setup) + textwrap.dedent(code))
     assert (done.returncode, done.stdout, done.stderr) == (exit_code, "still running\n", "")
-
-
-def test_garbage_collected_cluster_warns_and_frees_its_ports_without_blocking():
-    """Runs in a separate process, where no other cluster keeps the logging thread alive."""
-    done = run_python(
-        """
-        import gc, socket, sys, threading, warnings
-        import chronik.testing
-
-        def is_closed():
-            try:
-                socket.create_connection((host, port), timeout=1).close()
-            except OSError:
-                return True
-
-        cluster = chronik.Cluster(3).start()
-        host, port = cluster.nodes[0].host, cluster.nodes[0].port
-        with warnings.catch_warnings(record=True) as caught:
-            warnings.simplefilter("always")
-            native_calls = set()
-            sys.setprofile(lambda _frame, event, function: event == "c_call" and native_calls.add(function.__name__))
-            del cluster
-            gc.collect()
-            sys.setprofile(None)
-        # The finalizer hands the cluster to another thread and makes no call that waits.
-        assert "stop_in_background" in native_calls, native_calls
-        assert not native_calls & {"stop", "acquire", "join", "sleep"}, native_calls
-        assert [warning.category for warning in caught] == [ResourceWarning]
-        assert "without stop()" in str(caught[0].message)
-        chronik.testing.wait_for(is_closed)
-        chronik.testing.wait_for(lambda: threading.active_count() == 1)
-        """
-    )
-    assert (done.returncode, done.stderr) == (0, "")
 
 
 def test_an_error_inside_the_block_stops_the_cluster():

@@ -1,8 +1,7 @@
-"""Handles clusters that are still running at interpreter exit, at garbage collection or during a fork.
+"""Handles clusters that are still running at interpreter exit or during a fork.
 
 - At exit, clusters are left running and end with the process, as with ``kill -9``. Clients on daemon threads or in C
   libraries can therefore use them until the very end.
-- A running cluster that is garbage-collected emits a warning, and a thread of the extension module stops it.
 - The child of a fork closes the ports and files that it has inherited from the parent's clusters, because their
   threads exist only in the parent.
 """
@@ -17,7 +16,8 @@ from .._platform import system
 from ..errors import ForkError
 from . import logs
 
-is_exiting = False
+running: set[object] = set()
+"""The runtimes of the running clusters. Clients may use a cluster to which the program has no reference."""
 _installed = False
 
 
@@ -49,7 +49,5 @@ def _after_fork_in_child() -> None:
 
 
 def _at_exit() -> None:
-    global is_exiting
-    is_exiting = True
     _chronik.mark_interpreter_exiting()
     logs.shut_down()

@@ -21,8 +21,7 @@ from .._common import clock
 # The numeric levels of `logging`. That module is slow to import, so it is imported only when the first cluster starts.
 _DEBUG, _INFO, _WARNING, _ERROR = 10, 20, 30, 40
 _LEVELS = {"ERROR": _ERROR, "WARN": _WARNING, "INFO": _INFO, "DEBUG": _DEBUG, "TRACE": _DEBUG}
-# How soon the thread notices that the last cluster was garbage-collected without stop(). New lines wake the thread
-# immediately.
+# New lines wake the thread immediately.
 _POLL_MS = 1000
 _JOIN_SECONDS = 2.0
 _GREEN_POLL_SECONDS = 0.005
@@ -33,9 +32,6 @@ _lock = threading.RLock()
 # One token per running cluster. This is a set instead of a counter, so that a call that was interrupted by Ctrl-C can
 # safely be repeated.
 _owners: set[object] = set()
-# The tokens of clusters that were garbage-collected without stop(). A finalizer can run at any point, even while the
-# lock is held, so it only appends to this list.
-_abandoned: list[object] = []
 _thread: threading.Thread | None = None
 # If eventlet patches the process while a real thread runs, the locks of log handlers become green, and using one from
 # that thread can deadlock the application. The thread leaves its lines here, and they are emitted when a cluster stops.
@@ -50,7 +46,6 @@ def acquire(owner: object) -> None:
     import logging  # noqa: F401
 
     with _lock:
-        _unregister_abandoned()
         _owners.add(owner)
         if _thread is None:
             _chronik.subscribe_logs()
@@ -67,19 +62,10 @@ def release(owner: object) -> None:
     """
     with _lock:
         _owners.discard(owner)
-        _unregister_abandoned()
         if not _owners:
             _stop_thread()
         while _deferred:
             _emit(_deferred.popleft())
-
-
-def abandon(owner: object) -> None:
-    """Unregisters a cluster without locking or blocking, for use in finalizers.
-
-    If it was the last cluster, the thread exits by itself within ``_POLL_MS``.
-    """
-    _abandoned.append(owner)
 
 
 def shut_down() -> None:
@@ -100,18 +86,12 @@ def _stop_thread() -> None:
         _thread = None
 
 
-def _unregister_abandoned() -> None:
-    while _abandoned:
-        _owners.discard(_abandoned.pop())
-
-
 def forget_after_fork() -> None:
     """Resets the state in the child of a fork, where the forwarding thread and any holder of the lock do not exist."""
     global _thread, _lock
     _lock = threading.RLock()
     _thread = None
     _owners.clear()
-    _abandoned.clear()
     _deferred.clear()
 
 
@@ -123,27 +103,8 @@ def _forward_lines(green: ModuleType | None) -> None:
         else:
             for line in lines:
                 _emit(line)
-        if _abandoned and _unsubscribe_if_all_abandoned():
-            return
         if green:
             green.sleep(0 if lines else _GREEN_POLL_SECONDS)
-
-
-def _unsubscribe_if_all_abandoned() -> bool:
-    global _thread
-    # Do not block. The thread that holds the lock unregisters the abandoned clusters itself, and may be joining this
-    # thread.
-    if not _lock.acquire(blocking=False):
-        return False
-    try:
-        _unregister_abandoned()
-        if _owners:
-            return False
-        _chronik.unsubscribe_logs()
-        _thread = None
-        return True
-    finally:
-        _lock.release()
 
 
 def _emit(line: _chronik.LogRecord) -> None:

@@ -8,7 +8,7 @@ from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from .. import _chronik
 from .._common import clock
@@ -49,6 +49,7 @@ class Runtime:
         options: The validated options. :meth:`start` replaces them with the result of ``settings.translate``.
         lock: Held while the cluster starts or stops.
         engine: The Rust cluster, or None while the cluster is not running.
+        owner: The ``Cluster`` while it is running. A stopped cluster has no reference cycle, so it is freed promptly.
         nodes: The racks and addresses of the nodes by ID. They remain after the cluster has stopped.
         internal_password: The password with which this process authenticates to the cluster.
         had_faults: Whether a fault was announced, as one also is for ``advance``, ``compact`` and similar
@@ -77,6 +78,7 @@ class Runtime:
         # Reentrant, because a signal handler may stop the cluster that its thread is starting or stopping.
         self.lock = threading.RLock()
         self.engine: _chronik.Cluster | None = None
+        self.owner: Any = None
         self.nodes: dict[int, _chronik.NodeInfo] = {}
         self.internal_password = ""
         # A listener that a container's variables secure has only the users that those define.
@@ -96,7 +98,6 @@ class Runtime:
         self.history_logs: deque[EventLog] = deque(maxlen=TIMELINE_HISTORIES_MAX)
         self._schema_registry_url: str | None = None
         self.pid = os.getpid()
-        self._log_owner = object()
         self._stopped_engine: _chronik.Cluster | None = None
         self._is_node_list_current = True
         self._client_files: ClientFiles | None = None
@@ -117,17 +118,16 @@ class Runtime:
         # The lock is replaced because it may be held by a thread that does not exist in the child.
         self.pid, self.lock = os.getpid(), threading.RLock()
 
-    def start(self, snapshot: _chronik.Snapshot | None, owner: object) -> tuple[_chronik.Cluster, list[str]]:
+    def start(self, snapshot: _chronik.Snapshot | None, owner: Any) -> tuple[_chronik.Cluster, list[str]]:
         """Starts the engine, and returns it with warnings about ignored settings.
 
-        The caller holds :attr:`lock`, and calls :meth:`release_engine` after a failure. ``owner`` is the ``Cluster``,
-        whose finalizer stops the engine. It is kept alive while anything, such as a ``Node``, refers to the runtime.
+        The caller holds :attr:`lock`, and calls :meth:`release_engine` after a failure.
         """
         self.options, ignored = settings.translate(self.options, has_snapshot=snapshot is not None)
         lifetime.install_hooks()
-        logs.acquire(self._log_owner)
-        # Set here and not in the constructor, because it creates a reference cycle.
-        self._owner = owner
+        logs.acquire(self)
+        self.owner = owner
+        lifetime.running.add(self)
         self.engine = engine = _chronik.Cluster.start(**self._options_with_internal_user()._asdict(), snapshot=snapshot)
         self._schema_registry_url = engine.schema_registry_url()
         self.had_faults = False
@@ -170,17 +170,9 @@ class Runtime:
         if self._client_files is not None:
             self._client_files.remove()
             self._client_files = None
-        logs.release(self._log_owner)
-
-    def abandon(self) -> _chronik.Cluster | None:
-        """Stops the engine without blocking, as a finalizer must. Returns the engine if this call stopped it."""
-        engine = self.engine
-        if engine is None or not self.is_in_own_process or lifetime.is_exiting:
-            return None
-        self.engine = None
-        engine.stop_in_background()
-        logs.abandon(self._log_owner)
-        return engine
+        logs.release(self)
+        lifetime.running.discard(self)
+        self.owner = None
 
     # Access to the brokers.
 

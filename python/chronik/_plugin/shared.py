@@ -62,7 +62,7 @@ class _SharedRuntime(Runtime):
         self._remote = cast("_chronik.Cluster", engine)
 
     def start(self, snapshot: _chronik.Snapshot | None, owner: object) -> tuple[_chronik.Cluster, list[str]]:
-        self.engine = self._remote
+        self.engine, self.owner = self._remote, owner
         self._schema_registry_url = self._remote.schema_registry_url()
         self.refresh_nodes(self._remote)
         return self._remote, []
@@ -72,9 +72,6 @@ class _SharedRuntime(Runtime):
 
     def release_engine(self) -> None:
         self.engine = None
-
-    def abandon(self) -> None:
-        return None
 
     def connect(self, timeout: float) -> Brokers:
         return internal_client.connect_in_process(self.running_engine(), timeout, RemoteBrokers)
