@@ -37,3 +37,38 @@ def test_clock_agrees_with_time_perf_counter():
 def test_local_time_on_the_first_day_of_1970_is_converted():
     expected = round(datetime(1970, 1, 5, 15).timestamp() - 4 * 86_400) * 1000
     assert parse_timestamp("1970-01-01 15:00") == to_timestamp_ms(datetime(1970, 1, 1, 15)) == expected
+
+
+AT_A_BREAKPOINT = """
+import os, pdb, threading
+from chronik._common import clock
+from chronik.testing import wait_for
+
+at_prompt, done = threading.Event(), threading.Event()
+
+class User:
+    def readline(self):
+        # Stays at the prompt until the wait below has outlasted its timeout.
+        at_prompt.set()
+        done.wait()
+        return "continue"
+
+def application():
+    pdb.Pdb(stdin=User(), stdout=open(os.devnull, "w"), nosigint=True, readrc=False).set_trace()
+    return
+
+threading.Thread(target=application, daemon=True).start()
+at_prompt.wait()
+began = clock.monotonic()
+wait_for(lambda: clock.monotonic() - began > 0.6, timeout=0.3)
+done.set()
+try:
+    wait_for(lambda: False, timeout=0.01)
+except TimeoutError:
+    print("the clock runs again")
+"""
+
+
+def test_a_wait_pauses_while_another_thread_is_at_a_breakpoint():
+    output = subprocess.check_output([sys.executable, "-c", AT_A_BREAKPOINT], text=True, timeout=120)
+    assert output == "the clock runs again\n"

@@ -21,8 +21,8 @@ from .._common import clock
 # The numeric levels of `logging`. That module is slow to import, so it is imported only when the first cluster starts.
 _DEBUG, _INFO, _WARNING, _ERROR = 10, 20, 30, 40
 _LEVELS = {"ERROR": _ERROR, "WARN": _WARNING, "INFO": _INFO, "DEBUG": _DEBUG, "TRACE": _DEBUG}
-# New lines wake the thread immediately.
-_POLL_MS = 1000
+# How often the thread checks for a breakpoint. New lines wake it immediately.
+_POLL_MS = 500
 _JOIN_SECONDS = 2.0
 _GREEN_POLL_SECONDS = 0.005
 _DEFERRED_LINES_MAX = 4096
@@ -97,6 +97,8 @@ def forget_after_fork() -> None:
 
 def _forward_lines(green: ModuleType | None) -> None:
     while (lines := _chronik.next_log_lines(0 if green else _POLL_MS)) is not None:
+        # A breakpoint may be on the thread of a wait, which then cannot see it.
+        clock.watch_debugger()
         patched_by = clock.active_greenlet_library("thread")
         if green is None and patched_by is not None and patched_by.__name__ == "eventlet":
             _deferred.extend(lines)

@@ -9,7 +9,7 @@ from __future__ import annotations
 import importlib.machinery
 import importlib.util
 import sys
-from types import ModuleType
+from types import FrameType, ModuleType
 
 
 def _private_time_module() -> ModuleType:
@@ -43,12 +43,39 @@ class _Pauses:
 
 
 _pauses = _Pauses()
+# The seconds spent at breakpoints, and the time of the last sample. They are replaced together.
+_debugged = (0.0, monotonic())
+_SAMPLE_SECONDS = 0.05
+_SUSPENDED_SECONDS = 1.0
+# The functions in which debuggers wait for the user, and their modules. ipdb and pytest's debugger call that of pdb.
+_PROMPTS = {"interaction": ("pdb", "pdbpp", "pudb.debugger"), "do_wait_suspend": ("pydevd",)}
 
 
 def wait_time() -> float:
-    """Returns the clock for the timeouts of a test's waits. It is :func:`monotonic` without the pauses."""
+    """Returns the clock for the timeouts of a test's waits. It is :func:`monotonic` without pauses and breakpoints."""
     paused, since = _pauses.state
-    return (monotonic() if since is None else since) - paused
+    return (monotonic() if since is None else since) - paused - watch_debugger()
+
+
+def watch_debugger() -> float:
+    """Returns the total seconds spent at breakpoints. They are sampled, so something must call this regularly."""
+    global _debugged
+    now, (total, sampled_at) = monotonic(), _debugged
+    if now - sampled_at >= _SAMPLE_SECONDS:
+        # The debuggers of VS Code and PyCharm suspend all threads, so a breakpoint shows as a gap between samples.
+        was_suspended = "pydevd" in sys.modules and now - sampled_at > _SUSPENDED_SECONDS
+        if was_suspended or any(map(_is_at_prompt, sys._current_frames().values())):  # noqa: SLF001
+            total += now - sampled_at
+        _debugged = total, now
+    return total
+
+
+def _is_at_prompt(frame: FrameType | None) -> bool:
+    while frame is not None:
+        if frame.f_code.co_name in _PROMPTS and frame.f_globals.get("__name__") in _PROMPTS[frame.f_code.co_name]:
+            return True
+        frame = frame.f_back
+    return False
 
 
 def set_paused(cause: object, is_paused: bool) -> None:
