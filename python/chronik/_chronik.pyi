@@ -395,6 +395,9 @@ class Cluster:
     def known_leaders(self, topic: str) -> list[int] | None:
         """Returns the leader of each partition of a topic, or None unless all are known. Does not wait."""
 
+    def topics_spelt_like(self, name: str) -> list[str]:
+        """Returns the other topics whose names differ from `name` only in case and separators."""
+
     def broker_time_ms(self) -> int:
         """Returns the broker clock, in milliseconds since the Unix epoch."""
 

@@ -75,6 +75,8 @@ def test_a_missing_topic_warns_if_only_its_spelling_differs(chronik_cluster):
     chronik_cluster.create_topic("orders.dlq")
     with warns("'orders-DLQ' also exists"):
         chronik_cluster.records("orders.dlq")
+    chronik_cluster.create_topic("Orders")
+    assert chronik_cluster.records("orders") == []
 
 
 def test_the_warning_of_an_awaited_call_points_at_the_test(chronik_cluster):

@@ -6,7 +6,6 @@ Each check sends requests only in the rare case that it is about. A failure of t
 from __future__ import annotations
 
 import contextlib
-import re
 from typing import Final
 
 from .._common.false_passes import warn_of_false_pass
@@ -17,7 +16,7 @@ from .._kafka.client.progress import Progress
 from .._kafka.client.reader import TopicReader
 from .._kafka.protocol.messages import EARLIEST
 from ..errors import ChronikError
-from .summaries import format_count
+from .summaries import format_count, offset_ranges
 
 __tracebackhide__ = True
 
@@ -53,18 +52,14 @@ def warn_of_misspelt_topic(brokers: Brokers, topic: str, *, exists: bool) -> Non
     Other similar names, such as ``orders`` and ``orders.dlq``, are common in correct tests.
     """
     with contextlib.suppress(ChronikError):
-        for name in brokers.topic_names():
-            if name != topic and _letters_of(name) == _letters_of(topic):
-                cause = (
-                    f", but the topic {name!r} also exists; check which of the two names the application uses"
-                    if exists
-                    else f" because the topic does not exist, but {name!r} does; correct the name, or create the topic"
-                )
-                warn_of_false_pass(f"records({topic!r}) is empty{cause}")
-
-
-def _letters_of(name: str) -> str:
-    return re.sub(r"[._-]", "", name).lower()
+        for name in brokers.topics_spelt_like(topic):
+            if not exists:
+                cause = f" because the topic does not exist, but {name!r} does; correct the name, or create the topic"
+            elif any(offset_ranges(brokers, brokers.leaders([name])).get(name, {}).values()):
+                cause = f", but the topic {name!r} also exists and has records; check which name the application uses"
+            else:
+                continue
+            warn_of_false_pass(f"records({topic!r}) is empty{cause}")
 
 
 def warn_of_unread_records(brokers: Brokers, state: GroupState, progress: dict[TopicPartition, Progress]) -> None:

@@ -305,6 +305,11 @@ impl Cluster {
         Ok(leaders.map(|leaders| leaders.into_iter().map(|node| node.0).collect()))
     }
 
+    /// Returns the other topics whose names differ from `name` only in case and separators.
+    fn topics_spelt_like(&self, py: Python<'_>, name: &str) -> PyResult<Vec<String>> {
+        self.call_inline(py, |cluster| Ok(cluster.topics_spelt_like(name)))
+    }
+
     /// Returns the broker clock, in milliseconds since the Unix epoch.
     fn broker_time_ms(&self, py: Python<'_>) -> PyResult<i64> {
         self.call_inline(py, |cluster| Ok(cluster.broker_time_ms()))

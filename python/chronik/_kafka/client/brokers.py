@@ -200,6 +200,10 @@ class Brokers:
         """Returns the sorted names of all topics except the internal ones."""
         return sorted(topic["name"] for topic in self.retry(self.metadata)["topics"] if not topic["is_internal"])
 
+    def topics_spelt_like(self, topic: str) -> list[str]:
+        """Returns the other topics whose names differ only in case and separators, if that takes no request."""
+        return []
+
     def topic_config(self, topic: str) -> dict[str, str | None]:
         """Returns the effective settings of a topic. Makes a single attempt."""
         resource = {"resource_type": _TOPIC_RESOURCE, "resource_name": topic, "configuration_keys": None}

@@ -45,6 +45,10 @@ class InProcessBrokers(Brokers):
         """Takes the number from the nodes' state."""
         return len(self._engine.known_leaders(topic) or ())
 
+    def topics_spelt_like(self, topic: str) -> list[str]:
+        """Takes the names from the nodes' state."""
+        return self._engine.topics_spelt_like(topic)
+
     def address(self, node: int) -> str:
         """Returns the node ID as text, without consulting the metadata."""
         return super().address(node) if node < 0 else str(node)

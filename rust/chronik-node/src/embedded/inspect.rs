@@ -186,6 +186,17 @@ impl Cluster {
         image.map_or_else(Vec::new, |image| image.topics().map(|topic| topic.name.to_string()).collect())
     }
 
+    /// Returns the other topics whose names differ from `name` only in case and in the separators `.`, `_` and `-`.
+    pub fn topics_spelt_like(&self, name: &str) -> Vec<String> {
+        fn letters(name: &str) -> impl DoubleEndedIterator<Item = u8> {
+            name.bytes().filter(|byte| !b"._-".contains(byte)).map(|byte| byte.to_ascii_lowercase())
+        }
+        let Some(image) = self.nodes.latest_image() else { return Vec::new() };
+        // Compared from the end, because the generated names of a test suite share their beginning.
+        let is_alike = |other: &&str| letters(other).rev().eq(letters(name).rev()) && *other != name;
+        image.topics().map(|topic| &*topic.name).filter(is_alike).map(str::to_owned).collect()
+    }
+
     /// Returns a node's counters by name. A restart does not reset them.
     pub fn node_stats(&self, node: NodeId) -> Result<BTreeMap<String, u64>, ClusterError> {
         Ok(self.nodes.get(node)?.setup.counters.snapshot())
