@@ -461,6 +461,9 @@ class Cluster:
     def coordinator(self, group: str) -> int:
         """Returns the ID of the node that coordinates a group."""
 
+    def group_topics(self, group: str) -> list[str]:
+        """Returns the topics that a group subscribes to, or subscribed to when it last had members."""
+
     def rebalance(self, group: str) -> None:
         """Starts a rebalance of a consumer group."""
 

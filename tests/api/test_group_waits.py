@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import threading
 from collections.abc import Callable, Generator, Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from typing import Any
 
 import pytest
@@ -16,6 +16,7 @@ from kafka import KafkaConsumer, OffsetAndMetadata, TopicPartition
 
 import chronik
 from chronik import _chronik
+from chronik._plugin.external import ExternalCluster
 from chronik.testing import Connection
 from tests.support.tiers import slow
 
@@ -212,3 +213,52 @@ def test_error_names_the_invalid_argument(chronik_cluster: chronik.Cluster, opti
     for wait in (chronik_cluster.wait_for_group, chronik_cluster.wait_for_members):
         with pytest.raises(chronik.ChronikError, match=text):
             wait(**options)
+
+
+@contextmanager
+def behind_in_refunds(cluster: chronik.Cluster, protocol: str = "classic") -> Iterator[ConfluentConsumer]:
+    """Yields a consumer of two topics that has committed in one, and has not read the record of the other."""
+    settings = {"group.id": "billing", "group.protocol": protocol, "auto.offset.reset": "earliest"}
+    with closing(ConfluentConsumer(cluster.client_config() | settings | {"enable.auto.commit": False})) as consumer:
+        consumer.subscribe(["orders", "refunds"])
+        cluster.produce("orders", "read")
+        consumer.commit(consumer.poll(60), asynchronous=False)
+        cluster.produce("refunds", "never read")
+        yield consumer
+
+
+def assert_behind_in_refunds(cluster: Any) -> None:
+    assert cluster.lag("billing") == 1
+    with pytest.raises(TimeoutError, match="refunds/0 committed nothing"):
+        cluster.wait_for_group("billing", timeout=0)
+
+
+@pytest.mark.chronik(topics=["orders", "refunds"])
+@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+def test_a_group_keeps_its_topics_during_a_rebalance_and_without_members(chronik_cluster, protocol):
+    with behind_in_refunds(chronik_cluster, protocol):
+        chronik_cluster.rebalance("billing")
+        assert_behind_in_refunds(chronik_cluster)
+    assert_behind_in_refunds(chronik_cluster)
+    with chronik_cluster.coordinator("billing").kill():
+        assert chronik_cluster.lag("billing") == 1
+    chronik_cluster.delete_topic("refunds")
+    chronik_cluster.wait_for_group("billing")
+
+
+@pytest.mark.chronik(topics=["orders", "refunds"])
+def test_a_new_subscription_replaces_the_remembered_one(chronik_cluster):
+    with behind_in_refunds(chronik_cluster):
+        pass
+    with closing(ConfluentConsumer(chronik_cluster.client_config() | {"group.id": "billing"})) as consumer:
+        consumer.subscribe(["orders"])
+        chronik_cluster.wait_for(lambda: consumer.poll(0.01) or consumer.assignment(), 60)
+    assert chronik_cluster.lag("billing") == 0
+
+
+@pytest.mark.chronik(topics=["orders", "refunds"])
+def test_a_wait_on_an_external_cluster_does_not_end_during_a_rebalance(chronik_cluster):
+    with behind_in_refunds(chronik_cluster):
+        chronik_cluster.rebalance("billing")
+        with pytest.raises(TimeoutError, match="is rebalancing"):
+            ExternalCluster(chronik_cluster.bootstrap_servers).wait_for_group("billing", timeout=0)

@@ -12,7 +12,7 @@ from .._common.durations import Duration, duration
 from .._common.suggestions import did_you_mean
 from .._kafka.client.brokers import Brokers
 from .._kafka.client.coordinator import coordinator_of, read_group_at
-from .._kafka.client.progress import read_progress, topics_of
+from .._kafka.client.progress import read_progress, read_topics
 from .._kafka.connection.groups import describe_group
 from .._waiting.blocking import poll_intervals
 from .._waiting.event_loops import describe_blocked_loop
@@ -109,7 +109,7 @@ def create_commit_wait(connect: Connect, group: str, topic: str | None, timeout:
     def describe_lag(brokers: Brokers) -> list[str]:
         with coordinator_of(brokers, group) as coordinator:
             state = read_group_at(coordinator, group)
-        topics = topics_of(state) if topic is None else {topic}
+        topics = read_topics(brokers, state) if topic is None else {topic}
         if not topics:
             return ["it has no members and has committed nothing"]
         progress = read_progress(brokers, state, topics)

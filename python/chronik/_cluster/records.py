@@ -18,7 +18,7 @@ from .._kafka.client.checkpoint import Checkpoint
 from .._kafka.client.coordinator import GroupState, read_group
 from .._kafka.client.offsets import list_offsets
 from .._kafka.client.producer import NewRecord
-from .._kafka.client.progress import read_progress, topics_of
+from .._kafka.client.progress import read_progress, read_topics
 from .._kafka.client.writer import TopicWriter
 from .._kafka.exceptions import RetryTimeoutError
 from .._kafka.protocol.messages import LATEST, READ_COMMITTED, READ_UNCOMMITTED
@@ -456,7 +456,7 @@ class Records:
         Args:
             group: The group id.
             topic: The only topic to count. The default is every topic that the group has committed offsets for or
-                subscribes to.
+                subscribes to. A group without members keeps its last subscription.
 
         Returns:
             The sum over all partitions.
@@ -472,8 +472,7 @@ class Records:
         if topic is not None:
             options.text("topic", topic)
         with self._open_client() as brokers:
-            state = _read_existing_group(brokers, group) if topic else _read_group_with_topics(brokers, group)
-            topics = topics_of(state) if topic is None else {topic}
+            state, topics = brokers.retry(lambda: _read_group_with_topics(brokers, group, topic))
             progress = brokers.retry(lambda: read_progress(brokers, state, topics))
             if topic is not None and not progress:
                 raise brokers.unknown_topic_error(topic)
@@ -585,18 +584,15 @@ def _validate_partition(partition: int | None) -> int | None:
     return None if partition is None else options.integer("partition", partition, 0, _INT32_MAX)
 
 
-def _read_group_with_topics(brokers: Brokers, group: str) -> GroupState:
-    """Reads a group whose topics are known. Otherwise its lag would be a sum over no partitions."""
-    backoff = brokers.backoff()
-    # A classic group shows the subscriptions of its members only while it is stable.
-    while not topics_of(state := _read_existing_group(brokers, group)) and state.group.state != "Stable":
-        if not state.group.members:
-            raise InvalidValueError(
-                f"the topics of group {group!r} are unknown, because it has no members and has committed nothing; "
-                f"pass topic=, as in lag({group!r}, topic='orders')"
-            )
-        backoff.wait(ClusterTimeoutError(f"group {group!r} is rebalancing, so its topics are unknown; pass topic="))
-    return state
+def _read_group_with_topics(brokers: Brokers, group: str, topic: str | None) -> tuple[GroupState, set[str]]:
+    state = _read_existing_group(brokers, group)
+    topics = read_topics(brokers, state) if topic is None else {topic}
+    if not topics and not state.group.members:
+        raise InvalidValueError(
+            f"the topics of group {group!r} are unknown, because it has no members and has committed nothing; "
+            f"pass topic=, as in lag({group!r}, topic='orders')"
+        )
+    return state, topics
 
 
 def _read_existing_group(brokers: Brokers, group: str) -> GroupState:

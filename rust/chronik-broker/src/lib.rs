@@ -69,6 +69,7 @@ pub use state::producer_id_base::ProducerIdBase;
 pub use state::runtime::{LocalFuture, Runtime};
 pub use state::scrub_status::{ScrubStatus, SharedScrubStatus};
 pub use state::set_aside::SetAsideData;
+pub use state::subscriptions::Subscriptions;
 pub use state::timeline::{NodeStatus, RegistryOutcome, RegistryTrace, Timeline};
 pub use state::timings::{Histogram, RegistryTimings, RequestTimings};
 pub use state::topic_traffic::{TopicCounters, TopicTraffic};

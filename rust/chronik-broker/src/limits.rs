@@ -256,6 +256,8 @@ pub const INTERCEPTED_REQUESTS_MAX: usize = 1_000;
 pub const INTERCEPTED_TOPICS_MAX: usize = 64;
 /// Maximum client ids that a cluster remembers in order to detect a misspelt one; the oldest are dropped.
 pub const KNOWN_CLIENT_IDS_MAX: usize = 1_024;
+/// Maximum groups whose last subscription a test cluster remembers; the oldest are dropped.
+pub const REMEMBERED_SUBSCRIPTIONS_MAX: usize = 10_000;
 /// Maximum length of a remembered client id, in bytes.
 pub const KNOWN_CLIENT_ID_BYTES_MAX: usize = 1_024;
 

@@ -74,6 +74,7 @@ pub(crate) struct NodeSetup {
     pub(crate) producer_id_base: Arc<ProducerIdBase>,
     /// See [`BrokerConfig::ages_from_ms`].
     pub(crate) ages_from_ms: Option<i64>,
+    pub(crate) subscriptions: Option<Arc<chronik_broker::Subscriptions>>,
     pub(crate) timeline: Option<Arc<Timeline>>,
 }
 
@@ -138,6 +139,7 @@ impl NodeSetup {
             interceptions: Arc::clone(&self.interceptions),
             producer_id_base: Arc::clone(&self.producer_id_base),
             ages_from_ms: self.ages_from_ms,
+            subscriptions: self.subscriptions.clone(),
             timeline: self.timeline.clone(),
         };
         let first_shard = Arc::clone(&shards[0]);
@@ -348,6 +350,7 @@ mod tests {
             interceptions: Arc::default(),
             timeline: None,
             ages_from_ms: None,
+            subscriptions: None,
             producer_id_base: Arc::default(),
         };
         let keys = [

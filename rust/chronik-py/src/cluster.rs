@@ -443,6 +443,11 @@ impl Cluster {
         self.call_on_worker(py, move |cluster| cluster.coordinator(&group)).map(|node| node.0)
     }
 
+    /// Returns the topics that a group subscribes to, or subscribed to when it last had members.
+    fn group_topics(&self, py: Python<'_>, group: String) -> PyResult<Vec<String>> {
+        self.call_on_worker(py, move |cluster| cluster.group_topics(&group))
+    }
+
     /// Starts a rebalance of a consumer group.
     fn rebalance(&self, py: Python<'_>, group: String) -> PyResult<()> {
         self.call_on_worker(py, move |cluster| cluster.rebalance(&group))

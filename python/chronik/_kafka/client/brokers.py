@@ -12,6 +12,7 @@ from ..._common import clock
 from ..._common.suggestions import did_you_mean
 from ...errors import AddressError, ChronikError, ClusterTimeoutError, KafkaError, NotFoundError
 from .. import limits
+from ..connection.groups import Group
 from ..connection.in_process import InProcessConnection
 from ..connection.negotiated import NegotiatedConnection
 from ..connection.settings import Settings
@@ -203,6 +204,15 @@ class Brokers:
     def topics_spelt_like(self, topic: str) -> list[str]:
         """Returns the other topics whose names differ only in case and separators, if that takes no request."""
         return []
+
+    def hidden_subscription(self, group: Group) -> set[str]:
+        """Returns the topics that the description of a group omits because the group is not stable.
+
+        Raises a retriable error if they cannot be known before the end of a rebalance.
+        """
+        if group.members and group.type == "classic":
+            raise ClusterTimeoutError(f"group {group.name!r} is rebalancing, so its topics are unknown; pass topic=")
+        return set()
 
     def topic_config(self, topic: str) -> dict[str, str | None]:
         """Returns the effective settings of a topic. Makes a single attempt."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from ... import _chronik
+from ..connection.groups import Group
 from ..connection.in_process import InProcessConnection, first_response
 from ..connection.settings import Settings
 from ..protocol.messages import FieldDict
@@ -48,6 +49,10 @@ class InProcessBrokers(Brokers):
     def topics_spelt_like(self, topic: str) -> list[str]:
         """Takes the names from the nodes' state."""
         return self._engine.topics_spelt_like(topic)
+
+    def hidden_subscription(self, group: Group) -> set[str]:
+        """Returns the topics of the group's members, or else those that it had when it last had members."""
+        return set(self._engine.group_topics(group.name))
 
     def address(self, node: int) -> str:
         """Returns the node ID as text, without consulting the metadata."""

@@ -27,6 +27,12 @@ def topics_of(state: GroupState) -> set[str]:
     return {topic for topic, _ in state.offsets} | state.group.topics
 
 
+def read_topics(brokers: Brokers, state: GroupState) -> set[str]:
+    """Like ``topics_of``, with the subscription of a group that is rebalancing or has lost its members."""
+    is_hidden = state.group.state != "Stable" and (state.group.members or state.offsets)
+    return topics_of(state) | (brokers.hidden_subscription(state.group) if is_hidden else set())
+
+
 def read_progress(brokers: Brokers, state: GroupState, topics: Iterable[str]) -> dict[TopicPartition, Progress]:
     """Returns the group's committed offset, the end offset and the lag of each partition of the topics, sorted.
 

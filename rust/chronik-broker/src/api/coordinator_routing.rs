@@ -27,6 +27,7 @@ use crate::state::connection::CloseReason;
 use crate::state::coordinators::VerifiedTransaction;
 use crate::state::counters::increment;
 use crate::state::internal_rpc::message::ForwardedClient;
+use crate::state::subscriptions::Subscriptions;
 
 const UNEXPECTED_REPLY: CloseReason = CloseReason::CannotRespond("unexpected response type from coordinator");
 
@@ -69,7 +70,35 @@ impl Context {
     /// Calls the coordinator of `group`. Returns an error reply if the coordinator is not active on this node
     /// or drops the request.
     pub(crate) async fn call_group_coordinator(&self, group: &str, call: GroupCall) -> GroupReply {
-        self.call_coordinator::<Groups>(group, GroupRequest { call, caller: self.group_caller() }).await
+        let reply = self.call_group_coordinator_verified(group, call, None).await;
+        if let Some(subscriptions) = &self.broker.node.config.subscriptions {
+            // Boxed, so that what only test clusters need does not enlarge the future of every group request.
+            Box::pin(self.update_subscription(subscriptions, group, &reply)).await;
+        }
+        reply
+    }
+
+    /// Remembers the topics of a group before a member receives an assignment, and forgets those of a deleted group.
+    async fn update_subscription(&self, subscriptions: &Subscriptions, group: &str, reply: &GroupReply) {
+        let has_assignment = match reply {
+            // Only the group leader's response lists the members, so this is true once per generation.
+            GroupReply::Join(response) => !response.members.is_empty(),
+            GroupReply::ConsumerHeartbeat(response) => response.assignment.is_some(),
+            GroupReply::ShareHeartbeat { response, .. } => response.assignment.is_some(),
+            GroupReply::StreamsHeartbeat { response, .. } => response.active_tasks.is_some(),
+            GroupReply::DeleteGroup(ErrorCode::NONE) => return subscriptions.forget(group),
+            _ => false,
+        };
+        if !has_assignment {
+            return;
+        }
+        let call = GroupCall::Subscription { group_id: group.to_owned() };
+        let reply = self.call_group_coordinator_verified(group, call, None).await;
+        if let GroupReply::Subscription(Ok(topics)) = reply
+            && !topics.is_empty()
+        {
+            subscriptions.remember(group, topics);
+        }
     }
 
     /// Calls the coordinator of `group` with a request that is part of a transaction.

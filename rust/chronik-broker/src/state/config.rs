@@ -11,6 +11,7 @@ use chronik_wire::types::NodeId;
 
 use crate::state::interception::registry::Interceptions;
 use crate::state::producer_id_base::ProducerIdBase;
+use crate::state::subscriptions::Subscriptions;
 use crate::state::timeline::Timeline;
 
 /// The static configuration of a node.
@@ -73,6 +74,8 @@ pub struct BrokerConfig {
     /// The broker clock time at which the cluster was opened from a snapshot file, if it was. For retention
     /// and expiry, no data is treated as older than this.
     pub ages_from_ms: Option<i64>,
+    /// The last subscription of each group, if this is a test cluster. Shared by all nodes of the cluster.
+    pub subscriptions: Option<Arc<Subscriptions>>,
     /// The timeline that records events, if the cluster has one. Shared by all nodes of the cluster.
     pub timeline: Option<Arc<Timeline>>,
 }

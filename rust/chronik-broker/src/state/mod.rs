@@ -27,6 +27,7 @@ pub(crate) mod schemas;
 pub(crate) mod scrub_status;
 pub(crate) mod set_aside;
 pub(crate) mod share_groups;
+pub(crate) mod subscriptions;
 pub(crate) mod timeline;
 pub(crate) mod timings;
 pub(crate) mod topic_traffic;

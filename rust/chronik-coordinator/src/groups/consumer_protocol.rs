@@ -2,6 +2,7 @@
 //! exchange as opaque bytes in JoinGroup and SyncGroup.
 
 use bytes::Bytes;
+use chronik_wire::codec::{Message, Reader};
 use chronik_wire::messages::consumer_protocol::{
     ConsumerProtocolAssignment, ConsumerProtocolSubscription, read_versioned, write_versioned,
 };
@@ -14,6 +15,14 @@ const LATEST_VERSION: i16 = 3;
 /// Decodes a subscription; `None` if the bytes are invalid.
 pub(crate) fn decode_subscription(bytes: &Bytes) -> Option<ConsumerProtocolSubscription> {
     read_versioned(bytes.clone()).ok()
+}
+
+/// Decodes only the topics of a subscription, with which every version begins. Some clients, such as Faust, announce
+/// a later version than they write.
+pub(crate) fn decode_topics(bytes: &Bytes) -> Option<Vec<String>> {
+    let mut reader = Reader::new(bytes.clone());
+    reader.read_i16().ok()?;
+    Some(ConsumerProtocolSubscription::decode(&mut reader, 0).ok()?.topics)
 }
 
 /// Returns the version of an encoded subscription, clamped to the supported range.

@@ -1,11 +1,12 @@
-//! Commands with which tests control the members of a group: forced rebalances and evictions.
+//! Commands with which tests control and inspect the members of a group: forced rebalances, evictions, and the
+//! subscribed topics.
 //!
 //! Tests: tests/api/test_group_control.py.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::classic::ClassicState;
+use super::classic::{ClassicGroup, ClassicState};
 use super::classic_groups::ClassicGroups;
 use super::consumer;
 use super::context::Context;
@@ -32,6 +33,19 @@ pub(super) fn rebalance(
         });
     }
     Ok(())
+}
+
+/// Returns the topics that the members of a group of any type subscribe to, sorted.
+pub(super) fn subscribed_topics(state: &GroupsState, classics: &ClassicGroups, name: &str) -> Vec<String> {
+    let topics = match state.group(name).map(|group| &group.membership) {
+        Some(Membership::Consumer(group)) => group.subscribed_topics(),
+        Some(Membership::Share(group)) => group.subscribed_topics(),
+        Some(Membership::Streams(group)) => group.subscribed_topics(),
+        Some(Membership::None | Membership::Classic(_)) | None => {
+            return classics.get(name).into_iter().flat_map(ClassicGroup::offered_topics).collect();
+        }
+    };
+    topics.into_iter().map(str::to_owned).collect()
 }
 
 /// Returns the ids of the members that have `client_id`, or of all members if it is `None`. Fails if there

@@ -252,6 +252,9 @@ fn dispatch(
         GroupCall::Describe { group_id } => {
             GroupReply::Describe(admin::describe_group(ctx.state, classics, group_id, caller.version))
         }
+        GroupCall::Subscription { group_id } => {
+            GroupReply::Subscription(Ok(control::subscribed_topics(ctx.state, classics, &group_id)))
+        }
         GroupCall::List { states_filter, types_filter } => {
             GroupReply::List(admin::list_groups(ctx.state, classics, &states_filter, &types_filter))
         }

@@ -88,6 +88,11 @@ pub enum GroupCall {
         /// The group to describe.
         group_id: String,
     },
+    /// List the topics that the members of a group of any type subscribe to, also during a rebalance.
+    Subscription {
+        /// The group whose topics to list.
+        group_id: String,
+    },
     /// List the groups of this partition.
     List {
         /// The states to list, compared case-insensitively; empty for all.
@@ -251,6 +256,8 @@ pub enum GroupReply {
     DeleteGroup(ErrorCode),
     /// Reply to [`GroupCall::Describe`].
     Describe(DescribedGroup),
+    /// Reply to [`GroupCall::Subscription`].
+    Subscription(Result<Vec<String>, ErrorCode>),
     /// Reply to [`GroupCall::List`].
     List(Vec<ListedGroup>),
     /// Reply to [`GroupCall::ConsumerHeartbeat`].
@@ -307,6 +314,7 @@ impl GroupCall {
             GroupCall::ShareInitDone(report) => Some(&report.group_id),
             GroupCall::DeleteGroup { group_id }
             | GroupCall::Describe { group_id }
+            | GroupCall::Subscription { group_id }
             | GroupCall::ConsumerDescribe { group_id }
             | GroupCall::ShareDescribe { group_id }
             | GroupCall::StreamsDescribe { group_id }
@@ -365,6 +373,7 @@ impl GroupCall {
                 group_id: group_id.clone(),
                 ..Default::default()
             }),
+            GroupCall::Subscription { .. } => GroupReply::Subscription(Err(error)),
             GroupCall::List { .. } => GroupReply::List(Vec::new()),
             GroupCall::Control(_) => GroupReply::Control(Err(GroupControlError::Rejected(error))),
             GroupCall::ConsumerHeartbeat(_) => {

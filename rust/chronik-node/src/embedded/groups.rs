@@ -1,4 +1,4 @@
-//! Finding the coordinator of a group, forcing a rebalance, and evicting members.
+//! Finding the coordinator and the topics of a group, forcing a rebalance, and evicting members.
 //!
 //! Tests: tests/api/test_group_control.py.
 
@@ -27,6 +27,23 @@ impl Cluster {
         } else {
             Err(self.group_not_found_error(group))
         }
+    }
+
+    /// Returns the topics that the members of a group subscribe to, in any state of the group. For a group without
+    /// members, these are the topics of its last subscription that still exist.
+    ///
+    /// # Errors
+    /// The group's partition of `__consumer_offsets` does not exist or has no quorum.
+    pub fn group_topics(&self, group: &str) -> Result<Vec<String>, ClusterError> {
+        let key = self.partition_of_group(group)?;
+        let (_, mut topics) =
+            self.call_coordinator(key, group, |coordinator| coordinator.subscribed_topics(group.to_owned()))?;
+        if topics.is_empty() {
+            let image = self.nodes.latest_image().ok_or(ClusterError::NoLiveNode)?;
+            topics = self.context.subscriptions.topics_of(group);
+            topics.retain(|topic| image.topic(topic).is_some());
+        }
+        Ok(topics)
     }
 
     /// Starts a rebalance of a consumer group. The members learn of it at their next heartbeat.

@@ -134,6 +134,7 @@ impl Cluster {
             security: Arc::clone(&access.security),
             interceptions: Arc::default(),
             producer_id_base: Arc::default(),
+            subscriptions: Arc::default(),
             timeline: options.timeline.then(Arc::default),
         };
         let (records, ports) = node_record::prepare_nodes(&options, &context)?;
@@ -302,6 +303,7 @@ impl Cluster {
         snapshot.check_same_nodes(&self.nodes.ids())?;
         self.runner.kill_all()?;
         self.context.producer_id_base.skip_used_ids();
+        self.context.subscriptions.clear();
         let mut running = Vec::new();
         for record in self.nodes.all() {
             if snapshot.restore_node_disk(&record)? {

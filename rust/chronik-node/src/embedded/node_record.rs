@@ -95,6 +95,7 @@ pub(crate) struct ClusterContext {
     /// The broker time at which the cluster was started from a snapshot, if it was. For retention and expiry,
     /// the age of older data is measured from this time.
     pub(crate) ages_from_ms: Option<i64>,
+    pub(crate) subscriptions: Arc<chronik_broker::Subscriptions>,
     pub(crate) timeline: Option<Arc<Timeline>>,
 }
 
@@ -267,6 +268,7 @@ pub(crate) fn prepare_node(
         interceptions: Arc::clone(&context.interceptions),
         producer_id_base: Arc::clone(&context.producer_id_base),
         ages_from_ms: context.ages_from_ms,
+        subscriptions: Some(Arc::clone(&context.subscriptions)),
         timeline: context.timeline.clone(),
         seed: seed.wrapping_add(index as u64),
         disk: disk.handle(),

@@ -308,6 +308,7 @@ impl Node {
                 broker_config: broker_config(plan),
                 fetch_from_followers: true,
                 ages_from_ms: None,
+                subscriptions: None,
                 gate_cap_ms,
                 peer_timeout_ms: timers.peer_timeout_ms,
                 disk_stall_timeout_ms: chronik_replica::limits::DISK_STALL_TIMEOUT_MS,

@@ -72,6 +72,13 @@ impl LocalCoordinator {
         Some(groups.into_iter().map(|group| group.group_id).collect())
     }
 
+    /// Returns the topics that the members of a group subscribe to.
+    pub async fn subscribed_topics(self, group_id: String) -> Option<Vec<String>> {
+        let reply = self.call_group_coordinator(GroupCall::Subscription { group_id }).await?;
+        let GroupReply::Subscription(topics) = reply else { return None };
+        Some(topics.unwrap_or_default())
+    }
+
     /// Executes a control command on a group coordinator.
     pub async fn execute_group_control(self, command: GroupControl) -> Option<Result<(), GroupControlError>> {
         let GroupReply::Control(result) = self.call_group_coordinator(GroupCall::Control(command)).await?

@@ -226,6 +226,13 @@ impl ClassicGroup {
         Some(topics)
     }
 
+    /// Returns the topics in the preferred protocol of each consumer, which are known before a protocol is selected.
+    pub(crate) fn offered_topics(&self) -> BTreeSet<String> {
+        let consumers = self.members.all().values().filter(|_| self.has_consumer_protocol_type());
+        let preferred = consumers.filter_map(|member| member.protocols.first());
+        preferred.filter_map(|(_, metadata)| consumer_protocol::decode_topics(metadata)).flatten().collect()
+    }
+
     /// Whether a member subscribes to `topic`. Consumers whose subscriptions are unknown are assumed to
     /// subscribe to every topic.
     pub(crate) fn is_subscribed_to(&self, topic: &str) -> bool {
