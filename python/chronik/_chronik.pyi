@@ -398,6 +398,9 @@ class Cluster:
     def topics_spelt_like(self, name: str) -> list[str]:
         """Returns the other topics whose names differ from `name` only in case and separators."""
 
+    def topics_changed_since(self, position: int) -> tuple[int, list[str] | None]:
+        """Returns a new position, and the topics that have changed since `position`, or None if any may have."""
+
     def broker_time_ms(self) -> int:
         """Returns the broker clock, in milliseconds since the Unix epoch."""
 

@@ -229,7 +229,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
 
     def _start(self) -> None:
         self._nodes: dict[_chronik.NodeInfo, Node] = {}
-        self._writers, self._is_entered = {}, False
+        self._writers, self._is_entered, self._scopes.latest = {}, False, Checkpoint()
         engine, ignored = self._runtime.start(self._initial_snapshot, owner=self)
         initial_topics.create(self._initial_topics, self.create_topic)
         ignored += initial_schemas.seed(self._initial_schemas, self._registry())
@@ -726,7 +726,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
         # If the ends are unknown, it stays empty. The scopes then show too many records instead of hiding new ones.
         current = Checkpoint()
         with contextlib.suppress(ChronikError), contextlib.closing(self._connect(WAIT_RESPONSE_SECONDS)) as brokers:
-            current = brokers.retry(lambda: Checkpoint.take(brokers))
+            current = brokers.retry(lambda: current.advance(brokers))
         for checkpoint in self._scopes.open:
             checkpoint.rewind(current)
 

@@ -9,6 +9,7 @@ from confluent_kafka import Producer
 
 import chronik
 from chronik._cluster.base import runtime_of
+from chronik._kafka.client import checkpoint
 from chronik._plugin.external import ExternalCluster
 from chronik.testing import Connection, fetch_at
 from tests.support.applications import SECONDS, open_transaction
@@ -72,6 +73,52 @@ def test_a_transaction_belongs_to_the_scope_in_which_it_commits(cluster):
     with cluster.scope() as scoped:
         slow.commit_transaction(SECONDS)
         assert texts(scoped.wait_for_records("orders", timeout=SECONDS)) == ["committed later"]
+
+
+def test_a_scope_reads_the_ends_only_of_topics_that_have_changed(chronik_cluster, monkeypatch):
+    for topic in ("orders", "bills"):
+        chronik_cluster.produce(topic, "earlier")
+    requested, read_ends = [], checkpoint._read_ends
+    monkeypatch.setattr(checkpoint, "_read_ends", lambda *args: requested.append(args[1]) or read_ends(*args))
+
+    def skips_bills() -> bool:
+        chronik_cluster.produce("orders", "between two scopes")
+        with chronik_cluster.scope() as scoped:
+            assert scoped.records("orders") == scoped.records("bills") == []
+        return requested[-1] is not None and "bills" not in requested[-1]
+
+    # The followers of a topic still change for a moment after its last write.
+    chronik_cluster.wait_for(skips_bills, SECONDS)
+
+
+@pytest.mark.parametrize("change", ["acks=1", "transaction", "recreation", "restart", "restore", "start"])
+def test_a_scope_hides_what_was_written_since_the_previous_scope(change):
+    with chronik.Cluster(3) as cluster:
+        cluster.produce("orders", "first")
+        snapshot, leader = cluster.snapshot(), cluster.leader("orders")
+        cluster.produce_many("orders", ["second", "third"])
+        pending = (
+            open_transaction(cluster.bootstrap_servers, "slow", "orders", "x") if change == "transaction" else None
+        )
+        with cluster.scope():
+            pass
+        if change == "acks=1":
+            with Connection(leader.bootstrap_servers) as connection:
+                connection.produce("orders", [b"earlier"], acks=1)
+        elif pending is not None:
+            pending.commit_transaction(SECONDS)
+            cluster.wait_for_records("orders", 4, timeout=SECONDS)
+        else:
+            {
+                "recreation": lambda: cluster.delete_topic("orders"),
+                "restart": cluster.power_cut,
+                "restore": lambda: cluster.restore(snapshot),
+                "start": lambda: (cluster.stop(), cluster.start()),
+            }[change]()
+            cluster.produce("orders", "earlier")
+        with cluster.scope() as scoped:
+            scoped.produce("orders", "later")
+            assert texts(scoped.records("orders")) == ["later"]
 
 
 def test_a_timeout_counts_only_the_records_of_the_scope(chronik_cluster):

@@ -490,7 +490,8 @@ class Records:
 
     def _take_checkpoint(self) -> Checkpoint:
         with self._open_client() as brokers:
-            return brokers.retry(lambda: Checkpoint.take(brokers))
+            self._scopes.latest = checkpoint = brokers.retry(lambda: self._scopes.latest.advance(brokers))
+        return checkpoint
 
     def _advanced_ms(self) -> int:
         """Returns how far ``advance()`` has moved the broker clock, as far as this process knows."""

@@ -95,6 +95,8 @@ class Scopes:
     def __init__(self) -> None:
         """Starts without scopes."""
         self.open: list[Checkpoint] = []
+        self.latest = Checkpoint()
+        """The checkpoint from which the next one is derived."""
         self.failed: Checkpoint | None = None
         """The innermost scope that an exception has ended. It has closed before the failure report is written."""
 

@@ -283,6 +283,8 @@ pub const POLL_PAUSE_MIN: Duration = Duration::from_micros(250);
 pub const POLL_PAUSE_MAX: Duration = Duration::from_millis(20);
 /// The maximum number of client ids that an error message lists.
 pub const CLIENT_IDS_SHOWN_MAX: usize = 10;
+/// The number of changes of topics that a test cluster remembers. After more, a scope reads all end offsets again.
+pub const TOPIC_CHANGES_MAX: usize = 4_096;
 
 /// The timeout for moving all replicas off a node that is being removed, and for a readmitted node to become
 /// a voter in the metadata group.

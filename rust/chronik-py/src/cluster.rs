@@ -305,6 +305,11 @@ impl Cluster {
         Ok(leaders.map(|leaders| leaders.into_iter().map(|node| node.0).collect()))
     }
 
+    /// Returns a new position, and the topics that have changed since `position`, or `None` if any may have.
+    fn topics_changed_since(&self, py: Python<'_>, position: u64) -> PyResult<(u64, Option<Vec<String>>)> {
+        self.call_inline_if_idle(py, move |cluster| cluster.topics_changed_since(position))
+    }
+
     /// Returns the other topics whose names differ from `name` only in case and separators.
     fn topics_spelt_like(&self, py: Python<'_>, name: &str) -> PyResult<Vec<String>> {
         self.call_inline(py, |cluster| Ok(cluster.topics_spelt_like(name)))

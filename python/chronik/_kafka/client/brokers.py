@@ -214,6 +214,10 @@ class Brokers:
             raise ClusterTimeoutError(f"group {group.name!r} is rebalancing, so its topics are unknown; pass topic=")
         return set()
 
+    def topics_changed_since(self, position: int) -> tuple[int, list[str] | None]:
+        """Returns a position for the next call, and the topics that have changed, or None if any may have."""
+        return 0, None
+
     def topic_config(self, topic: str) -> dict[str, str | None]:
         """Returns the effective settings of a topic. Makes a single attempt."""
         resource = {"resource_type": _TOPIC_RESOURCE, "resource_name": topic, "configuration_keys": None}

@@ -13,6 +13,7 @@ from .transactions import committed_ranges
 
 # Brokers create this topic for the first transactional producer.
 _TRANSACTION_LOG: Final = "__transaction_state"
+_UNKNOWN_TOPIC: Final = 3
 
 
 @dataclass
@@ -33,14 +34,20 @@ class TopicCheckpoint:
 class Checkpoint:
     """Where the later records of each topic begin."""
 
-    def __init__(self, topics: dict[str, TopicCheckpoint] | None = None) -> None:
-        """Without ``topics``, it excludes nothing."""
-        self._topics = topics or {}
+    def __init__(self, topics: dict[str, TopicCheckpoint] | None = None, position: int = 0) -> None:
+        """Without ``topics``, it excludes nothing. ``position`` is that of ``Brokers.topics_changed_since``."""
+        self._topics, self._position = topics or {}, position
 
-    @classmethod
-    def take(cls, brokers: Brokers) -> Checkpoint:
-        """Returns the checkpoint at the current ends. Makes a single attempt."""
-        return cls(_read_ends(brokers))
+    def advance(self, brokers: Brokers) -> Checkpoint:
+        """Returns a new checkpoint at the current ends. It reads only the topics that have changed, in one attempt."""
+        position, changed = brokers.topics_changed_since(self._position)
+        if changed is None:
+            return Checkpoint(_read_ends(brokers, None), position)
+        topics = self._topics.copy()
+        for name in changed:
+            topics.pop(name, None)
+        topics |= _read_ends(brokers, {*changed, _TRANSACTION_LOG}) if changed else {}
+        return Checkpoint(topics, position)
 
     def of_topic(self, name: str, topic_id: str) -> TopicCheckpoint:
         """Returns the checkpoint of a topic. That of a topic which was created or recreated later excludes nothing."""
@@ -68,7 +75,7 @@ class Checkpoint:
                     for offset in old.excluded.get(number, ())
                     if offset < now.starts.get(number, 0) or offset in now.excluded.get(number, ())
                 }
-        self._topics = rewound
+        self._topics, self._position = rewound, 0
 
     def narrow(self, brokers: Brokers, ranges: dict[str, dict[int, range]]) -> dict[str, dict[int, range]]:
         """Returns the part of each partition's range of offsets that follows the checkpoint."""
@@ -83,13 +90,15 @@ class Checkpoint:
         return narrowed
 
 
-def _read_ends(brokers: Brokers) -> dict[str, TopicCheckpoint]:
+def _read_ends(brokers: Brokers, names: set[str] | None) -> dict[str, TopicCheckpoint]:
     # This runs before every test with a scope, so it sends one Metadata request, and then all others concurrently.
     topics: dict[str, TopicCheckpoint] = {}
     by_leader: dict[int, dict[str, list[FieldDict]]] = {}
     levels = [READ_COMMITTED]
-    for topic in brokers.metadata()["topics"]:
+    for topic in brokers.metadata(names)["topics"]:
         name = topic["name"]
+        if topic["error_code"] == _UNKNOWN_TOPIC:
+            continue
         if name == _TRANSACTION_LOG:
             levels.append(READ_UNCOMMITTED)
         if topic["is_internal"]:

@@ -54,6 +54,10 @@ class InProcessBrokers(Brokers):
         """Returns the topics of the group's members, or else those that it had when it last had members."""
         return set(self._engine.group_topics(group.name))
 
+    def topics_changed_since(self, position: int) -> tuple[int, list[str] | None]:
+        """Asks the engine, which watches all partitions."""
+        return self._engine.topics_changed_since(position)
+
     def address(self, node: int) -> str:
         """Returns the node ID as text, without consulting the metadata."""
         return super().address(node) if node < 0 else str(node)

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use chronik_metadata::{BrokerSettings, MetaImage};
-use chronik_replica::{DiskMonitor, ReplicationThrottle, StatusBoard};
+use chronik_replica::{DiskMonitor, ReplicationThrottle, StatusBoard, Watch};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
@@ -141,6 +141,11 @@ impl NodeState {
             cached.map_or_else(|| Arc::new(self.config.settings(&image)), |(_, settings)| settings);
         *resolved = Some((image, Arc::clone(&settings)));
         settings
+    }
+
+    /// Returns a watch for changes of this node's replicas. It has no partitions yet.
+    pub fn watch_replicas(&self) -> Watch {
+        Watch::new(&self.statuses)
     }
 
     /// Gives the clients with this user and client id a full quota again. `None` matches any.

@@ -32,6 +32,7 @@ mod shards;
 mod snapshot_file;
 mod snapshots;
 mod time;
+mod topic_changes;
 mod topics;
 
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -57,6 +58,7 @@ use self::registry_ports::RegistryPorts;
 use self::runner::NodeRunner;
 pub use self::saved_state::Snapshot;
 use self::shards::Shards;
+use self::topic_changes::TopicChanges;
 use crate::error::NodeError;
 use crate::limits;
 use crate::listeners::http::HttpListener;
@@ -81,6 +83,7 @@ pub struct Cluster {
     links: Arc<NodeLinks>,
     runner: NodeRunner,
     response_signal: Arc<ResponseSignal>,
+    topic_changes: Mutex<TopicChanges>,
     log: Arc<NodeLog>,
     threads: Mutex<Vec<ShardThread>>,
     http: Mutex<Option<HttpListener>>,
@@ -186,6 +189,7 @@ impl Cluster {
             links,
             runner,
             response_signal: Arc::default(),
+            topic_changes: Mutex::default(),
             log: Arc::clone(&log),
             threads: Mutex::new(Vec::new()),
             http: Mutex::new(http.transpose()?),
@@ -259,6 +263,7 @@ impl Cluster {
         for mut thread in threads {
             all_stopped &= thread.stop(deadline.saturating_duration_since(Instant::now()));
         }
+        self.topic_changes.lock().stop_watching();
         for node in self.nodes.all() {
             node.release_resources();
         }
