@@ -566,6 +566,9 @@ class Cluster:
     def node_logs(self, node: int) -> list[LogRecord]:
         """Returns the node's most recent log lines, oldest first."""
 
+    def clear_logs(self) -> None:
+        """Discards the log lines of all nodes."""
+
 def encode_batch(values: list[bytes], key: bytes | None, producer: tuple[int, int, int], timestamp_ms: int) -> bytes:
     """Encodes one uncompressed batch. `producer` is the producer ID, the epoch and the base sequence number."""
 

@@ -360,7 +360,7 @@ class Node(RuntimeHandle):
         Example:
             assert not [line for line in node.logs() if line.level == "ERROR"]
         """
-        lines = self._runtime.node_logs(self._id)
+        lines = self._runtime.latest_engine().node_logs(self._id)
         return [LogLine(line.at_ms, line.level, line.target, line.text) for line in lines]
 
     def _record(self, name: str, *kinds: Kind) -> Fault:

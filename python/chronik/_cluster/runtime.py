@@ -90,7 +90,6 @@ class Runtime:
         self.advanced_ms = 0
         self.fault_checks: deque[Callable[[], str | None]] = deque(maxlen=FAULT_CHECKS_MAX)
         self._earlier_stats: dict[int, dict[str, int]] = {}
-        self._earlier_logs: dict[int, tuple[int, str]] = {}
         self.steps = StepLog()
         self.faults = FaultTable()
         self.interception_seeds: deque[str] = deque(maxlen=SEEDS_MAX)
@@ -132,7 +131,7 @@ class Runtime:
         self._schema_registry_url = engine.schema_registry_url()
         self.had_faults = False
         self.advanced_ms = 0
-        self._earlier_stats, self._earlier_logs = {}, {}
+        self._earlier_stats = {}
         self.nodes = {}
         self.refresh_nodes(engine)
         self._is_node_list_current = True
@@ -289,19 +288,12 @@ class Runtime:
         for id in self.nodes:
             # `connections_open` is a gauge.
             self._earlier_stats[id] = engine.node_stats(id) | {"connections_open": 0}
-            self._earlier_logs.update((id, (line.at_ms, line.text)) for line in engine.node_logs(id)[-1:])
+        engine.clear_logs()
 
     def node_stats(self, id: int) -> dict[str, int]:
         """Returns the counters of a node of the running cluster."""
         earlier = self._earlier_stats.get(id, {})
         return {name: count - earlier.get(name, 0) for name, count in self.running_engine().node_stats(id).items()}
-
-    def node_logs(self, id: int) -> list[_chronik.LogRecord]:
-        """Returns the most recent log lines of a node, oldest first."""
-        lines = self.latest_engine().node_logs(id)
-        last_hidden = self._earlier_logs.get(id)
-        hidden = [number for number, line in enumerate(lines, start=1) if (line.at_ms, line.text) == last_hidden]
-        return lines[max(hidden, default=0) :]
 
     # Credentials.
 

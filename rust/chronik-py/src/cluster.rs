@@ -666,4 +666,12 @@ impl Cluster {
         let lines = self.call_inline(py, |cluster| cluster.node_logs(NodeId(node)))?;
         Ok(lines.into_iter().map(LogRecord::from).collect())
     }
+
+    /// Discards the log lines of all nodes.
+    fn clear_logs(&self, py: Python<'_>) -> PyResult<()> {
+        self.call_inline(py, |cluster| {
+            cluster.clear_logs();
+            Ok(())
+        })
+    }
 }

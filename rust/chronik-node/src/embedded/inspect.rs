@@ -218,4 +218,9 @@ impl Cluster {
     pub fn node_logs(&self, node: NodeId) -> Result<Vec<LogLine>, ClusterError> {
         Ok(self.nodes.get(node)?.setup.log.lines())
     }
+
+    /// Discards the log lines of all nodes.
+    pub fn clear_logs(&self) {
+        self.nodes.all().iter().for_each(|record| record.setup.log.clear());
+    }
 }

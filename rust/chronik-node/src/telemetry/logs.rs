@@ -62,6 +62,10 @@ impl NodeLog {
         self.lines.lock().iter().cloned().collect()
     }
 
+    pub(crate) fn clear(&self) {
+        self.lines.lock().clear();
+    }
+
     fn push(&self, line: LogLine) {
         let mut lines = self.lines.lock();
         if lines.len() == limits::LOG_LINES_PER_NODE {
