@@ -115,7 +115,7 @@ def test_a_timeout_sends_one_request_to_an_unavailable_registry(chronik_cluster,
         return 503, b'{"error_code": 50002, "message": "timed out"}'
 
     monkeypatch.setattr(chronik.Cluster, "_registry", lambda _: Registry(unavailable, 30))
-    with pytest.raises(chronik.ClusterTimeoutError, match=r"2 arrived\n.*value='\\x00"):
+    with pytest.raises(chronik.ClusterTimeoutError, match=r"2 arrived\n.*value=b'\\x00"):
         chronik_cluster.wait_for_records("t", 3, timeout=0)
     assert len(requests) == 1
 

@@ -362,7 +362,7 @@ def test_timeout_lists_the_received_records_and_other_topics_with_records(cluste
         cluster.wait_for_records("bills", 2, where=lambda record: False, timeout=timedelta(milliseconds=50))
     assert str(caught.value).splitlines() == [
         "timed out after 0.05 s waiting for 2 matching records in topic 'bills'; 1 arrived, 0 matched",
-        r"  partition 0 offset 0: key='k' value='line\nbreak\x1b[2J' headers={'h': b'\xff'}",
+        r"  partition 0 offset 0: key=b'k' value=b'line\nbreak\x1b[2J' headers={'h': b'\xff'}",
         "other topics with records: orders.dlq (2)",
     ]
     with pytest.raises(TimeoutError, match="topic 'bill' does not exist; did you mean 'bills'"):

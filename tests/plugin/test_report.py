@@ -61,10 +61,10 @@ def test_a_report_starts_with_the_data_and_survives_its_own_errors(pytester: pyt
             "*- chronik topics -*",
             "bills: 0 records",
             "orders: 7 records; the last 5:",
-            "  partition 0 offset 2: value='2'",
-            "  partition 0 offset 6: value='6'",
+            "  partition 0 offset 2: value=b'2'",
+            "  partition 0 offset 6: value=b'6'",
             "orders.dlq: 1 record",
-            r"  partition 0 offset 0: key='alice' value='bad\n\x1b?2J'",
+            r"  partition 0 offset 0: key=b'alice' value=b'bad\n\x1b?2J'",
             "*- chronik consumer groups -*",
             "billing: Empty, 0 members, lag 3",
             "  orders/0: committed 4, end 7, lag 3",
@@ -96,7 +96,7 @@ def test_topics_and_values_are_bounded(chronik_cluster: chronik.Cluster, monkeyp
     title, *records, rest = DataReport(chronik_cluster).topics()
 
     assert (title, len(records), rest) == ("large: about 30 records; the last 5:", 5, "and 1 other topic")
-    assert records[-1] == f"  partition 0 offset 29: value='{'€' * 66}'... (3,000 bytes)"
+    assert records[-1] == f"  partition 0 offset 29: value={('€' * 1000).encode()[:200]!r}... (3,000 bytes)"
 
 
 def test_a_dropped_response_is_an_error_but_a_closed_consumer_is_not(chronik_cluster: chronik.Cluster):
@@ -163,7 +163,7 @@ def test_a_report_decodes_records_covers_every_cluster_and_hides_own_frames(pyte
             "*- chronik topics, cluster * -*",
             "  partition 0 offset 0: value={'id': 42}",
             "*- chronik topics, cluster * -*",
-            "  partition 0 offset 0: value='marzipan'",
+            "  partition 0 offset 0: value=b'marzipan'",
             '> * await kafka.cluster.as_async().wait_for_records("bills", timeout=0)',
             "*_ test_predicate _*",
             "> * where=lambda record: record.json())",

@@ -43,8 +43,8 @@ def test_each_test_and_its_report_see_only_its_own_records(pytester: pytest.Pyte
     own, _, unscoped = rest.partition("_ test_no_scope _")
     assert "group 'billing' still had lag 2 in 'orders' when the scope began" in second
     assert "group 'shipping' still" not in second
-    assert "since the scope began:\norders: 1 record\n  partition 0 offset 3: value='second'" in second
-    assert "since the scope began:\norders: 1 record\n  partition 0 offset 4: value='third'" in own
+    assert "since the scope began:\norders: 1 record\n  partition 0 offset 3: value=b'second'" in second
+    assert "since the scope began:\norders: 1 record\n  partition 0 offset 4: value=b'third'" in own
     assert "orders: 5 records" in unscoped
 
 

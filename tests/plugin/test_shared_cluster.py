@@ -122,5 +122,5 @@ def test_failure(chronik_session_cluster):
     )
     result = pytester.runpytest_subprocess("--chronik-env=SERVERS", "--chronik-schema-registry=auto", "-n", "2")
     result.assert_outcomes(passed=2, failed=1)
-    result.stdout.fnmatch_lines(["orders: 1 record", "*value='evidence'", "1 x Metadata LEADER_NOT_AVAILABLE*"])
+    result.stdout.fnmatch_lines(["orders: 1 record", "*value=b'evidence'", "1 x Metadata LEADER_NOT_AVAILABLE*"])
     result.stdout.fnmatch_lines(["*- chronik timeline -*", "file://*test_failure*.html", "*, shared by the *"])

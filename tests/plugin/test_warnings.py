@@ -119,7 +119,7 @@ def test_clients_of_the_session_cluster_are_reported_in_a_test_with_its_own_clus
     reports = run(pytester, SESSION, *SESSION_FLAGS)
     assert list(reports) == ["test_wrong_cluster"]
     assert "client 'shop' wrote to topic 'orders' of the session cluster" in reports["test_wrong_cluster"]
-    assert "value='dead letter'" in reports["test_wrong_cluster"]
+    assert "value=b'dead letter'" in reports["test_wrong_cluster"]
 
 
 @slow("starts pytest-xdist workers")

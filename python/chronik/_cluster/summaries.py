@@ -104,7 +104,7 @@ def _format_record(record: Record, decoded: Mapping[tuple[Record, str], str]) ->
     parts.append(f"value={decoded.get((record, 'value')) or _format_field(record.value)}")
     if record.headers:
         shown = [
-            f"{_format_field(name.encode())}: {_format_field(value)}"
+            f"{name[:_FIELD_BYTES_SHOWN_MAX]!r}: {_format_field(value)}"
             for name, value in record.headers[:_HEADERS_SHOWN_MAX]
         ]
         more = ["..."] if len(record.headers) > len(shown) else []
@@ -113,13 +113,7 @@ def _format_record(record: Record, decoded: Mapping[tuple[Record, str], str]) ->
 
 
 def _format_field(data: bytes | None) -> str:
-    """Returns a Python literal: a string if the data is text, and otherwise bytes. Both escape control characters."""
-    if data is None:
-        return "None"
-    head = data[:_FIELD_BYTES_SHOWN_MAX]
-    rest = f"... ({len(data):,} bytes)" if len(head) < len(data) else ""
-    try:
-        return f"{head.decode()!r}{rest}"
-    except UnicodeDecodeError as error:
-        is_cut_character = bool(rest) and error.reason == "unexpected end of data"
-        return f"{head[: error.start].decode() if is_cut_character else head!r}{rest}"
+    """Returns a bytes literal, because a test must compare the field with bytes. It escapes control characters."""
+    if data is None or len(data) <= _FIELD_BYTES_SHOWN_MAX:
+        return repr(data)
+    return f"{data[:_FIELD_BYTES_SHOWN_MAX]!r}... ({len(data):,} bytes)"
