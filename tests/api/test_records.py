@@ -435,3 +435,8 @@ def test_the_async_cluster_has_the_same_calls():
                 await asyncio.wait_for(cluster.wait_for_records("orders", 4, timeout=HOUR), 0.05)
 
     asyncio.run(main())
+
+
+def test_waiting_for_no_records_explains_how_to_assert_that_nothing_arrived(chronik_cluster):
+    with pytest.raises(chronik.InvalidValueError, match=r"wait_for_group\(\).*records\('dlq'\) == \[\]"):
+        chronik_cluster.wait_for_records("dlq", count=0)

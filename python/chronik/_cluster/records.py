@@ -559,6 +559,11 @@ def select_records(
 
 def create_record_wait(cluster: Records, selection: Selection, count: int, timeout: Duration) -> RecordWait:
     """Validates the other arguments of ``wait_for_records`` and starts the wait."""
+    if count == 0:
+        raise InvalidValueError(
+            "count=0 would return immediately; to assert that nothing arrived, first wait until the application has "
+            f"handled its input, for example with wait_for_group(), and then assert records({selection.topic!r}) == []"
+        )
     options.integer("count", count, 1, _INT32_MAX)
     seconds = duration("timeout", timeout, 0.0, options.TIMEOUT_SECONDS_MAX)
     decode = _decode_function(cluster._registry(), selection.topic)  # noqa: SLF001
