@@ -14,6 +14,7 @@ import pytest
 
 import chronik
 from chronik._cluster import auth
+from chronik._cluster.options import config
 from chronik._cluster.timeline import events_of
 from chronik._kafka.protocol.security import MECHANISMS, PROTOCOLS
 from chronik.acl import _OPERATIONS
@@ -140,6 +141,15 @@ def test_durations_accept_a_timedelta(chronik_cluster, topic):
     assert "delay of 3 ms" in events_of(chronik_cluster).lines
     with chronik_cluster.history() as history:
         history.wait_for_writes(1, timeout=minute)
+
+
+def test_settings_that_are_durations_accept_a_timedelta():
+    settings = {"retention.ms": timedelta(hours=1), "KAFKA_LOG_RETENTION_HOURS": timedelta(days=2)}
+    assert config("config", settings) == {"retention.ms": "3600000", "KAFKA_LOG_RETENTION_HOURS": "48"}
+    with pytest.raises(chronik.InvalidValueError, match="not a whole number of minutes"):
+        chronik.Cluster(config={"offsets.retention.minutes": timedelta(seconds=90)})
+    with pytest.raises(chronik.InvalidTypeError, match="not a valid setting"):
+        chronik.Cluster(config={"num.partitions": timedelta(seconds=1)})
 
 
 def test_heal_ends_the_faults_of_nodes_and_links(chronik_cluster):

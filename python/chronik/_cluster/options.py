@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterable, Mapping, Sequence
+from datetime import timedelta
 from typing import Final, NamedTuple, get_args
 
 from .._common.durations import Duration as Duration  # noqa: PLC0414
@@ -29,7 +30,9 @@ _VARIABLES: Final = {
     "CHRONIK_FETCH_FOLLOWER_MAX_WAIT_MS": "chronik.fetch.follower.max.wait.ms",
 }
 
-ConfigValue = str | int | float | bool
+ConfigValue = str | int | float | bool | timedelta
+# The last part of the name of a Kafka setting that is a duration.
+_DURATION_UNITS: Final = {"ms": "milliseconds", "seconds": "seconds", "minutes": "minutes", "hours": "hours"}
 
 
 class Options(NamedTuple):
@@ -140,11 +143,17 @@ def config(argument: str, value: object) -> dict[str, str]:
     checked: dict[str, str] = {}
     for name, setting in value.items():
         text(f"{argument} key", name, "the name of a Kafka setting")
-        checked[name] = _config_value(f"{argument}[{name!r}]", setting)
+        checked[name] = _config_value(f"{argument}[{name!r}]", name, setting)
     return checked
 
 
-def _config_value(argument: str, value: object) -> str:
+def _config_value(argument: str, name: str, value: object) -> str:
+    unit = _DURATION_UNITS.get(name.lower().replace("_", ".").rpartition(".")[2])
+    if isinstance(value, timedelta) and unit is not None:
+        count, rest = divmod(value, timedelta(**{unit: 1}))
+        if rest:
+            raise InvalidValueError(f"{argument}={value!r} is not a whole number of {unit}; round it")
+        return str(count)
     if isinstance(value, bool):
         return "true" if value else "false"
     if isinstance(value, (str, int, float)):
