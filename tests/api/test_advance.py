@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 
@@ -201,3 +202,17 @@ def test_advance_returns_when_a_transaction_marker_cannot_be_written(cluster):
 def test_a_bad_duration_is_rejected(bad):
     with chronik.Cluster(1) as cluster, pytest.raises((ValueError, TypeError), match=r"seconds=.*expected"):
         cluster.advance(bad)
+
+
+def test_the_default_retention_deletes_records_only_when_the_clock_advances():
+    month_ago = int(time.time() - 30 * 86_400) * 1000
+    with chronik.Cluster(1, config={"log.retention.check.interval.ms": 10}) as cluster:
+        cluster.create_topic("compacted", config={"cleanup.policy": "compact,delete"})
+        cluster.create_topic("configured", config={"retention.ms": 7 * 86_400_000})
+        for topic in ("default", "compacted", "configured"):
+            cluster.produce(topic, "old", key="k", timestamp=month_ago)
+        wait_for(lambda: not cluster.records("configured"), SECONDS)
+        cluster.compact("compacted")
+        assert len(cluster.records("default")) == len(cluster.records("compacted")) == 1
+        cluster.advance(timedelta(days=8))
+        assert cluster.records("default") == []

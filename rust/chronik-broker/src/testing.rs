@@ -135,6 +135,7 @@ pub fn broker_config(node: NodeId, voters: &[NodeId], incarnation: u64, gate_cap
         shards: 1,
         interceptions: Arc::default(),
         ages_from_ms: None,
+        is_default_retention_on_request: false,
         subscriptions: None,
         timeline: Some(Arc::default()),
         producer_id_base: Arc::default(),

@@ -16,6 +16,8 @@ pub struct LogConfig {
     /// set for a cluster that was opened from a snapshot file, whose records must not age while the file is
     /// stored.
     pub ages_from_ms: Option<i64>,
+    /// Whether time-based retention applies only when a test requests it, and not in the periodic check.
+    pub is_retention_on_request: bool,
     /// Minimum distance between two points of a segment's sparse index (`index.interval.bytes`).
     pub index_interval_bytes: u32,
     /// Size limit of the in-memory cache of recent entries. The newest entry is cached even if it exceeds the
@@ -44,6 +46,7 @@ impl Default for LogConfig {
             segment_bytes: 250 << 20,
             segment_ms: None,
             ages_from_ms: None,
+            is_retention_on_request: false,
             index_interval_bytes: 4096,
             tail_bytes: 4 << 20,
             fsync: true,

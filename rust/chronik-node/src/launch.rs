@@ -74,6 +74,8 @@ pub(crate) struct NodeSetup {
     pub(crate) producer_id_base: Arc<ProducerIdBase>,
     /// See [`BrokerConfig::ages_from_ms`].
     pub(crate) ages_from_ms: Option<i64>,
+    /// See [`BrokerConfig::is_default_retention_on_request`].
+    pub(crate) is_default_retention_on_request: bool,
     pub(crate) subscriptions: Option<Arc<chronik_broker::Subscriptions>>,
     pub(crate) timeline: Option<Arc<Timeline>>,
 }
@@ -139,6 +141,7 @@ impl NodeSetup {
             interceptions: Arc::clone(&self.interceptions),
             producer_id_base: Arc::clone(&self.producer_id_base),
             ages_from_ms: self.ages_from_ms,
+            is_default_retention_on_request: self.is_default_retention_on_request,
             subscriptions: self.subscriptions.clone(),
             timeline: self.timeline.clone(),
         };
@@ -350,6 +353,7 @@ mod tests {
             interceptions: Arc::default(),
             timeline: None,
             ages_from_ms: None,
+            is_default_retention_on_request: false,
             subscriptions: None,
             producer_id_base: Arc::default(),
         };

@@ -74,6 +74,9 @@ pub struct BrokerConfig {
     /// The broker clock time at which the cluster was opened from a snapshot file, if it was. For retention
     /// and expiry, no data is treated as older than this.
     pub ages_from_ms: Option<i64>,
+    /// Whether records expire by the built-in default of `retention.ms` only when a test advances the clock. A test
+    /// that loads old records would otherwise lose them after a few minutes.
+    pub is_default_retention_on_request: bool,
     /// The last subscription of each group, if this is a test cluster. Shared by all nodes of the cluster.
     pub subscriptions: Option<Arc<Subscriptions>>,
     /// The timeline that records events, if the cluster has one. Shared by all nodes of the cluster.

@@ -268,6 +268,7 @@ pub(crate) fn prepare_node(
         interceptions: Arc::clone(&context.interceptions),
         producer_id_base: Arc::clone(&context.producer_id_base),
         ages_from_ms: context.ages_from_ms,
+        is_default_retention_on_request: true,
         subscriptions: Some(Arc::clone(&context.subscriptions)),
         timeline: context.timeline.clone(),
         seed: seed.wrapping_add(index as u64),

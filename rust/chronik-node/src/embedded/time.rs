@@ -38,7 +38,7 @@ impl Cluster {
         // effect if they keep their leadership.
         self.shards.run_on_all(move |shard| {
             for hosted in shard.hosted_nodes() {
-                hosted.run_retention(wall_ms);
+                hosted.run_requested_retention(wall_ms);
             }
         })?;
         match run_due_work(&self.runner, wall_ms, Instant::now() + limit) {

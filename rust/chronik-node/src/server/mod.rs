@@ -162,6 +162,7 @@ impl NodeServer {
             log: NodeLog::new(&options.cluster_name, Some(options.node)),
             interceptions: Arc::default(),
             ages_from_ms: None,
+            is_default_retention_on_request: false,
             subscriptions: None,
             timeline: None,
             producer_id_base: Arc::default(),

@@ -312,6 +312,13 @@ impl HostedNode {
         self.start_log_tasks();
     }
 
+    /// Like [`HostedNode::run_retention`], after a test has advanced the clock.
+    pub(crate) fn run_requested_retention(&self, wall_ms: i64) {
+        let _scope = self.scope.enter_log_scope();
+        self.host.borrow_mut().run_requested_retention(wall_ms);
+        self.start_log_tasks();
+    }
+
     /// Returns the time of the next compaction check, in monotonic milliseconds.
     pub(super) fn compaction_due_ms(&self) -> u64 {
         self.compaction_due_ms.get()

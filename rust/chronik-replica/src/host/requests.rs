@@ -364,7 +364,12 @@ impl Host {
     /// Makes every leader on this host propose the retention, producer expiry and compaction that are due at
     /// this wall-clock time.
     pub fn run_retention(&mut self, now_wall_ms: i64) {
-        self.replicas.for_each_replica(|replica, shared| replica.run_retention(now_wall_ms, shared));
+        self.replicas.for_each_replica(|replica, shared| replica.run_retention(now_wall_ms, false, shared));
+    }
+
+    /// Like [`run_retention`](Self::run_retention), but also for topics whose retention applies only on request.
+    pub fn run_requested_retention(&mut self, now_wall_ms: i64) {
+        self.replicas.for_each_replica(|replica, shared| replica.run_retention(now_wall_ms, true, shared));
     }
 
     /// Starts the retention and compaction that are due for one replica at this wall-clock time.

@@ -50,15 +50,22 @@ impl Replica {
         }
     }
 
-    /// Runs the periodic checks for retention, producer expiry and compaction.
-    pub(crate) fn run_retention(&mut self, now_wall_ms: i64, shared: &mut Shared) {
-        self.propose_retention_and_producer_expiry(now_wall_ms, &shared.env, &mut shared.queues);
+    /// Runs the checks for retention, producer expiry and compaction, periodically or because a test has requested
+    /// them.
+    pub(crate) fn run_retention(&mut self, now_wall_ms: i64, is_requested: bool, shared: &mut Shared) {
+        self.propose_retention_and_producer_expiry(
+            now_wall_ms,
+            is_requested,
+            &shared.env,
+            &mut shared.queues,
+        );
         self.run_compaction(now_wall_ms, shared);
     }
 
     fn propose_retention_and_producer_expiry(
         &mut self,
         now_wall_ms: i64,
+        is_requested: bool,
         env: &Environment,
         queues: &mut WorkQueues,
     ) {
@@ -68,7 +75,7 @@ impl Replica {
         let settings = &self.settings;
         let candidate = self.log().log_start_after_retention(
             now_wall_ms,
-            settings.retention_ms,
+            settings.retention_ms.filter(|_| is_requested || !self.log().config().is_retention_on_request),
             settings.retention_bytes,
             self.high_watermark,
         );
@@ -167,7 +174,13 @@ impl Replica {
     ) -> bool {
         self.request_compaction_job(&mut shared.queues);
         if self.log().log_start() < end {
-            self.propose_retention_and_producer_expiry(now_wall_ms, &shared.env, &mut shared.queues);
+            // A forced cleanup is a request for compaction, not for retention.
+            self.propose_retention_and_producer_expiry(
+                now_wall_ms,
+                !is_forced,
+                &shared.env,
+                &mut shared.queues,
+            );
         }
         let Some(mut rules) = self.settings.compaction.filter(|_| self.member.is_established_leader()) else {
             return self.is_cleanup_idle();

@@ -308,6 +308,7 @@ impl Node {
                 broker_config: broker_config(plan),
                 fetch_from_followers: true,
                 ages_from_ms: None,
+                is_default_retention_on_request: false,
                 subscriptions: None,
                 gate_cap_ms,
                 peer_timeout_ms: timers.peer_timeout_ms,

@@ -311,7 +311,12 @@ impl Partitions {
         let lag_max_ms =
             image.broker_settings(node_config.node, &node_config.broker_config).replica_lag_time_max_ms;
         let settings = topic_settings(&config, lag_max_ms);
-        let log = Arc::new(log_config(&config, node_config.ages_from_ms));
+        let mut log = log_config(&config, node_config.ages_from_ms);
+        log.is_retention_on_request = node_config.is_default_retention_on_request
+            && image
+                .resolve_topic_config(topic, "retention.ms", node_config.node, &node_config.broker_config)
+                .is_some_and(|retention| !retention.is_set());
+        let log = Arc::new(log);
         let directory = self.membership.directory();
         let mut host = self.hosts.own_host().borrow_mut();
         for (key, assignment) in self.local_partitions(topic) {
