@@ -1,7 +1,7 @@
 //! The methods of `Cluster` that only query it: addresses, leaders, credentials, counters, logs and the
 //! timeline.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_wire::types::{NodeId, PartitionIndex, PartitionKey};
 
@@ -188,13 +188,23 @@ impl Cluster {
 
     /// Returns the other topics whose names differ from `name` only in case and in the separators `.`, `_` and `-`.
     pub fn topics_spelt_like(&self, name: &str) -> Vec<String> {
-        fn letters(name: &str) -> impl DoubleEndedIterator<Item = u8> {
-            name.bytes().filter(|byte| !b"._-".contains(byte)).map(|byte| byte.to_ascii_lowercase())
-        }
+        const SEPARATORS: [char; 3] = ['.', '_', '-'];
         let Some(image) = self.nodes.latest_image() else { return Vec::new() };
-        // Compared from the end, because the generated names of a test suite share their beginning.
-        let is_alike = |other: &&str| letters(other).rev().eq(letters(name).rev()) && *other != name;
-        image.topics().map(|topic| &*topic.name).filter(is_alike).map(str::to_owned).collect()
+        let letters: Vec<char> = name.chars().filter(|letter| !SEPARATORS.contains(letter)).collect();
+        // Only spellings with which an existing name begins are extended, so other topics cost nothing.
+        let (mut found, mut pending) = (Vec::new(), vec![(String::new(), 0)]);
+        while let Some((prefix, used)) = pending.pop() {
+            let first = image.topics_from(&prefix).next();
+            let Some(first) = first.filter(|topic| topic.name.starts_with(&prefix)) else { continue };
+            pending.extend(SEPARATORS.map(|separator| (format!("{prefix}{separator}"), used)));
+            if let Some(letter) = letters.get(used) {
+                let cases = BTreeSet::from([letter.to_ascii_lowercase(), letter.to_ascii_uppercase()]);
+                pending.extend(cases.into_iter().map(|case| (format!("{prefix}{case}"), used + 1)));
+            } else if *first.name == *prefix && prefix != name {
+                found.push(prefix);
+            }
+        }
+        found
     }
 
     /// Returns a node's counters by name. A restart does not reset them.
