@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Literal
 
 from . import _chronik
 from ._chronik import Snapshot
-from ._cluster import faults, group_waits, initial_schemas, initial_topics, options
+from ._cluster import faults, initial_schemas, initial_topics, options
 from ._cluster.applications import Applications
 from ._cluster.base import runtime_of
 from ._cluster.client_faults import ClientFaults
@@ -21,7 +21,6 @@ from ._cluster.fault_table import Kind
 from ._cluster.initial_topics import PARTITIONS_MAX
 from ._cluster.internal_client import WAIT_RESPONSE_SECONDS
 from ._cluster.links import LinkFaults
-from ._cluster.members import describe_running_consumers
 from ._cluster.option_types import Durability, KafkaVersion, SecurityProtocol, Transport
 from ._cluster.records import Records
 from ._cluster.runtime import Runtime
@@ -35,16 +34,16 @@ from ._common.false_passes import warn_of_false_pass
 from ._kafka.client.brokers import Brokers
 from ._kafka.client.checkpoint import Checkpoint
 from ._kafka.protocol.security import PROTOCOLS
-from ._schemas.registry import Registry
 from ._waiting.blocking import wait_for
 from .acl import Acl, validate_acls
-from .cluster_options import OpenOptions
 from .errors import ChronikError, ChronikWarning, ClusterStateError, InvalidTypeError, InvalidValueError
 from .node import LogLine, Node
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
+    from ._schemas.registry import Registry
+    from .cluster_options import OpenOptions
     from .testing.cluster_recording import ClusterRecording
 
 HISTORY_WRITERS_MAX = 64
@@ -569,7 +568,9 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
             cluster.produce("orders", {"id": 1})
             cluster.wait_for_group("billing")
         """
-        group_waits.create_commit_wait(self._runtime.connect, group, topic, timeout).run()
+        from ._cluster.group_waits import create_commit_wait
+
+        create_commit_wait(self._runtime.connect, group, topic, timeout).run()
 
     def wait_for_members(self, group: str, count: int = 1, topic: str | None = None, timeout: Duration = 30) -> None:
         """Waits until a consumer group is stable and has assigned every partition to a member.
@@ -591,7 +592,9 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
         Example:
             cluster.wait_for_members("billing", count=2)
         """
-        group_waits.create_members_wait(self._runtime.connect, group, count, topic, timeout, self).run()
+        from ._cluster.group_waits import create_members_wait
+
+        create_members_wait(self._runtime.connect, group, count, topic, timeout, self).run()
 
     def history(
         self, topic: str = "history", *, partitions: int = 1, writers: int = 1, seed: int = 0
@@ -711,6 +714,8 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
         return self._runtime.advanced_ms
 
     def _warn_of_running_consumers(self, call: str) -> None:
+        from ._cluster.members import describe_running_consumers
+
         if consumers := describe_running_consumers(self):
             more = f" and {len(consumers) - 1} more" if len(consumers) > 1 else ""
             warn_of_false_pass(

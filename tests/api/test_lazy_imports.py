@@ -7,6 +7,7 @@ import pytest
 
 START = "import chronik; cluster = chronik.Cluster(3, topics=['orders']).start()"
 OPTIONAL = {"asyncio", "hashlib", "ssl", "tempfile", "chronik.testing"}
+OPTIONAL |= {"chronik._schemas.registry", "chronik._cluster.supervisor", "chronik._cluster.group_waits"}
 
 
 @pytest.mark.parametrize(

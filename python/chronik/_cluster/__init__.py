@@ -36,7 +36,7 @@
 ``runtime`` and the modules that it uses import neither ``Node`` nor ``Cluster``. ``Node`` builds on ``runtime``, and
 the base classes of ``Cluster`` build on both.
 
-Imports take most of the time of the first start in a process, so ``ssl``, ``tempfile`` and ``hashlib`` are imported
-only where they are used. The Kafka client is not deferred: an import fails when no descriptor is free, and hangs in a
-child that was forked during it.
+Imports take most of the time of the first start in a process, so schemas, applications, waits for groups, ``ssl``,
+``tempfile`` and ``hashlib`` are imported only where they are used. The Kafka client is not deferred: an import fails
+when no descriptor is free, and hangs in a child that was forked during it.
 """

@@ -4,15 +4,13 @@ from __future__ import annotations
 
 import os
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from .._common import hooks
+from ..application import Application
 from ..errors import ClusterStateError, InvalidTypeError, InvalidValueError
-from . import launch, lifetime, options
+from . import lifetime, options
 from .mixin import ClusterBase
-
-if TYPE_CHECKING:
-    from ..application import Application
 
 RUNNING_APPLICATIONS_MAX: Final = 32
 
@@ -53,7 +51,7 @@ class Applications(ClusterBase):
         """
         __tracebackhide__ = True  # pytest would show the variables, which may contain passwords
         # Imported late, because `subprocess` would slow down the start of every cluster.
-        from ..application import Application
+        from . import launch
         from .supervisor import Supervisor
 
         runtime = self._runtime

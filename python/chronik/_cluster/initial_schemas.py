@@ -8,11 +8,11 @@ from __future__ import annotations
 import os
 from typing import TYPE_CHECKING
 
-from .._schemas.registry import Registry
 from ..errors import InvalidTypeError
 
 if TYPE_CHECKING:
     from .._schemas.export_file import Export
+    from .._schemas.registry import Registry
 
 
 def read(path: object) -> Export | None:

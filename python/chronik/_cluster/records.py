@@ -22,9 +22,6 @@ from .._kafka.client.progress import read_progress, read_topics
 from .._kafka.client.writer import TopicWriter
 from .._kafka.exceptions import RetryTimeoutError
 from .._kafka.protocol.messages import LATEST, READ_COMMITTED, READ_UNCOMMITTED
-from .._schemas.decoding import Decoder
-from .._schemas.encoding import EncodedColumn
-from .._schemas.registry import Registry
 from ..errors import ClusterStateError, ClusterTimeoutError, InvalidTypeError, InvalidValueError, NotFoundError
 from ..node import Node
 from ..record import DecodeFunction, Record, enable_decoding
@@ -38,6 +35,7 @@ from .serialization import Data, Headers
 if TYPE_CHECKING:
     from typing_extensions import Self
 
+    from .._schemas.registry import Registry
     from ..aio import AsyncCluster
 
 V = TypeVar("V", bound=Data)
@@ -506,6 +504,8 @@ class Records:
             return lambda: serialized
         if (registry := self._registry()) is None:
             raise ClusterStateError("a schema needs a Schema Registry; create the cluster with schema_registry=True")
+        from .._schemas.encoding import EncodedColumn
+
         return EncodedColumn(registry, schema, subject, argument, items).framed
 
     @contextlib.contextmanager
@@ -583,7 +583,11 @@ def scopes_of(cluster: Records) -> Scopes:
 
 def _decode_function(registry: Registry | None, topic: str) -> DecodeFunction | None:
     """Returns a new decoder for the records of one call, because ids are reused after a reset or a restore."""
-    return None if registry is None else Decoder(registry, topic).decode
+    if registry is None:
+        return None
+    from .._schemas.decoding import Decoder
+
+    return Decoder(registry, topic).decode
 
 
 def _validate_partition(partition: int | None) -> int | None:

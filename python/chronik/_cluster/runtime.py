@@ -14,7 +14,6 @@ from .. import _chronik
 from .._common import clock
 from .._kafka.client.brokers import Brokers
 from .._kafka.connection import credential_registry, limited_nodes
-from .._schemas.registry import Registry
 from ..errors import ChronikError, ClusterStateError, InvalidValueError
 from . import auth, internal_client, lifetime, logs, settings
 from .fault_table import FaultTable
@@ -23,6 +22,7 @@ from .options import Options
 from .steps import StepLog
 
 if TYPE_CHECKING:
+    from .._schemas.registry import Registry
     from .client_files import ClientFiles
     from .event_log import EventLog
     from .supervisor import Supervisor
@@ -217,6 +217,8 @@ class Runtime:
         """Returns the internal client of the Schema Registry, or None if the registry is off. It opens no socket."""
         if self._schema_registry_url is None:
             return None
+        from .._schemas.registry import Registry
+
         return Registry(lambda *request: self.running_engine().registry_request(*request), internal_client.CALL_SECONDS)
 
     def broker_time_ms(self) -> int:
