@@ -7,7 +7,7 @@ import pytest
 
 START = "import chronik; cluster = chronik.Cluster(3, topics=['orders']).start()"
 OPTIONAL = {"asyncio", "hashlib", "ssl", "tempfile", "chronik.testing"}
-OPTIONAL |= {"chronik._schemas.registry", "chronik._cluster.supervisor", "chronik._cluster.group_waits"}
+ON_FIRST_USE = {"http", "chronik._schemas.registry", "chronik._cluster.supervisor", "chronik._cluster.group_waits"}
 
 
 @pytest.mark.parametrize(
@@ -15,12 +15,12 @@ OPTIONAL |= {"chronik._schemas.registry", "chronik._cluster.supervisor", "chroni
     [
         pytest.param(
             f"{START}; cluster.leader('orders').kill(); cluster.stop()",
-            {"http.client"},
+            ON_FIRST_USE,
             id="start",
         ),
         pytest.param(
             f"{START}; cluster.produce('orders', 1); assert cluster.records('orders'); cluster.stop()",
-            {"http.client"},
+            ON_FIRST_USE,
             id="records",
         ),
         pytest.param(
