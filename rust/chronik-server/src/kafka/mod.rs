@@ -1,9 +1,11 @@
-//! The syntax of Apache Kafka's configuration: properties files, the variables of its container images, JAAS files and
+//! Apache Kafka's configuration: properties files, the variables of its container images, JAAS files and
 //! config providers. Nothing here performs I/O or knows the server's own settings.
 //!
-//! Test clusters use the public modules too, so that a variable means the same in a test as on a server.
+//! Servers and test clusters both call `translation::translate`, so that a variable means the same in each.
 
 pub mod jaas;
+pub mod listeners;
 pub(crate) mod properties;
 pub(crate) mod providers;
+pub(crate) mod translation;
 pub mod variables;

@@ -9,39 +9,19 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
-use chronik_node::config_catalogue::{
-    ConfigEffect, SettingName, broker_key, broker_synonyms, displayable_name, server_keys, topic_keys,
-};
+use chronik_node::config_catalogue::server_keys;
 use chronik_node::{ListenerEntry, parse_listener_list};
 
 use super::opt_in::OptIn;
 use super::{ConfigInputs, kafka_sources};
 use crate::cli::VALUE_SEPARATOR;
 use crate::findings::Findings;
-use crate::kafka::providers::{self, Providers};
+use crate::kafka::translation::{self, BrokerSettings, is_safe_to_ignore, is_zookeeper_setting};
 use crate::layers::{Layers, Setting, Source, Sourced};
 use crate::{env, misplaced};
 
-pub(super) const LISTENERS: &str = "listeners";
-pub(super) const ADVERTISED_LISTENERS: &str = "advertised.listeners";
-pub(super) const PROTOCOL_MAP: &str = "listener.security.protocol.map";
-pub(super) const LISTENER_SETTINGS: [&str; 3] = [LISTENERS, ADVERTISED_LISTENERS, PROTOCOL_MAP];
-
-/// Broker settings by their Kafka names.
-pub(super) type BrokerSettings = BTreeMap<String, Sourced<String>>;
-
 /// The broker settings that the user specified, each validated against the catalogue.
 pub(super) struct KafkaConfig(BrokerSettings);
-
-/// Whether a name is one of the settings for ZooKeeper, which Kafka 4 and therefore the catalogue lack.
-pub(super) fn is_zookeeper_setting(name: &str) -> bool {
-    name.starts_with("zookeeper.") && displayable_name(name) == name
-}
-
-/// Returns the elements of a comma-separated list.
-pub(super) fn split_list(list: &str) -> impl Iterator<Item = &str> {
-    list.split(',').map(str::trim).filter(|element| !element.is_empty())
-}
 
 /// Reads the settings of chronik's own configuration.
 fn read_own(layers: &Layers<'_>, findings: &mut Findings) -> BrokerSettings {
@@ -68,21 +48,6 @@ fn read_own(layers: &Layers<'_>, findings: &mut Findings) -> BrokerSettings {
     config
 }
 
-/// Whether two names set the same value, as `log.retention.ms` and `log.retention.hours` do.
-fn are_synonyms(one: &str, other: &str) -> bool {
-    let has = |topic_key: &str, name: &str| broker_synonyms(topic_key).any(|synonym| synonym == name);
-    one == other || topic_keys().iter().any(|key| has(key.name, one) && has(key.name, other))
-}
-
-/// Whether any value of this setting can be ignored safely. A Java class could check clients, and tiered storage holds
-/// records that the retention settings expect to be kept.
-fn is_safe_to_ignore(name: &str) -> bool {
-    broker_key(SettingName::parse(name).key).is_some_and(|key| key.effect == ConfigEffect::None)
-        && !name.ends_with(".class")
-        && !name.starts_with("remote.")
-        && !server_keys::ALL.contains(&name)
-}
-
 impl KafkaConfig {
     /// Reads the settings and validates each one separately, so that every finding has the location of its
     /// setting.
@@ -93,35 +58,9 @@ impl KafkaConfig {
         findings: &mut Findings,
     ) -> KafkaConfig {
         let own = read_own(layers, findings);
-        let mut config = kafka_sources::read(layers, opt_in.ignores_variables.as_deref(), &own, findings);
-        config.retain(|name, entry| {
-            let overriding = own.iter().find(|(own_name, _)| are_synonyms(name, own_name));
-            if let Some((_, Sourced { source, .. })) = overriding {
-                findings.warn(entry.source.to_string(), format!("{name} is ignored: {source} overrides it"));
-            }
-            overriding.is_none()
-        });
-        config.extend(own);
-        let (declarations, mut config): (BrokerSettings, BrokerSettings) =
-            config.into_iter().partition(|(name, _)| providers::is_declaration(name));
-        let providers = Providers {
-            declarations: declarations.into_iter().map(|(name, entry)| (name, entry.value)).collect(),
-            environment: layers.environment,
-            read_file: inputs.read_file,
-        };
-        config.retain(|name, entry| {
-            let location = entry.source.to_string();
-            match providers.expand(&entry.value) {
-                Ok(value) => entry.value = value,
-                // Validation reports the value instead.
-                Err(_) if is_safe_to_ignore(name) => {}
-                Err(error) => {
-                    findings.error(location, format!("{}: {error}", displayable_name(name)));
-                    return false;
-                }
-            }
-            validate(name, entry, inputs, findings)
-        });
+        let mut config =
+            kafka_sources::read(layers, inputs, opt_in.ignores_variables.as_deref(), own, findings);
+        config.retain(|name, entry| validate(name, entry, inputs, findings));
         KafkaConfig(config)
     }
 
@@ -190,11 +129,6 @@ impl KafkaConfig {
         self.0.get(name)
     }
 
-    /// Whether a setting comes from Kafka's own configuration.
-    pub(super) fn is_from_kafka(&self, name: &str) -> bool {
-        self.get(name).is_some_and(|entry| entry.source.is_kafka())
-    }
-
     /// Returns the entries of a listener setting, or none if it is unset or invalid.
     pub(super) fn listener_entries(&self, name: &str) -> Vec<ListenerEntry> {
         self.get(name).and_then(|list| parse_listener_list(name, &list.value).ok()).unwrap_or_default()
@@ -211,7 +145,7 @@ impl KafkaConfig {
 
     /// Returns the settings without their sources.
     pub(super) fn values(&self) -> BTreeMap<String, String> {
-        self.0.iter().map(|(name, value)| (name.clone(), value.value.clone())).collect()
+        translation::values(&self.0)
     }
 
     /// Returns the settings that a node accepts, with their sources.

@@ -3,9 +3,9 @@
 use chronik_node::ListenerEntry;
 use chronik_node::address::HostPort;
 
-use super::kafka_config::{ADVERTISED_LISTENERS, KafkaConfig, LISTENERS};
+use super::kafka_config::KafkaConfig;
 use super::kraft;
-use super::listeners::KAFKA_PORT_DEFAULT;
+use crate::kafka::listeners::{ADVERTISED_LISTENERS, KAFKA_PORT_DEFAULT, LISTENERS};
 use crate::layers::{Source, Sourced};
 
 /// Adds the listener setting that is missing, and gives the host `own_host` to advertised listeners without one.

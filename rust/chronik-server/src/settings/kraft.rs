@@ -10,14 +10,14 @@ use chronik_node::config_catalogue::server_keys::{
     BOOTSTRAP_SERVERS, INTER_BROKER_LISTENER, INTER_BROKER_PROTOCOL, ROLES, VOTERS,
 };
 
-use super::kafka_config::{ADVERTISED_LISTENERS, KafkaConfig, LISTENERS, PROTOCOL_MAP, split_list};
+use super::kafka_config::KafkaConfig;
 use super::membership::{Peer, parse_node_id};
 use crate::findings::Findings;
+use crate::kafka::listeners::{ADVERTISED_LISTENERS, CONTROLLER_NAMES, LISTENERS, PROTOCOL_MAP, split_list};
 use crate::layers::Sourced;
 
 pub(super) const NODE_ID_KEYS: [&str; 2] = ["node.id", "broker.id"];
 const ZOOKEEPER: &str = "zookeeper.connect";
-const CONTROLLER_NAMES: &str = "controller.listener.names";
 const SECRET: &str = "chronik.raft.secret";
 const RAFT_KEYSTORE: &str = "chronik.raft.ssl.keystore.location";
 const LIST_THE_NODES: &str =

@@ -8,14 +8,14 @@ use std::net::Ipv6Addr;
 
 use chronik_node::address::{HostPort, is_loopback, listen_host, split_host_port};
 
-use super::kafka_config::{ADVERTISED_LISTENERS, KafkaConfig, LISTENERS};
+use super::kafka_config::KafkaConfig;
 use super::kraft;
 use super::membership::{Membership, RAFT_ADDR};
 use crate::env;
 use crate::findings::Findings;
+use crate::kafka::listeners::{ADVERTISED_LISTENERS, KAFKA_PORT_DEFAULT, LISTENERS};
 use crate::layers::{Layers, Setting, Source, Sourced, parse_port};
 
-pub(super) const KAFKA_PORT_DEFAULT: u16 = 9092;
 const RAFT_PORT_DEFAULT: u16 = 5001;
 pub(super) const LOOPBACK: &str = "127.0.0.1";
 const ALL_INTERFACES: &str = "0.0.0.0";

@@ -25,6 +25,7 @@ use crate::compat;
 use crate::env;
 use crate::file::ConfigFile;
 use crate::findings::{Finding, Findings};
+use crate::kafka::listeners::split_list;
 use crate::layers::{Layers, Setting, Sourced, integer_parser, parse_bool};
 use crate::{logging, misplaced};
 
@@ -219,9 +220,8 @@ impl Settings {
             "the data is in {}; a node has a single data directory, set by data_dir",
             data_dir.display()
         );
-        let is_first = |list: &str| {
-            kafka_config::split_list(list).next().is_some_and(|dir| layers.expand_home(dir) == *data_dir)
-        };
+        let is_first =
+            |list: &str| split_list(list).next().is_some_and(|dir| layers.expand_home(dir) == *data_dir);
         if let Some(list) = kafka_config
             .get(storage::KAFKA_DATA_DIR[0])
             .filter(|list| is_first(&list.value) && list.value.contains(','))
@@ -270,10 +270,6 @@ fn complete_kafka_config(
     let own_address = members.own_peer().map(|own| own.kafka.as_ref().unwrap_or(&own.raft));
     let own_address = own_address.filter(|address| !address.is_unspecified());
     kafka_listeners::complete(config, own_address.map_or(inputs.host_name, |address| &address.host));
-    if opt_in.ignores_variables.is_none() {
-        kafka_sources::add_bitnami_client_auth(config);
-        kafka_sources::add_users(config, inputs, findings);
-    }
     if members.has_peers_or_join_addresses() {
         kraft::check_raft_security(config, findings);
     }
