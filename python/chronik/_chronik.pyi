@@ -37,16 +37,15 @@ __all__ = [
     "encode_request",
     "end_offset_if_only_markers",
     "error_name",
-    "file_variables",
-    "find_jaas_option",
     "first_response",
     "format_tasks",
     "install_fork_handlers",
     "kafka_names",
+    "listener_protocol",
     "log_lines_dropped",
     "mark_interpreter_exiting",
     "next_log_lines",
-    "plain_users_setting",
+    "parse_listeners",
     "read_schema_id",
     "read_snapshot",
     "rebalance",
@@ -56,8 +55,8 @@ __all__ = [
     "setting_name",
     "subscribe_logs",
     "timeline_page",
+    "translate_settings",
     "unsubscribe_logs",
-    "why_without_effect",
 ]
 
 __version__: str
@@ -195,17 +194,16 @@ class SnapshotFile:
 def setting_name(name: str) -> str:
     """Returns the dotted name of a ``KAFKA_*`` variable. Any other name is returned unchanged."""
 
-def why_without_effect(variable: str) -> str | None:
-    """Returns why a broker ignores a variable, or None if its setting has an effect."""
+def translate_settings(
+    given: list[tuple[str, str]], listener: str, volumes: dict[str, str]
+) -> tuple[dict[str, str], dict[str, str], dict[str, str], list[str]]:
+    """Returns the settings by dotted name, those that a broker ignores, the user's spelling of names, and warnings."""
 
-def file_variables() -> dict[str, tuple[str, str, bool]]:
-    """Maps each variable that names a file to its directory, its target variable, and whether that takes the text."""
+def parse_listeners(config: dict[str, str], key: str) -> list[tuple[str, str, int, str]]:
+    """Returns the name, host, port and security protocol of each listener for clients in the setting ``key``."""
 
-def find_jaas_option(options: str) -> tuple[str, str] | None:
-    """Returns the JVM option that names a JAAS file, and the path of that file."""
-
-def plain_users_setting(file: str, listener: str) -> tuple[str, str] | None:
-    """Returns the setting with the PLAIN users of a listener and its value, given the text of a JAAS file."""
+def listener_protocol(name: str, protocol_map: str) -> str:
+    """Returns the security protocol of a listener: its first entry in the map, or else its name, or else PLAINTEXT."""
 
 def describe_cluster(host: object) -> tuple[str, list[str]]:
     """Returns the state of a cluster as JSON and as lines. ``host`` is a `_cli.admin_host.Host`, here and below."""

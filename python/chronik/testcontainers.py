@@ -13,8 +13,10 @@ from __future__ import annotations
 
 import os
 import re
+import tempfile
 import warnings
 from collections.abc import Mapping, Sequence
+from contextlib import ExitStack
 from dataclasses import dataclass
 from datetime import timedelta
 from pathlib import Path
@@ -22,10 +24,10 @@ from types import TracebackType
 from typing import TYPE_CHECKING, Any, NoReturn
 from urllib.parse import urlsplit
 
+from ._chronik import listener_protocol
 from ._cluster import options
-from ._cluster.container_files import ContainerFiles
-from ._cluster.listeners import LISTENER_SETTINGS, PROTOCOL_MAP, fits_security_option, listener_protocol
-from ._cluster.variables import setting_name
+from ._cluster.listeners import LISTENER_SETTINGS, PROTOCOL_MAP, fits_security_option
+from ._cluster.variables import setting_name, translate_settings
 from ._kafka.protocol.security import PROTOCOLS
 from .cluster import Cluster
 from .errors import AddressError, ChronikWarning, ClusterStateError, InvalidValueError, NotFoundError
@@ -131,7 +133,8 @@ class KafkaContainer:
         self.ports: dict[int, int | None] = {self.port: None}
         self._name: str | None = kwargs.get("name")
         self._cluster: Cluster | None = None
-        self._files = ContainerFiles()
+        self._copies = ExitStack()
+        self._files: dict[str, Path | bytes] = {}
         for volume in kwargs.get("volumes") or ():
             self.with_volume_mapping(*volume)
         for transferable in kwargs.get("transferables") or ():
@@ -201,7 +204,7 @@ class KafkaContainer:
 
     def with_volume_mapping(self, host: str | os.PathLike[str], container: str, mode: str = "ro") -> Self:
         """Lets variables name the files of ``host``, such as key stores and JAAS files, by their container paths."""
-        self._files.add(Path(host), container)
+        self._files[container] = Path(host).absolute()
         if mode != "ro":
             text = f"with_volume_mapping(): mode={mode!r} has no effect in chronik; the broker keeps its data in memory"
             warnings.warn(text, ChronikWarning, stacklevel=2)
@@ -211,9 +214,9 @@ class KafkaContainer:
         self, transferable: bytes | os.PathLike[str], destination_in_container: str, mode: int = 0o644
     ) -> Self:
         """Like :meth:`with_volume_mapping`, for bytes or a file. A directory appears inside the destination."""
-        source = transferable if isinstance(transferable, bytes) else Path(transferable)
+        source = transferable if isinstance(transferable, bytes) else Path(transferable).absolute()
         inside = f"/{source.name}" if isinstance(source, Path) and source.is_dir() else ""
-        self._files.add(source, destination_in_container + inside)
+        self._files[destination_in_container + inside] = source
         return self
 
     def with_tmpfs_mount(self, container_path: str, size: str | None = None) -> Self:
@@ -242,7 +245,7 @@ class KafkaContainer:
             given: dict[str, Any] = {"ports": [port], "name": self._name, **self._security_and_config()}
             self._cluster = Cluster(1, **given, schema_registry=self._schema_registry_option()).start()
         except BaseException as error:
-            self._files.remove_copies()
+            self._copies.close()
             bound = " or ".join(str(host_port) for host_port in self.ports.values() if host_port)
             if not (bound and isinstance(error, AddressError)):
                 raise
@@ -256,7 +259,7 @@ class KafkaContainer:
         if self._cluster is not None:
             _running.discard(self._cluster)
             self._cluster.stop()
-        self._files.remove_copies()
+        self._copies.close()
 
     def __enter__(self) -> Self:
         return self.start()
@@ -330,40 +333,54 @@ class KafkaContainer:
     def _schema_registry_option(self) -> bool | int:
         return False
 
+    def _host_path(self, path: str) -> str:
+        source = self._files[path]
+        if isinstance(source, bytes):
+            copy = Path(self._copies.enter_context(tempfile.TemporaryDirectory(prefix="chronik-")), Path(path).name)
+            copy.write_bytes(source)
+            return str(copy)
+        return str(source)
+
     def _security_and_config(self) -> dict[str, object]:
-        config = {}
-        listener, protocol = self._listener()
-        # chronik names its default listener after the security protocol.
-        given_prefix = f"listener.name.{listener.lower()}."
-        own_prefix = f"listener.name.{protocol.lower()}."
-        for variable, value in self._files.translate(self.env, listener).items():
-            name = setting_name(variable)
+        env = options.config("env", self.env)
+        # Defaults get dotted names, which any later variable overrides without a warning.
+        given = [(setting_name(key) if _DEFAULT_ENV.get(key) == value else key, value) for key, value in env.items()]
+        volumes = {f"/{path.lstrip('/')}": self._host_path(path) for path in self._files}
+        # Users are defined for a listener, so the settings are translated again when the listener is known.
+        listener, protocol, protocol_map = self._listener(translate_settings(given, "PLAINTEXT", volumes)[0])
+        settings, _, spellings, texts = translate_settings([*given, (PROTOCOL_MAP, protocol_map)], listener, volumes)
+        config, prefix = {}, f"listener.name.{listener.lower()}."
+        for name, value in settings.items():
+            variable = spellings.get(name, name)
             if name in LISTENER_SETTINGS:
-                text = f"{variable} has no effect; the broker has one listener, at get_bootstrap_server()"
-                warnings.warn(text, ChronikWarning, stacklevel=3)
-            elif name.startswith(given_prefix):
-                config[own_prefix + name.removeprefix(given_prefix)] = value
+                texts.append(f"{variable} has no effect; the broker has one listener, at get_bootstrap_server()")
+            elif name.startswith(prefix):
+                # chronik names its default listener after the security protocol.
+                config[f"listener.name.{protocol.lower()}.{name.removeprefix(prefix)}"] = value
+            elif name.startswith("listener.name.") and name not in spellings:
+                continue  # the users of another listener
             elif name.startswith(("listener.name.broker.", "listener.name.controller.")):
-                text = f"{variable} has no effect; the broker has no listener for other brokers or controllers"
-                warnings.warn(text, ChronikWarning, stacklevel=3)
+                texts.append(f"{variable} has no effect; the broker has no listener for other brokers or controllers")
             elif name != PROTOCOL_MAP:
                 config[variable] = value
+        for text in texts:
+            warnings.warn(text, ChronikWarning, stacklevel=3)
         if protocol == "PLAINTEXT":
             return {"config": config}
         config["KAFKA_ADVERTISED_LISTENERS"] = f"{protocol}://{'localhost' if protocol.endswith('SSL') else ''}:0"
-        if protocol != self.security_protocol or not fits_security_option(config, protocol, protocol):
+        if protocol != self.security_protocol or not fits_security_option(settings, listener, protocol):
             return {"config": config}
-        defaults = {"ssl.client.auth": _default_client_auth(config)} if protocol == "SSL" else {}
+        defaults = {"ssl.client.auth": _default_client_auth(" ".join(settings))} if protocol == "SSL" else {}
         return {"security": protocol, "config": defaults | config}
 
-    def _listener(self) -> tuple[str, str]:
-        """Returns the name and the security protocol of the listener on the Kafka port."""
-        given = {setting_name(variable): str(value) for variable, value in self.env.items()}
-        declared = re.search(rf"([\w-]+)://[^,]*:{self.port}\b", given.get("listeners", ""))
+    def _listener(self, settings: Mapping[str, str]) -> tuple[str, str, str]:
+        """Returns the name and the security protocol of the listener on the Kafka port, and the whole protocol map."""
+        declared = re.search(rf"([\w-]+)://[^,]*:{self.port}\b", settings.get("listeners", ""))
         name = self.listener_name if declared is None else declared[1]
-        # A later entry takes precedence. A name such as SSL stands for its protocol unless it is mapped.
+        # An earlier entry takes precedence. A name such as SSL stands for its protocol unless it is mapped.
         default = f"{name}:{self.security_protocol}" if self.security_protocol != "PLAINTEXT" else ""
-        return name, listener_protocol(name, f"{default},{self.security_protocol_map},{given.get(PROTOCOL_MAP, '')}")
+        protocol_map = f"{settings.get(PROTOCOL_MAP, '')},{self.security_protocol_map},{default}"
+        return name, listener_protocol(name, protocol_map), protocol_map
 
     def _warn(self, method: str, reason: str) -> Self:
         text = f"{type(self).__name__}.{method}() has no effect in chronik: {reason}"
@@ -419,13 +436,12 @@ class RedpandaContainer(KafkaContainer):
         return ["INFO Started Kafka API server", "INFO Successfully started Redpanda!"]
 
 
-def _default_client_auth(config: Mapping[str, object]) -> str:
-    """Returns the default of ``ssl.client.auth`` for ``security_protocol="SSL"``.
+def _default_client_auth(names: str) -> str:
+    """Returns the default of ``ssl.client.auth`` for ``security_protocol="SSL"``, given the names of all settings.
 
     Generated certificates are required, as with ``Cluster(security="SSL")``. A suite with its own key store was written
     for Kafka, which requires none.
     """
-    names = " ".join(map(setting_name, config))
     if not re.search(r"ssl\.keystore\.(location|key)", names):
         return "required"
     return "requested" if re.search(r"ssl\.truststore\.(location|certificates)", names) else "none"

@@ -9,7 +9,6 @@
 - ``initial_topics`` and ``initial_schemas``: the options ``topics=`` and ``schemas=``;
 - ``settings``: ``KAFKA_*`` variables, and settings such as ``node.id`` that correspond to an option;
 - ``variables`` and ``listeners``: the names of those variables, and the listeners of a container;
-- ``container_files``: the files that the settings of a ``KafkaContainer`` name;
 - ``launch``: the options that the pytest plugin and ``chronik run`` share;
 - ``topic_admin``: the base class for topics and leadership;
 - ``option_types`` and ``unknown_names``: the types of options, and errors for misspelled options and attributes;

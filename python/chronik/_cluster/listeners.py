@@ -6,10 +6,10 @@ import re
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
-from .._kafka.protocol.security import PROTOCOLS
+from .. import _chronik
 from ..errors import InvalidValueError
 from .options import Options
-from .variables import VARIABLE, setting_name
+from .variables import setting_name, translate_settings
 
 # pytest shows the arguments of frames that are not hidden, and settings may contain passwords.
 __tracebackhide__ = True
@@ -18,7 +18,7 @@ LISTENER_SETTINGS: Final = ("listeners", "advertised.listeners")
 PROTOCOL_MAP: Final = "listener.security.protocol.map"
 _LOCAL_HOSTS: Final = ("localhost", "127.0.0.1", "[::1]", "0.0.0.0", "")
 _DEFAULT_HOST: Final = "127.0.0.1"
-_LISTENER: Final = re.compile(r"([\w-]+)://(.*):(\d+)")
+_CONTROLLERS: Final = "controller.listener.names"
 
 
 class _Listener(NamedTuple):
@@ -33,30 +33,15 @@ def default_protocol(options: Options) -> tuple[str, str]:
 
     Without ``security``, the default listener has the security of the first entry of ``listeners``.
     """
-    controllers = _controller_names(options.config)
-    names = [name.upper() for name in re.findall(r"([\w-]+)://", options.config.get("listeners", ""))]
-    name = next((name for name in names if name not in controllers), None)
-    if options.security is not None or name is None:
-        return options.security or "PLAINTEXT", options.security or "PLAINTEXT"
-    return name, listener_protocol(name, options.config.get(PROTOCOL_MAP, ""))
+    if options.security is None and (listeners := _parse_listeners(options.config, "listeners")):
+        return listeners[0].name, listeners[0].protocol
+    return options.security or "PLAINTEXT", options.security or "PLAINTEXT"
 
 
-def listener_protocol(name: str, protocol_map: str) -> str:
-    """Returns the security protocol of a listener, from the map, else from its name, else PLAINTEXT."""
-    protocol = _parse_protocol_map(protocol_map).get(name.upper(), name.upper() if name.upper() in PROTOCOLS else None)
-    if protocol not in (None, *PROTOCOLS):
-        raise InvalidValueError(
-            f"{PROTOCOL_MAP}: unknown security protocol {protocol} for listener {name}; "
-            f"expected one of {', '.join(PROTOCOLS)}"
-        )
-    return protocol or "PLAINTEXT"
-
-
-def fits_security_option(config: Mapping[str, object], listener: str, protocol: str) -> bool:
+def fits_security_option(config: Mapping[str, str], listener: str, protocol: str) -> bool:
     """Whether ``security`` can describe a listener. With SASL, that option requires the mechanism PLAIN."""
-    settings = {setting_name(name): str(value) for name, value in config.items()}
     name = "sasl.enabled.mechanisms"
-    mechanisms = settings.get(f"listener.name.{listener.lower()}.{name}", settings.get(name, "PLAIN"))
+    mechanisms = config.get(f"listener.name.{listener.lower()}.{name}", config.get(name, "PLAIN"))
     return not protocol.startswith("SASL_") or "PLAIN" in map(str.strip, mechanisms.split(","))
 
 
@@ -65,16 +50,17 @@ def without_fixed_ports(given: Mapping[str, str], port: int | None, security: ob
 
     The listener for clients on the host keeps its TLS or SASL, unless the further cluster's ``security`` differs.
     """
-    spellings = {setting_name(name): name for name in given}
-    config = {name: given[spelling] for name, spelling in spellings.items()}
+    config, ignored, spellings, _ = translate_settings(list(given.items()), "PLAINTEXT", {})
     kept = {name: value for name, value in given.items() if setting_name(name) not in LISTENER_SETTINGS}
     if not has_listener_variables(spellings):
         return kept
-    selected, others = _select_listener(config, spellings, port)
+    selected, others = _select_listener(config | ignored, port)
     if selected is not None and selected.protocol != "PLAINTEXT" and security in (None, selected.protocol):
         # Only certificates need the host. Without one, the listener becomes an option, and the cluster can be reused.
         host = "localhost" if selected.protocol.endswith("SSL") else ""
-        return kept | {"KAFKA_ADVERTISED_LISTENERS": f"{selected.name}://{host}:0"}
+        # The prefix selects the defaults of Bitnami's image.
+        is_bitnami = spellings.get("listeners", spellings.get("advertised.listeners", "")).startswith("KAFKA_CFG_")
+        return kept | {f"KAFKA_{'CFG_' if is_bitnami else ''}ADVERTISED_LISTENERS": f"{selected.name}://{host}:0"}
     unused = {listener.name for listener in filter(None, (selected, *others))} - {security or "PLAINTEXT"}
     dropped = {PROTOCOL_MAP, *(name for listener in unused for name in _settings_of_listener(config, listener))}
     return {name: value for name, value in kept.items() if setting_name(name) not in dropped}
@@ -83,16 +69,13 @@ def without_fixed_ports(given: Mapping[str, str], port: int | None, security: ob
 def has_listener_variables(spellings: Mapping[str, str]) -> bool:
     """Whether the listeners are those of a container. A protocol map alone describes Kafka's default listener."""
     names = [name for name in LISTENER_SETTINGS if name in spellings] or [PROTOCOL_MAP]
-    return any(VARIABLE.fullmatch(spellings.get(name, "")) for name in names)
+    return any(spellings.get(name, name) != name for name in names)
 
 
-def _select_listener(
-    config: Mapping[str, str], spellings: Mapping[str, str], port: int | None
-) -> tuple[_Listener | None, list[_Listener]]:
+def _select_listener(config: Mapping[str, str], port: int | None) -> tuple[_Listener | None, list[_Listener]]:
     """Returns the listener that clients on the host use, and all others. ``port`` is the one that is published."""
     source = "advertised.listeners" if "advertised.listeners" in config else "listeners"
-    parsed = _parse_listeners(spellings.get(source, ""), config.get(source, "PLAINTEXT://:0"), config)
-    listeners = [listener for listener in parsed if listener.name not in _controller_names(config)]
+    listeners = _parse_listeners({"listeners": "PLAINTEXT://:0", **config}, source)
     preferred = sorted(listeners, key=lambda listener: listener.port != port)
     selected = next((listener for listener in preferred if listener.host in _LOCAL_HOSTS), None)
     if selected is None and len(listeners) == 1 and "listeners" not in config:
@@ -109,31 +92,32 @@ def _select_listener(
 
 
 def apply_listeners(
-    options: Options, config: dict[str, str], spellings: Mapping[str, str], warnings: list[str]
+    options: Options, config: dict[str, str], inert: dict[str, str], spellings: Mapping[str, str], warnings: list[str]
 ) -> Options:
     """Reduces a container's listeners to the one that clients on the host use.
 
-    The other listeners have host names and ports that exist only inside the container's network.
+    The other listeners have host names and ports that exist only inside the container's network. ``inert`` has the
+    settings that a broker ignores, such as the name of the listener between brokers.
     """
     variable = next(spellings[name] for name in ("advertised.listeners", "listeners", PROTOCOL_MAP) if name in config)
-    # `config` lacks the variables that have no effect, such as the name of the listener between brokers.
-    given = {setting_name(name): value for name, value in options.config.items()}
-    selected, ignored = _select_listener(given, spellings, options.ports[0] if options.ports else None)
+    selected, ignored = _select_listener(config | inert, options.ports[0] if options.ports else None)
     if ignored:
         names = [name if protocol in (name, "PLAINTEXT") else f"{name} ({protocol})" for name, *_, protocol in ignored]
         warnings.append(
             f"{variable}: ignoring {', '.join(names)}, because only one listener on localhost is used; "
             'for further listeners, use the setting names "listeners" and "advertised.listeners"'
         )
-    unused = {*(listener.name for listener in ignored), *_controller_names(config)}
+    unused = {*(listener.name for listener in ignored), *re.findall(r"[\w-]+", config.get(_CONTROLLERS, "CONTROLLER"))}
     if selected is not None and selected.protocol != "PLAINTEXT":
-        unused |= _parse_protocol_map(config.get(PROTOCOL_MAP, "")).keys() - {selected.name, selected.protocol}
+        mapped = re.findall(r"([\w-]+)\s*:", config.get(PROTOCOL_MAP, "").upper())
+        unused |= {*mapped} - {selected.name, selected.protocol}
     for name in (*LISTENER_SETTINGS, PROTOCOL_MAP):
         config.pop(name, None)
     for listener in sorted(unused):
         for name in _settings_of_listener(config, listener):
             del config[name]
-            warnings.append(f"{spellings[name]} has no effect because the listener {listener} is not used")
+            if name in spellings:
+                warnings.append(f"{spellings[name]} has no effect because the listener {listener} is not used")
     if selected is None:
         return options
     if selected.host in ("", "0.0.0.0"):
@@ -181,26 +165,12 @@ def _apply_secured_listener(options: Options, config: dict[str, str], listener: 
     return options
 
 
-def _controller_names(config: Mapping[str, str]) -> set[str]:
-    return {name.strip().upper() for name in config.get("controller.listener.names", "CONTROLLER").split(",")}
-
-
-def _parse_protocol_map(text: str) -> dict[str, str]:
-    return dict(re.findall(r"([\w-]+)\s*:\s*([\w-]+)", text.upper()))
-
-
 def _settings_of_listener(config: Mapping[str, str], listener: str) -> dict[str, str]:
     """Maps each setting named ``listener.name.<listener>.<key>`` in ``config`` to its ``<key>``."""
     prefix = f"listener.name.{listener.lower()}."
     return {name: name.removeprefix(prefix) for name in config if name.startswith(prefix)}
 
 
-def _parse_listeners(variable: str, text: str, config: Mapping[str, str]) -> list[_Listener]:
-    listeners = []
-    for entry in filter(None, map(str.strip, text.split(","))):
-        match = _LISTENER.fullmatch(entry)
-        if match is None:
-            raise InvalidValueError(f"{variable}: {entry!r} is not a listener; expected NAME://HOST:PORT")
-        protocol = listener_protocol(match[1], config.get(PROTOCOL_MAP, ""))
-        listeners.append(_Listener(match[1].upper(), match[2], int(match[3]), protocol))
-    return listeners
+def _parse_listeners(config: Mapping[str, str], key: str) -> list[_Listener]:
+    parsed = _chronik.parse_listeners({_CONTROLLERS: "CONTROLLER", **config}, key)
+    return [_Listener(name, f"[{host}]" if ":" in host else host, port, kind) for name, host, port, kind in parsed]

@@ -1,15 +1,5 @@
-"""The names of the variables from which Kafka's container images read broker settings.
+"""The variables of Kafka's container images. The extension translates them with the code of ``chronik-server``."""
 
-The extension translates them, with the code that ``chronik-server`` uses.
-"""
+from .._chronik import setting_name, translate_settings
 
-from __future__ import annotations
-
-import re
-from typing import Final
-
-from .._chronik import setting_name
-
-__all__ = ["VARIABLE", "setting_name"]
-
-VARIABLE: Final = re.compile(r"[A-Z][A-Z0-9_-]*")
+__all__ = ["setting_name", "translate_settings"]

@@ -31,6 +31,9 @@ pub(crate) enum BindingError {
     /// A field of a request has a value of the wrong type.
     #[error("{0}")]
     RequestType(String),
+    /// A file that a setting refers to cannot be read.
+    #[error("{0}")]
+    UnreadableFile(String),
     /// A request that is too long for its own length fields.
     #[error("cannot encode the request: {0}")]
     Encode(#[from] chronik_wire::codec::EncodeError),
@@ -69,6 +72,7 @@ impl BindingError {
             | BindingError::Request(_)
             | BindingError::Encode(_) => "InvalidValueError",
             BindingError::NoResponse(_) => "AddressError",
+            BindingError::UnreadableFile(_) => "SystemRefusedError",
             BindingError::RequestType(_) => "InvalidTypeError",
             BindingError::Batch(_) | BindingError::Decode(_) | BindingError::Record(_) => "DecodeError",
             BindingError::Forked { .. } => "ForkError",

@@ -46,10 +46,9 @@ fn _chronik(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<messages::Membership>()?;
     module.add_class::<snapshot::SnapshotFile>()?;
     module.add_function(wrap_pyfunction!(settings::setting_name, module)?)?;
-    module.add_function(wrap_pyfunction!(settings::why_without_effect, module)?)?;
-    module.add_function(wrap_pyfunction!(settings::file_variables, module)?)?;
-    module.add_function(wrap_pyfunction!(settings::find_jaas_option, module)?)?;
-    module.add_function(wrap_pyfunction!(settings::plain_users_setting, module)?)?;
+    module.add_function(wrap_pyfunction!(settings::translate_settings, module)?)?;
+    module.add_function(wrap_pyfunction!(settings::parse_listeners, module)?)?;
+    module.add_function(wrap_pyfunction!(settings::listener_protocol, module)?)?;
     module.add_function(wrap_pyfunction!(admin::describe_cluster, module)?)?;
     module.add_function(wrap_pyfunction!(admin::format_tasks, module)?)?;
     module.add_function(wrap_pyfunction!(admin::rebalance, module)?)?;

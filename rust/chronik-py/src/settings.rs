@@ -1,9 +1,22 @@
-//! The translation of `KAFKA_*` variables and JAAS files, which test clusters share with the server.
+//! The translation of `KAFKA_*` variables and listeners, which test clusters share with the server.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 
-use chronik_server::kafka::{jaas, variables};
+use chronik_node::ClusterError;
+use chronik_server::kafka::{listeners, variables};
+use chronik_server::test_cluster::{self, TestSettings, TestSettingsError};
 use pyo3::prelude::*;
+
+use crate::error::BindingError;
+
+type Strings = BTreeMap<String, String>;
+/// The name, the host, the port and the security protocol.
+type Listener = (String, String, u16, String);
+
+fn invalid(message: String) -> BindingError {
+    BindingError::Cluster(ClusterError::InvalidOption(message))
+}
 
 /// Returns the dotted name of a `KAFKA_*` variable. Any other name is returned unchanged.
 #[pyfunction]
@@ -11,28 +24,31 @@ pub(crate) fn setting_name(name: &str) -> String {
     variables::setting_name(name).unwrap_or_else(|| name.to_owned())
 }
 
-/// Returns why a broker ignores a variable, or `None` if its setting has an effect.
+/// Translates variables as `chronik-server` does. Returns the fields of [`TestSettings`].
 #[pyfunction]
-pub(crate) fn why_without_effect(variable: &str) -> Option<String> {
-    variables::why_without_effect(variable)
+pub(crate) fn translate_settings(
+    given: Vec<(String, String)>,
+    listener: &str,
+    volumes: BTreeMap<PathBuf, PathBuf>,
+) -> PyResult<(Strings, Strings, Strings, Vec<String>)> {
+    match test_cluster::translate(&given, listener, &volumes) {
+        Ok(TestSettings { config, ignored, spellings, warnings }) => {
+            Ok((config, ignored, spellings, warnings))
+        }
+        Err(TestSettingsError::Invalid(message)) => Err(invalid(message).into()),
+        Err(TestSettingsError::Unreadable(message)) => Err(BindingError::UnreadableFile(message).into()),
+    }
 }
 
-/// Maps each variable that names a file to the file's directory, the variable that it stands for, and whether that
-/// one takes the contents instead of the path.
+/// Returns the listeners for clients in the setting `key`.
 #[pyfunction]
-pub(crate) fn file_variables() -> BTreeMap<&'static str, (&'static str, &'static str, bool)> {
-    let files = variables::FILE_VARIABLES.into_iter();
-    files.map(|file| (file.name, (variables::SECRETS_DIRECTORY, file.target, file.is_contents))).collect()
+pub(crate) fn parse_listeners(config: Strings, key: &str) -> PyResult<Vec<Listener>> {
+    let parsed = listeners::parse(&config, key).map_err(invalid)?.into_iter();
+    Ok(parsed.map(|found| (found.name, found.host, found.port, found.protocol.to_string())).collect())
 }
 
-/// Returns the JVM option that names a JAAS file, and the path of that file.
+/// Returns the security protocol of a listener: its first entry in the map, or else its name, or else PLAINTEXT.
 #[pyfunction]
-pub(crate) fn find_jaas_option(options: &str) -> Option<(&str, &str)> {
-    jaas::find_file_option(options)
-}
-
-/// Returns the setting with the PLAIN users of a listener and its value, given the text of a JAAS file.
-#[pyfunction]
-pub(crate) fn plain_users_setting(file: &str, listener: &str) -> Option<(String, String)> {
-    jaas::plain_entry(file, listener).map(|entry| (jaas::plain_setting(listener), entry))
+pub(crate) fn listener_protocol(name: &str, protocol_map: &str) -> PyResult<String> {
+    Ok(listeners::protocol(name, protocol_map).map_err(invalid)?.to_string())
 }

@@ -42,6 +42,7 @@ mod set_aside;
 pub mod settings;
 pub mod size;
 pub mod table;
+pub mod test_cluster;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;

@@ -30,10 +30,7 @@ pub(crate) fn load_or_print_errors(flags: &Flags, resolve: Resolve) -> Option<(S
 
 /// Returns `Err` if the configuration file cannot be read.
 fn load(flags: &Flags, resolve: Resolve) -> Result<(Option<Settings>, Findings), String> {
-    // Skip variables that are not valid Unicode. No supported variable has such a name or needs such a value.
-    let environment: BTreeMap<String, String> = std::env::vars_os()
-        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
-        .collect();
+    let environment = environment();
     let file = settings::config_path(flags, &environment).map(|path| {
         let name = path.value.display().to_string();
         match read_text(&path.value) {
@@ -54,7 +51,15 @@ fn load(flags: &Flags, resolve: Resolve) -> Result<(Option<Settings>, Findings),
     }))
 }
 
-fn read_text(path: &Path) -> Result<String, String> {
+/// Returns the variables of this process.
+pub(crate) fn environment() -> BTreeMap<String, String> {
+    // Skip variables that are not valid Unicode. No supported variable has such a name or needs such a value.
+    std::env::vars_os()
+        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
+        .collect()
+}
+
+pub(crate) fn read_text(path: &Path) -> Result<String, String> {
     let mut bytes = Vec::new();
     File::open(path)
         .and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes))

@@ -3,23 +3,23 @@
 const FILE_OPTION: &str = "-Djava.security.auth.login.config=";
 const BROKER_SECTION: &str = "KafkaServer";
 
-/// Returns the option that names a JAAS file among JVM `options`, and the path of that file.
-pub fn find_file_option(options: &str) -> Option<(&str, &str)> {
+/// Returns the path of the JAAS file that one of the JVM `options` names.
+pub(crate) fn find_file_option(options: &str) -> Option<&str> {
     options.split_whitespace().find_map(|option| {
         // A second `=` tells the JVM to use only this file.
         let path = option.strip_prefix(FILE_OPTION)?.trim_start_matches('=');
-        (!path.is_empty()).then_some((option, path))
+        (!path.is_empty()).then_some(path)
     })
 }
 
 /// Returns the setting that holds the PLAIN users of a listener.
-pub fn plain_setting(listener: &str) -> String {
+pub(crate) fn plain_setting(listener: &str) -> String {
     format!("listener.name.{}.plain.sasl.jaas.config", listener.to_lowercase())
 }
 
 /// Returns the entry with the PLAIN users of a listener, given the text of a JAAS file. As in Kafka, a section for
 /// that listener replaces the general one.
-pub fn plain_entry(file: &str, listener: &str) -> Option<String> {
+pub(crate) fn plain_entry(file: &str, listener: &str) -> Option<String> {
     let entries = entries_by_section(file);
     let own = format!("{}.{BROKER_SECTION}", listener.to_lowercase());
     let section = if entries.iter().any(|(section, _)| *section == own) { &own } else { BROKER_SECTION };

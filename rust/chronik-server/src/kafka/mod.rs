@@ -3,7 +3,7 @@
 //!
 //! Servers and test clusters both call `translation::translate`, so that a variable means the same in each.
 
-pub mod jaas;
+pub(crate) mod jaas;
 pub mod listeners;
 pub(crate) mod properties;
 pub(crate) mod providers;

@@ -52,7 +52,6 @@ pub(crate) struct Translation {
     /// The effective settings. Their values have not been validated.
     pub(crate) settings: BrokerSettings,
     /// The settings with a reference that cannot be expanded. The findings have an error for each.
-    #[expect(dead_code, reason = "only test clusters need it")]
     pub(crate) unresolved: BrokerSettings,
 }
 
@@ -302,7 +301,7 @@ fn add_users(
 ) {
     let variable =
         |name: &str| variables.get(name).map(|value| env::unquote(value)).filter(|value| !value.is_empty());
-    let jaas_path = variable(JVM_OPTIONS).and_then(jaas::find_file_option).map(|(_, path)| path);
+    let jaas_path = variable(JVM_OPTIONS).and_then(jaas::find_file_option);
     let origin = match (jaas_path, variable(BITNAMI_USERS)) {
         (Some(_), _) => JVM_OPTIONS,
         (None, Some(_)) => BITNAMI_USERS,

@@ -16,20 +16,20 @@ const ALIASES: [(&str, &str); 3] = [
 ];
 
 /// The directory in which the images of Apache and Confluent look for the files in [`FILE_VARIABLES`].
-pub const SECRETS_DIRECTORY: &str = "/etc/kafka/secrets";
+pub(crate) const SECRETS_DIRECTORY: &str = "/etc/kafka/secrets";
 
 /// A variable whose value is the name of a file in [`SECRETS_DIRECTORY`].
 #[derive(Debug, Clone, Copy)]
-pub struct FileVariable {
-    pub name: &'static str,
+pub(crate) struct FileVariable {
+    pub(crate) name: &'static str,
     /// The variable that it stands for.
-    pub target: &'static str,
+    pub(crate) target: &'static str,
     /// Whether the value of `target` is the contents of the file instead of its path.
-    pub is_contents: bool,
+    pub(crate) is_contents: bool,
 }
 
 /// All variables that name a file.
-pub const FILE_VARIABLES: [FileVariable; 5] = {
+pub(crate) const FILE_VARIABLES: [FileVariable; 5] = {
     const fn file(name: &'static str, target: &'static str, is_contents: bool) -> FileVariable {
         FileVariable { name, target, is_contents }
     }
@@ -65,7 +65,7 @@ pub fn setting_name(variable: &str) -> Option<String> {
 }
 
 /// Returns why a broker ignores a variable, or `None` if its setting has an effect.
-pub fn why_without_effect(variable: &str) -> Option<String> {
+pub(crate) fn why_without_effect(variable: &str) -> Option<String> {
     let name = setting_name(variable);
     if let Some(key) = name.as_deref().and_then(|name| broker_key(SettingName::parse(name).key)) {
         return (key.effect == ConfigEffect::None).then(|| "it is accepted and ignored".to_owned());
