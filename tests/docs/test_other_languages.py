@@ -1,11 +1,13 @@
-"""Runs the examples of docs/testing/other-languages.md with `chronik run`."""
+"""Runs the examples of docs/testing/other-languages.md with their own test commands, and with `chronik run`."""
 
 from __future__ import annotations
 
+import os
 import re
 import shlex
 import shutil
 import subprocess
+import sysconfig
 from pathlib import Path
 
 import pytest
@@ -36,24 +38,22 @@ def build(recipe: builds.Recipe) -> list[str]:
         pytest.skip(str(missing))
 
 
-def run_chronik(folder: Path, arguments: list[str], status: int, **variables: str) -> str:
-    result = subprocess.run(
-        [*CHRONIK, *arguments], cwd=folder, env=ENVIRONMENT | variables, capture_output=True, text=True, check=False
-    )
+def run(folder: Path, *command: str, status: int = 0, **variables: str) -> str:
+    """Runs a command with `chronik` on its PATH, and returns its output."""
+    environment = ENVIRONMENT | variables | {"PATH": sysconfig.get_path("scripts") + os.pathsep + os.environ["PATH"]}
+    result = subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True, check=False)
     assert result.returncode == status, result.stdout + result.stderr
     return result.stdout
 
 
-def run_with_control(folder: Path, *command: str, **variables: str) -> str:
-    return run_chronik(folder, ["run", *CLUSTER_OPTIONS, "--", *command], 0, **variables)
-
-
 def explore_and_replay(folder: Path, *command: str) -> tuple[str, str]:
     """Returns the report of the first schedule, and the output of its replay command. Both commands must fail."""
-    report = run_chronik(folder, ["run", "--explore", "--explore-runs", "1", *CLUSTER_OPTIONS, "--", *command], 1)
+    report = run(
+        folder, *CHRONIK, "run", "--explore", "--explore-runs", "1", *CLUSTER_OPTIONS, "--", *command, status=1
+    )
     assert "failed 3 of 3 times; passes without it" in report, report
     (replay,) = re.findall(r"^  Replay: chronik (.*)", report, re.MULTILINE)
-    return report, run_chronik(folder, shlex.split(replay), 1)
+    return report, run(folder, *CHRONIK, *shlex.split(replay), status=1)
 
 
 def compile_java(folder: Path, **sources: str) -> None:
@@ -70,26 +70,27 @@ def write_go_module(folder: Path) -> None:
 
 def test_curl_prints_what_the_page_shows(tmp_path):
     shell = build(builds.Recipe(("sh", "-ec"), tools=("curl",)))
-    assert run_with_control(tmp_path, *shell, example("Call a method", "sh")) == example("Call a method", "text")
+    output = run(tmp_path, *CHRONIK, "run", *CLUSTER_OPTIONS, "--", *shell, example("Call a method", "sh"))
+    assert output == example("Call a method", "text")
 
 
 def test_junit(tmp_path):
     command = build(builds.junit())
     compile_java(tmp_path, FailoverTest=example("JUnit", "java"))
-    assert " 1 tests successful" in run_with_control(tmp_path, *command, "--select-class", "FailoverTest")
+    assert " 1 tests successful" in run(tmp_path, *command, "--select-class", "FailoverTest")
 
 
 def test_go(tmp_path):
     command = build(builds.Recipe(("go", "test", "-v", "./..."), tools=("go",)))
     write_go_module(tmp_path)
-    assert "--- PASS" in run_with_control(tmp_path, *command)
+    assert "--- PASS" in run(tmp_path, *command)
 
 
 def test_node(tmp_path):
     build(builds.kafkajs())
     (tmp_path / "orders.test.js").write_text(example("Node.js", "js"))
     modules = str(builds.BUILD_DIR / "kafkajs" / "node_modules")
-    assert " pass 1\n" in run_with_control(tmp_path, "node", "--test", NODE_PATH=modules)
+    assert " pass 1\n" in run(tmp_path, "node", "--test", NODE_PATH=modules)
 
 
 def test_exploring_finds_the_duplicate_in_go(tmp_path):

@@ -472,6 +472,8 @@ def _add_cluster_options(command: Parser) -> None:
         _add_start_options(
             parser, port="auto", nodes="3, or one per port if --port is given", registry_port="a free one"
         )
+        child = "print the addresses as one line of JSON, and stop when standard input ends; implies --control"
+        parser.add_argument("--child", action="store_true", help=child)
 
     description = "move leaders to the preferred replicas, or rebuild partitions"
     add = _add_client_command(command, "elect", cluster.elect, description).add_argument

@@ -1,8 +1,9 @@
-"""``chronik cluster start``: runs a cluster in this process until Ctrl-C. ``chronik run`` starts one the same way."""
+"""``chronik cluster start``: runs a cluster in this process until it is stopped. ``chronik run`` uses the same code."""
 
 from __future__ import annotations
 
 import contextlib
+import os
 import signal
 import sys
 import threading
@@ -18,18 +19,22 @@ from .._platform import system
 from ..errors import AddressError, ChronikWarning, InvalidValueError
 from .control import CONTROL_VARIABLE, serving_control
 from .failures import UsageError
-from .terminal import print_lines, print_notice
+from .terminal import is_file, print_lines, print_notice, print_result
 
 if TYPE_CHECKING:
     from ..cluster import Cluster
 
 _DEFAULT_NODES = 3
+_DISCARDED_BYTES = 4096
 
 
 def run_cluster(options: Namespace) -> None:
     """Starts the cluster, prints its addresses and waits."""
     if not (options.port or options.nodes or options.open):
         options.nodes = _DEFAULT_NODES
+    if options.child:
+        _run_as_child(options)
+        return
     terminated = threading.Event()
     signal.signal(system.STOP_SIGNAL, lambda *_: terminated.set())
     cluster = create_cluster(options.open, start_options(options, "auto"))
@@ -49,6 +54,30 @@ def run_cluster(options: Namespace) -> None:
             print_lines("Press Ctrl-C to stop the cluster.")
             sys.stdout.flush()
             system.wait_interruptibly(terminated)
+
+
+def _run_as_child(options: Namespace) -> None:
+    """Prints the addresses as one line of JSON, and runs the cluster until standard input ends."""
+    signal.signal(system.STOP_SIGNAL, signal.default_int_handler)
+    cluster = create_cluster(options.open, start_options(options, "auto"))
+    with running_cluster(cluster), serving_control(cluster) as url, contextlib.suppress(KeyboardInterrupt):
+        ready = {
+            "bootstrap_servers": cluster.bootstrap_servers,
+            "control_url": url,
+            "schema_registry_url": cluster.schema_registry_url if options.schema_registry or options.schemas else None,
+            "version": _chronik.__version__,
+        }
+        print_result(True, ready | ({"http_url": cluster.http_url} if options.http else {}), ())
+        for stream in (sys.stdout, sys.stderr):
+            stream.flush()
+            # The parent may never read again, and a full pipe would block every thread that prints a warning.
+            if not (is_file(stream) or system.is_terminal(stream)):
+                with open(os.devnull, "wb") as null:
+                    os.dup2(null.fileno(), stream.fileno())
+        # Node.js connects standard input to a socket, whose reads can fail when the parent dies.
+        with contextlib.suppress(OSError):
+            while system.read_input(sys.stdin.fileno(), _DISCARDED_BYTES, lambda: None):
+                pass
 
 
 def start_options(options: Namespace, default_port: str) -> dict[str, Any]:
