@@ -179,6 +179,51 @@ def test_layouts_of_the_console_consumer(load, line, options, expected):
     assert contents(load(line, format="console-consumer", **options))[0][:3] == expected
 
 
+def test_notices_of_the_console_consumer_are_skipped(load):
+    notices = (
+        "Option --property is deprecated and will be removed in a future version. Use --formatter-property instead.\n"
+        "The consumer rebalance protocol (KIP-848) is production-ready! Set group.protocol=consumer to try it out.\n"
+    )
+    assert contents(load(notices + CONSOLE, format="console-consumer")) == RECORDS
+    with pytest.warns(chronik.ChronikWarning, match="looks like a dump of Kafka's console consumer"):
+        load(notices + CONSOLE)
+
+
+@pytest.mark.parametrize(
+    "log",
+    [
+        "[2026-03-01 12:00:00,123] WARN [Consumer clientId=c] Lost node 1 (org.apache.kafka.clients.NetworkClient)",
+        "[2026-03-01 12:00:00,123] ERROR Terminating:  (org.apache.kafka.tools.consumer.ConsoleConsumer)\n"
+        "org.apache.kafka.common.errors.TimeoutException\n\tat kafka.tools.ConsoleConsumer.run(ConsoleConsumer.scala)",
+        "2026-03-01T12:00:00.338291100Z main ERROR Reconfiguration failed: No configuration found",
+        "SLF4J: Class path contains multiple SLF4J bindings.",
+        "Picked up JAVA_TOOL_OPTIONS: -Xmx1g",
+    ],
+)
+def test_log_lines_of_the_console_consumer_are_skipped_with_one_warning(load, log):
+    with pytest.warns(chronik.ChronikWarning, match='log lines are skipped.* line 1: .*format="lines"') as warned:
+        assert contents(load(f"{log}\n{CONSOLE}{log}", format="console-consumer")) == RECORDS
+    assert len(warned) == 1
+
+
+def test_the_logs_of_an_application_are_records(load):
+    text = "[2026-03-01 12:00:00,123] ERROR Unpaid (shop.Billing)\njava.io.IOException: closed"
+    assert len(load(text, format="console-consumer")) == 2
+
+
+@pytest.mark.parametrize("record", ["alice\tpaid", "Offset:0\tpaid"])
+def test_a_first_line_with_fewer_columns_causes_one_warning(load, record):
+    with pytest.warns(chronik.ChronikWarning, match="line 3 has more columns than line 1.*columns=") as warned:
+        load(f"an unknown\nnotice\n{record}\n{record}", format="console-consumer")
+    assert len(warned) == 1
+    assert load("a\nb\tc", format="console-consumer", columns=["value"])[1].value == b"b\tc"
+
+
+def test_log_lines_of_kcat_are_skipped(load):
+    dump = next(text for format, text in DUMPS.values() if format == "kcat")
+    assert contents(load(f"%3|1772366400.123|FAIL|rdkafka#consumer-1| Disconnected\n{dump}", format="kcat")) == RECORDS
+
+
 def test_an_ambiguous_console_column_causes_a_warning(load):
     with pytest.warns(chronik.ChronikWarning, match=r"could be a header; use columns=\['key', 'value'\]"):
         assert load("user:1\tv", format="console-consumer")[0].key == b"user:1"

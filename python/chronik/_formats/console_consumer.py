@@ -1,7 +1,7 @@
 """Reads the output of Kafka's console consumer, with any of the ``print.*`` properties of its default formatter.
 
 A line has up to eight columns in a fixed order. The first five have labels, such as ``Partition:0``. The headers, the
-key and the value have none, so the first line of the file determines which of them are present.
+key and the value have none, so the first record determines which of them are present.
 """
 
 from __future__ import annotations
@@ -25,13 +25,23 @@ _NO_HEADERS = "NO_HEADERS"
 _FIRST_COLUMN = re.compile(rf"(?:{'|'.join(_LABELLED_COLUMNS.values())}|{_NO_HEADERS})\t")
 _ANY_LABEL = re.compile("|".join(_LABELLED_COLUMNS.values()))
 _HEADER_START = r"[\w.$/-]+:"
-# The consumer prints this line to standard error, which `2>&1` and `docker exec -t` mix with the records.
-_SUMMARY = re.compile(r"Processed a total of \d+ messages")
+# The consumer prints deprecations to standard output, and `2>&1` or `docker exec -t` adds its standard error.
+_NOTICE = re.compile(
+    r"(?:Option|Warning:|WARNING:) --[\w.-]+ is deprecated and will be removed .*"
+    r"|The consumer rebalance protocol \(KIP-848\) is .*|Processed a total of \d+ messages"
+)
+# The log lines of Kafka's clients and tools, and the messages of the logging libraries, the JVM and kubectl.
+_LOG_LINE = re.compile(
+    r"\[\d{4}-[\d :,-]+\] [A-Z]+ .*\((?:org\.apache\.kafka\.(?:clients|common|tools)|kafka\.tools)\.[\w.$]+\)"
+    r"|(?:SLF4J(?:\(\w\))?: |log4j:[A-Z]+ |\d{4}-[\dT :,.Z-]+ main (?:ERROR|WARN) |OpenJDK .* VM warning: "
+    r'|(?:NOTE: )?Picked up \w*JAVA\w*_OPTIONS: |Defaulted container ").*'
+)
+_STACK_TRACE_LINE = re.compile(r"(?:Caused by: )?(?:[a-z]\w*\.)+[\w$]+(?:Exception|Error)(?:: .*)?|\t(?:at|\.\.\.) .*")
 
 
 def is_console_output(line: str) -> bool:
-    """Whether a line begins with a column that only the console consumer prints."""
-    return bool(_FIRST_COLUMN.match(line))
+    """Whether a line is a notice of the console consumer, or begins with a column that only that tool prints."""
+    return bool(_FIRST_COLUMN.match(line) or _NOTICE.match(line))
 
 
 def read_console_output(
@@ -44,20 +54,39 @@ def read_console_output(
             1, f"--columns {','.join(columns)} is not a layout of the console consumer; use one of {expected}"
         )
     prefix: re.Pattern[str] | None = None
-    for line_number, line in lines:
-        text = line.removesuffix("\n").removesuffix("\r")
-        if _SUMMARY.fullmatch(text):
-            continue
+    is_detected, has_warned, first_number = columns is None, False, 0
+    for line_number, text in _record_lines(lines, warn):
         if prefix is None:
-            prefix = _detect_prefix(text, separator)
-            if label := _ANY_LABEL.match(prefix.sub("", text, 1)):
-                warn(f"{label[0]!r} is read as data, because {separator!r} does not follow it; set --key-separator")
+            prefix, first_number = _detect_prefix(text, separator), line_number
             columns = columns or _detect_columns(prefix.sub("", text, 1).split(separator, 2), warn)
+        label = _ANY_LABEL.match(rest := prefix.sub("", text, 1))
+        if not has_warned and (label or (is_detected and columns == ["value"] and separator in rest)):
+            has_warned = True
+            warn(
+                f"{label[0]!r} is read as data, because {separator!r} does not follow it; set --key-separator"
+                if label and line_number == first_number
+                else f"line {line_number} has more columns than line {first_number}, and they are read as data; remove "
+                f"line {first_number} if it is not a record, or name the columns, as in --columns value"
+            )
         try:
             fields = _parse_line(text, prefix, separator, columns or ())
         except ValueError as error:
             raise LineError(line_number, str(error)) from None
         yield line_number, fields
+
+
+def _record_lines(lines: Iterable[Line], warn: Callable[[str], None]) -> Iterator[Line]:
+    """Yields the lines that are records, without their line endings."""
+    is_log = has_warned = False
+    for line_number, line in lines:
+        text = line.removesuffix("\n").removesuffix("\r")
+        is_log = bool(_LOG_LINE.fullmatch(text) or (is_log and _STACK_TRACE_LINE.fullmatch(text)))
+        # Unlike a notice, a log line can be a record, or can report that the dump is incomplete.
+        if is_log and not has_warned:
+            has_warned = True
+            warn(f"log lines are skipped, such as line {line_number}: {text[:120]!r}; use --format lines to keep them")
+        if not (is_log or _NOTICE.fullmatch(text)):
+            yield line_number, text
 
 
 def _detect_prefix(text: str, separator: str) -> re.Pattern[str]:

@@ -111,10 +111,8 @@ class RecordReader:
         if format == "kafbat" and not first[1].lstrip().startswith(("{", "[")):
             return dumps.in_offset_order(_map_items(dumps.from_kafbat_row, read_rows(lines, None, None)))
         if format in dumps.TOOLS:
-            # kcat prints its notices with this prefix to standard error, which `2>&1` mixes with the records.
-            objects = _map_items(
-                _parse_exactly, stream_documents(line for line in lines if not line[1].startswith("% "))
-            )
+            # The notices of kcat and the log lines of librdkafka begin with %, and `2>&1` mixes them with the records.
+            objects = _map_items(_parse_exactly, stream_documents(line for line in lines if line[1][:1] != "%"))
             return dumps.in_offset_order(objects) if format == "kafbat" else objects
         texts = read_documents(lines) if format == "json" else lines
         return ((number, text.rstrip("\r\n")) for number, text in texts if options.keep_empty or text.strip())
