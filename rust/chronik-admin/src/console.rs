@@ -31,7 +31,7 @@ pub trait Console {
 
     /// Returns the lines of a table that shows the fields `columns` of the objects in `rows`.
     fn format_table(&self, rows: &[Value], columns: &[&str]) -> Result<Vec<String>> {
-        Ok(format::table(rows, columns))
+        Ok(format::json_table(rows, columns))
     }
 
     /// Returns the message of an error that the command reports without failing. The program may add a remedy.

@@ -1,4 +1,4 @@
-//! Formats counts, sizes, progress bars and tables, in the style of the other `chronik` commands.
+//! Formats counts, sizes, progress bars and tables, for all commands of `chronik` and `chronik-server`.
 
 use std::fmt::Display;
 
@@ -20,8 +20,9 @@ pub(crate) fn count(count: usize, noun: &str) -> String {
 }
 
 /// Formats a number of bytes in a binary unit, such as `512 B` or `1.5 MiB`.
-pub fn size(bytes: i64) -> String {
+pub fn size(bytes: impl Into<i128>) -> String {
     const UNITS: [&str; 4] = ["KiB", "MiB", "GiB", "TiB"];
+    let bytes: i128 = bytes.into();
     if bytes < 1 << 10 {
         return format!("{bytes} B");
     }
@@ -40,20 +41,40 @@ pub(crate) fn join(items: impl IntoIterator<Item = impl Display>, separator: &st
     items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(separator)
 }
 
-/// Returns the lines of a table with a header. Columns with numbers are aligned to the right.
-pub(crate) fn table(rows: &[Value], columns: &[&str]) -> Vec<String> {
+/// The alignment of a table column.
+#[derive(Debug, Clone, Copy)]
+pub enum Align {
+    Left,
+    Right,
+}
+
+/// Returns the lines of a table with a header row. `columns` gives the heading and the alignment of each column.
+pub fn table(columns: &[(impl AsRef<str>, Align)], rows: &[Vec<String>]) -> Vec<String> {
     let mut lines = vec![String::new(); rows.len() + 1];
-    for name in columns {
-        let header = name.to_uppercase().replace('_', "-");
-        let cells: Vec<String> =
-            [header].into_iter().chain(rows.iter().map(|row| cell(&row[name]))).collect();
+    for (index, (heading, align)) in columns.iter().enumerate() {
+        let body = rows.iter().map(|row| row.get(index).map_or("", String::as_str));
+        let cells: Vec<&str> = std::iter::once(heading.as_ref()).chain(body).collect();
         let width = cells.iter().map(|cell| cell.chars().count()).max().unwrap_or(0);
-        let is_numeric = rows.iter().any(|row| row[name].is_number());
         for (line, cell) in lines.iter_mut().zip(cells) {
-            *line += &if is_numeric { format!("{cell:>width$}  ") } else { format!("{cell:<width$}  ") };
+            *line += &match align {
+                Align::Left => format!("{cell:<width$}  "),
+                Align::Right => format!("{cell:>width$}  "),
+            };
         }
     }
     lines.iter().map(|line| line.trim_end().to_owned()).collect()
+}
+
+/// Returns the [`table`] of the fields `names` of JSON objects. Columns with numbers are aligned to the right.
+pub(crate) fn json_table(rows: &[Value], names: &[&str]) -> Vec<String> {
+    let to_column = |name: &&str| {
+        let align = if rows.iter().any(|row| row[name].is_number()) { Align::Right } else { Align::Left };
+        (name.to_uppercase().replace('_', "-"), align)
+    };
+    let columns: Vec<(String, Align)> = names.iter().map(to_column).collect();
+    let cells: Vec<Vec<String>> =
+        rows.iter().map(|row| names.iter().map(|name| cell(&row[name])).collect()).collect();
+    table(&columns, &cells)
 }
 
 fn cell(value: &Value) -> String {

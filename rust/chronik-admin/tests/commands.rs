@@ -196,7 +196,7 @@ fn the_largest_number_of_partitions_is_described() {
 #[test]
 fn sizes_and_bars_are_formatted_as_in_the_python_commands() {
     assert_eq!(
-        [1023, 1024, 5 << 30, 1 << 50].map(format::size),
+        [1023_u64, 1024, 5 << 30, 1 << 50].map(format::size),
         ["1023 B", "1.0 KiB", "5.0 GiB", "1024.0 TiB"]
     );
     assert_eq!(

@@ -6,15 +6,17 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
+use chronik_admin::format::{self, Align};
 use chronik_broker::stored::{partition_of_directory, read_metadata};
 use chronik_log::{Disk, ReadOnlyDisk, SetAsideReason, directory_bytes, read_owner, set_aside_reason};
 use chronik_wire::types::PartitionKey;
 use clap::Args;
 
-use crate::dump::text::format_size;
 use crate::output;
 
 const ALL: &str = "all";
+const COLUMNS: [(&str, Align); 4] =
+    [("partition", Align::Left), ("reason", Align::Left), ("size", Align::Right), ("directory", Align::Left)];
 
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
 pub(crate) struct SetAsideOptions {
@@ -52,7 +54,7 @@ pub(crate) fn run(options: &SetAsideOptions, data_dir: &Path) -> Result<(), Stri
     for directory in found.iter().filter(|found| names.contains(&ALL) || names.contains(&&*found.name)) {
         let SetAsideDirectory { name, partition, bytes, .. } = directory;
         fs::remove_dir_all(data_dir.join(name)).map_err(|error| format!("cannot remove {name}: {error}"))?;
-        print(&format!("Removed {name} ({partition}, {}).\n", format_size(*bytes)))?;
+        print(&format!("Removed {name} ({partition}, {}).\n", format::size(*bytes)))?;
     }
     Ok(())
 }
@@ -89,15 +91,9 @@ fn format_listing(found: &[SetAsideDirectory]) -> String {
     }
     let row = |directory: &SetAsideDirectory| {
         let SetAsideDirectory { name, partition, reason, bytes } = directory;
-        [partition.clone(), reason.name().to_owned(), format_size(*bytes), name.clone()]
+        vec![partition.clone(), reason.name().to_owned(), format::size(*bytes), name.clone()]
     };
-    let mut rows = vec![["partition", "reason", "size", "directory"].map(str::to_owned)];
-    rows.extend(found.iter().map(row));
-    let [first, second, third] =
-        [0, 1, 2].map(|column| rows.iter().map(|row| row[column].len()).max().unwrap_or(0));
-    let line = |[partition, reason, size, name]: &[String; 4]| {
-        format!("{partition:first$}  {reason:second$}  {size:>third$}  {name}\n")
-    };
-    let total = format_size(found.iter().map(|directory| directory.bytes).sum());
-    rows.iter().map(line).chain([format!("Total: {total}.\n")]).collect()
+    let rows: Vec<Vec<String>> = found.iter().map(row).collect();
+    let total = format::size(found.iter().map(|directory| directory.bytes).sum::<u64>());
+    format!("{}\nTotal: {total}.\n", format::table(&COLUMNS, &rows).join("\n"))
 }

@@ -151,7 +151,7 @@ impl Plan {
         let mut summary = format!(
             "{} to move ({}), {} to change",
             format::count(copies().count(), "replica"),
-            format::size(copies().sum()),
+            format::size(copies().sum::<i64>()),
             format::count(self.leader_changes, "leader")
         );
         let dropped = |planned: &Move| planned.replicas.len().saturating_sub(planned.new_replicas.len());

@@ -3,10 +3,11 @@
 use std::error::Error;
 use std::time::SystemTime;
 
+use chronik_admin::format;
 use chronik_node::{NodeId, offline};
 use chronik_recovery::{BackupHeader, NewCluster};
 
-use crate::dump::text::{format_size, format_timestamp};
+use crate::dump::text::format_timestamp;
 use crate::layers::Source;
 use crate::output;
 use crate::settings::Settings;
@@ -39,7 +40,7 @@ pub(super) fn check_node_id(settings: &Settings, owner: NodeId) -> CommandResult
 }
 
 pub(super) fn describe_backup(header: &BackupHeader) -> String {
-    let (instant, size) = (format_timestamp(header.instant_ms), format_size(header.data_bytes));
+    let (instant, size) = (format_timestamp(header.instant_ms), format::size(header.data_bytes));
     format!("node {} of cluster {} as of {instant} ({size})", header.node, header.cluster_id)
 }
 

@@ -5,9 +5,9 @@ use std::io::{self, Write};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::time::Duration;
 
+use chronik_admin::format;
 use chronik_recovery::Progress;
 
-use crate::dump::text::format_size;
 use crate::platform::stderr_supports_escape_codes;
 
 const INTERVAL_MIN: Duration = Duration::from_millis(250);
@@ -33,7 +33,7 @@ fn print_until(finished: &Receiver<()>, progress: &Progress) -> io::Result<()> {
         let percent = done.saturating_mul(100).checked_div(total).unwrap_or(100);
         let line = match total {
             0 => phase.to_owned(),
-            _ => format!("{phase}: {} of {} ({percent}%)", format_size(done), format_size(total)),
+            _ => format!("{phase}: {} of {} ({percent}%)", format::size(done), format::size(total)),
         };
         if is_terminal {
             write!(out, "{CLEAR_LINE}{line}")?;

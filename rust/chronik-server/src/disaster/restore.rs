@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::io::{self, BufReader, ErrorKind, Read};
 use std::path::{Path, PathBuf};
 
+use chronik_admin::format;
 use chronik_node::offline::LockedDirectory;
 use chronik_recovery::{BackupReader, RecoveryError, restore};
 
@@ -11,7 +12,6 @@ use super::common::{
     CommandResult, STANDARD_STREAM, check_node_id, describe_backup, new_cluster, print_outcome,
 };
 use super::progress::with_progress;
-use crate::dump::text::format_size;
 use crate::layers::Source;
 use crate::output;
 use crate::settings::Settings;
@@ -99,7 +99,7 @@ fn check_empty(directory: &Path) -> CommandResult {
 
 fn check_free_space(directory: &LockedDirectory, needed: u64) -> CommandResult {
     let Some(free) = directory.disk.available_bytes()?.filter(|free| *free < needed) else { return Ok(()) };
-    let (needed, free) = (format_size(needed), format_size(free));
+    let (needed, free) = (format::size(needed), format::size(free));
     Err(format!("the data needs {needed}, but the data directory has {free} free; use a larger volume")
         .into())
 }

@@ -1,5 +1,6 @@
 //! Prints the record batches of a partition and their records.
 
+use chronik_admin::format;
 use chronik_broker::stored::describe_entry;
 use chronik_coordinator::coordinator::CoordinatorRecord;
 use chronik_coordinator::describe_record;
@@ -170,6 +171,6 @@ fn format_batch_header(batch: &BatchView, position: u64) -> String {
         parts.push(format!("control{}", end_marker.to_lowercase()));
     }
     parts.push(format!("at byte {position}"));
-    parts.push(text::format_size(batch.bytes().len() as u64));
+    parts.push(format::size(batch.bytes().len() as u64));
     parts.join("  ")
 }

@@ -202,8 +202,8 @@ impl Dumper<'_> {
 
     /// Prints a table and then the errors that were found while building it. The errors are reported even if
     /// the table cannot be written, so that a closed pipe does not make the outcome clean.
-    fn print_table_and_errors(&mut self, table: &str, errors: &[LogError]) -> Result<(), DumpError> {
-        let written = self.out.write_all(table.as_bytes());
+    fn print_table_and_errors(&mut self, table: &[String], errors: &[LogError]) -> Result<(), DumpError> {
+        let written = table.iter().try_for_each(|line| writeln!(self.out, "{line}"));
         for error in errors {
             self.report_corruption(error)?;
         }

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use chronik_admin::format::{self, Align};
 use chronik_broker::stored::read_metadata;
 use chronik_log::inspect::LogFiles;
 use chronik_log::{Disk, LogError, read_identity, read_levels};
 use chronik_metadata::MetaImage;
 use chronik_wire::level::Level;
 
-use super::text::Align;
 use super::{DumpError, Dumper, ReplicaDirectory, list_replicas, text};
 
 const COLUMNS: [(&str, Align); 10] = [
@@ -61,9 +61,9 @@ impl Dumper<'_> {
                 Err(error) => errors.push(error),
             }
         }
-        self.print_table_and_errors(&text::format_table(&COLUMNS, &rows), &errors)?;
+        self.print_table_and_errors(&format::table(&COLUMNS, &rows), &errors)?;
         let topics: BTreeSet<_> = replicas.iter().map(|replica| &replica.topic).collect();
-        let size = text::format_size(size_bytes);
+        let size = format::size(size_bytes);
         let (topics, partitions) = (topics.len(), replicas.len());
         writeln!(self.out, "\n{topics} topics, {partitions} partitions, {segments} segments, {size}")?;
         Ok(())
@@ -80,7 +80,7 @@ fn replica_row(replica: &ReplicaDirectory, files: &LogFiles) -> Vec<String> {
         replica.partition.to_string(),
         files.log_start().to_string(),
         files.log_end().to_string(),
-        text::format_size(files.size_bytes()),
+        format::size(files.size_bytes()),
         files.segment_count().to_string(),
         text::or_dash(files.snapshot_indexes().last()),
         text::or_dash(files.last_term()),

@@ -1,9 +1,9 @@
 //! Prints the segments and snapshots of one partition.
 
+use chronik_admin::format::{self, Align};
 use chronik_log::LogError;
 use chronik_log::inspect::{IndexCheck, LogFiles, StoredSegment};
 
-use super::text::Align;
 use super::{DumpError, Dumper, ReplicaDirectory, text};
 
 const COLUMNS: [(&str, Align); 8] = [
@@ -28,7 +28,7 @@ impl Dumper<'_> {
         write!(
             self.out,
             "{topic} partition {partition}: first offset {start}, end {end}, {}",
-            text::format_size(files.size_bytes())
+            format::size(files.size_bytes())
         )?;
         if let Some(state) = files.hard_state() {
             write!(self.out, ", term {}, committed through entry {}", state.term, state.commit)?;
@@ -48,7 +48,7 @@ impl Dumper<'_> {
                 rows.push(segment_row(&segment));
             }
         }
-        self.print_table_and_errors(&text::format_table(&COLUMNS, &rows), &errors)?;
+        self.print_table_and_errors(&format::table(&COLUMNS, &rows), &errors)?;
         for index in files.snapshot_indexes() {
             match files.read_snapshot(*index) {
                 Ok(snapshot) => writeln!(
@@ -56,7 +56,7 @@ impl Dumper<'_> {
                     "snapshot after entry {index} of term {}, offset {}, {} of state",
                     snapshot.term,
                     snapshot.next_offset,
-                    text::format_size(snapshot.state_machine.len() as u64)
+                    format::size(snapshot.state_machine.len() as u64)
                 )?,
                 Err(error @ LogError::Corrupt { .. }) => self.report_corruption(&error)?,
                 // A running node has deleted or replaced the snapshot since the log was opened.
@@ -87,7 +87,7 @@ fn segment_row(segment: &StoredSegment) -> Vec<String> {
         offset(base_offset.0),
         offset(end_offset.0 - 1),
         text::or_dash(entries.filter(|_| !segment.is_compacted)),
-        text::format_size(segment.size_bytes),
+        format::size(segment.size_bytes),
         text::or_dash(segment.first_timestamp_ms.map(text::format_timestamp)),
         text::or_dash(segment.max_timestamp_ms.map(text::format_timestamp)),
         index.to_owned(),

@@ -1,4 +1,4 @@
-//! Formats sizes, timestamps, byte strings and tables for `dump`.
+//! Formats timestamps and byte strings for `dump`.
 
 use std::fmt::{Display, Write};
 
@@ -11,23 +11,6 @@ pub(super) const DECODED_RECORD_CHARS_MAX: usize = 500;
 const DAY_MS: i64 = 24 * 3_600_000;
 /// The start of the year 10000, the first year that does not fit in four digits.
 const YEAR_10000_MS: i64 = 253_402_300_800_000;
-
-/// The alignment of a table column.
-#[derive(Debug, Clone, Copy)]
-pub(super) enum Align {
-    Left,
-    Right,
-}
-
-/// Formats a size with a unit, where 1 KB is 1,024 bytes.
-pub(crate) fn format_size(bytes: u64) -> String {
-    let units = ["KB", "MB", "GB", "TB"];
-    if bytes < 1 << 10 {
-        return format!("{bytes} B");
-    }
-    let exponent = ((bytes.ilog2() / 10) as usize).min(units.len());
-    format!("{:.1} {}", bytes as f64 / (1_u64 << (10 * exponent)) as f64, units[exponent - 1])
-}
 
 /// Formats milliseconds since the Unix epoch as a UTC time. A producer can send any number, so a value
 /// outside the years 1970 to 9999 is printed as it is.
@@ -96,36 +79,12 @@ pub(super) fn or_dash(value: Option<impl Display>) -> String {
     value.map_or_else(|| "-".to_owned(), |value| value.to_string())
 }
 
-/// Formats a table with a header row. `columns` gives the name and alignment of each column.
-pub(super) fn format_table(columns: &[(&str, Align)], rows: &[Vec<String>]) -> String {
-    let header: Vec<String> = columns.iter().map(|(name, _)| (*name).to_owned()).collect();
-    let all_rows = || std::iter::once(&header).chain(rows);
-    let width =
-        |column: usize| all_rows().filter_map(|row| row.get(column)).map(|cell| cell.chars().count()).max();
-    let widths: Vec<usize> = (0..columns.len()).map(|column| width(column).unwrap_or(0)).collect();
-    let mut out = String::new();
-    for row in all_rows() {
-        let mut line = String::new();
-        for ((cell, width), (_, align)) in row.iter().zip(&widths).zip(columns) {
-            let _ = match align {
-                Align::Left => write!(line, "{cell:<width$}  "),
-                Align::Right => write!(line, "{cell:>width$}  "),
-            };
-        }
-        out.push_str(line.trim_end());
-        out.push('\n');
-    }
-    out
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn sizes_and_times_are_readable() {
-        let sizes = [0, 1023, 1024, 1 << 20, 5 << 30, u64::MAX].map(format_size);
-        assert_eq!(sizes, ["0 B", "1023 B", "1.0 KB", "1.0 MB", "5.0 GB", "16777216.0 TB"]);
+    fn times_are_readable() {
         for (ms, text) in [
             (0, "1970-01-01T00:00:00.000Z"),
             (951_782_400_000, "2000-02-29T00:00:00.000Z"),
@@ -136,13 +95,6 @@ mod tests {
         ] {
             assert_eq!(format_timestamp(ms), text);
         }
-    }
-
-    #[test]
-    fn table_columns_are_aligned() {
-        let rows = [vec!["a".to_owned(), "10".to_owned()], vec!["long".to_owned(), "9".to_owned()]];
-        let table = format_table(&[("name", Align::Left), ("n", Align::Right)], &rows);
-        assert_eq!(table, "name   n\na     10\nlong   9\n");
     }
 
     #[test]
