@@ -38,6 +38,7 @@ __all__ = [
     "end_offset_if_only_markers",
     "error_name",
     "first_response",
+    "format_size",
     "format_tasks",
     "install_fork_handlers",
     "kafka_names",
@@ -51,6 +52,7 @@ __all__ = [
     "rebalance",
     "records_from_columns",
     "reset_after_fork",
+    "run_configs",
     "run_server",
     "setting_name",
     "subscribe_logs",
@@ -216,6 +218,12 @@ def rebalance(host: object, options: object) -> None:
 
 def elect(host: object, options: object) -> None:
     """Runs `chronik cluster elect` with the parsed options."""
+
+def run_configs(host: object, action: str, options: object) -> None:
+    """Runs an action of `chronik configs` with the parsed options."""
+
+def format_size(bytes: int) -> str:
+    """Formats a number of bytes in a binary unit, such as `1.5 MiB`."""
 
 def read_snapshot(path: str | os.PathLike[str]) -> SnapshotFile:
     """Reads a file that `Snapshot.save` wrote."""

@@ -44,7 +44,8 @@ def test_a_setting_is_set_shown_with_its_source_and_unset(chronik_cluster, resou
     assert b"50000" not in run(chronik_cluster, f"configs set {resource} {name}=50000").output
     assert f"{name} 50000 {resource.split()[0].lstrip('-')}" in run(chronik_cluster, f"configs {resource}").lines
     assert source in [row["source"] for row in run_json(chronik_cluster, f"configs list {name} {resource}")]
-    run(chronik_cluster, f"configs {resource} unset {name}")
+    (warning,) = run(chronik_cluster, f"configs {resource} unset {name} {name}x").errors.splitlines()
+    assert warning.startswith(f"warning: {name}x is not set for ")
     assert name not in [row["name"] for row in run_json(chronik_cluster, f"configs {resource}")]
 
 

@@ -1,4 +1,4 @@
-"""Lends this package's Kafka client and terminal to the ``cluster`` commands.
+"""Lends this package's Kafka client and terminal to the ``cluster`` and ``configs`` commands.
 
 The commands are written in Rust (``chronik-admin``), because ``chronik-server`` has them too. They call the methods of
 :class:`Host`; see the traits ``Transport`` and ``Console`` there.

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from argparse import REMAINDER, Namespace
 from collections.abc import Callable
+from functools import partial
 
 from .. import _chronik
 from .._cluster.launch import ADDRESS_VARIABLE, REGISTRY_VARIABLE
@@ -329,11 +330,13 @@ def _add_groups_actions(command: Parser) -> None:
 
 
 def _add_configs_actions(command: Parser) -> None:
-    add = _add_list_action(command, configs.list_all, "show settings and their sources").add_argument
+    add = _add_list_action(command, partial(configs.run, "list"), "show settings and their sources").add_argument
     add("--all", action="store_true", help="include settings that have their default value")
-    add = _add_client_command(command, "set", configs.set_values, "change settings").add_argument
+    add = _add_client_command(command, "set", partial(configs.run, "set"), "change settings").add_argument
     add("settings", type=parse_name_value, nargs="+", metavar="NAME=VALUE")
-    add = _add_client_command(command, "unset", configs.unset, "reset settings to their defaults").add_argument
+    add = _add_client_command(
+        command, "unset", partial(configs.run, "unset"), "reset settings to their defaults"
+    ).add_argument
     add("names", nargs="+", metavar="NAME")
     for action in command.children.values():
         add = action.add_argument

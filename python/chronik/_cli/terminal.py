@@ -94,14 +94,6 @@ def format_count(count: int, noun: str) -> str:
     return f"{count:,} {noun}{'' if count == 1 else 's'}"
 
 
-def format_size(count: float) -> str:
-    """Formats a number of bytes in a binary unit, such as ``512 B`` or ``1.5 MiB``."""
-    units = ["B", "KiB", "MiB", "GiB", "TiB"]
-    while count >= 1024 and len(units) > 1:
-        count, units = count / 1024, units[1:]
-    return f"{count:.{0 if units[0] == 'B' else 1}f} {units[0]}"
-
-
 def format_table(rows: Sequence[Mapping[str, object]], *names: str) -> list[str]:
     """Returns the lines of a table with a header row and one column for each of the fields in ``names``.
 

@@ -1,4 +1,4 @@
-//! The `cluster` commands that `chronik` and `chronik-server` share: [`describe`], [`rebalance`] and [`elect`].
+//! The commands that `chronik` and `chronik-server` share: [`describe`], [`rebalance`], [`elect`] and [`configs`].
 //!
 //! They use only Kafka's admin APIs, so they also work with Apache Kafka. The crate does no I/O. Each program supplies
 //! a [`Transport`], which carries the requests, and a [`Console`], which shows the output.

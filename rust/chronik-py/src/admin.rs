@@ -1,4 +1,4 @@
-//! The `chronik cluster` commands of `chronik-admin`. Their transport and their console are one Python object, the
+//! The commands of `chronik-admin`. Their transport and their console are one Python object, the
 //! `Host` of `chronik/_cli/admin_host.py`.
 //!
 //! The commands keep the GIL. They wait only inside that object's methods, which release it and handle Ctrl-C.
@@ -7,6 +7,7 @@ use std::cell::RefCell;
 use std::time::Duration;
 
 use bytes::Bytes;
+use chronik_admin::configs::{self, ListOptions, Resource};
 use chronik_admin::{
     Client, Console, ElectOptions, EncodedRequest, Error, RebalanceOptions, Report, Result, Task, Transport,
 };
@@ -61,6 +62,40 @@ pub(crate) fn elect(host: Bound<'_, PyAny>, options: &Bound<'_, PyAny>) -> PyRes
         };
         chronik_admin::elect(client, &options)
     })
+}
+
+/// Runs the `action` of `chronik configs` with the parsed `options`.
+#[pyfunction]
+pub(crate) fn run_configs(host: Bound<'_, PyAny>, action: &str, options: &Bound<'_, PyAny>) -> PyResult<()> {
+    Host::run(host, |client, _| {
+        let topic: Option<String> = read_option(options, "topic")?;
+        let group: Option<String> = read_option(options, "group")?;
+        let broker: Option<i32> = read_option(options, "broker")?;
+        let resource = match (&topic, &group, broker) {
+            (Some(name), ..) => Resource::Topic(name),
+            (_, Some(name), _) => Resource::Group(name),
+            (.., Some(node)) => Resource::Broker(node),
+            _ => Resource::Cluster,
+        };
+        match action {
+            "set" => configs::set(client, resource, read_option(options, "settings")?),
+            "unset" => configs::unset(client, resource, read_option(options, "names")?),
+            _ => {
+                let options = ListOptions {
+                    search: read_option(options, "search")?,
+                    all: read_option(options, "all")?,
+                    quiet: read_option(options, "json")?,
+                };
+                configs::list_with_sources(client, resource, &options)
+            }
+        }
+    })
+}
+
+/// Formats a number of bytes in a binary unit, such as `512 B` or `1.5 MiB`.
+#[pyfunction]
+pub(crate) fn format_size(bytes: u64) -> String {
+    chronik_admin::format::size(bytes)
 }
 
 fn read_option<'py, T: FromPyObjectOwned<'py>>(options: &Bound<'py, PyAny>, name: &str) -> Result<T> {

@@ -53,6 +53,8 @@ fn _chronik(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(admin::format_tasks, module)?)?;
     module.add_function(wrap_pyfunction!(admin::rebalance, module)?)?;
     module.add_function(wrap_pyfunction!(admin::elect, module)?)?;
+    module.add_function(wrap_pyfunction!(admin::run_configs, module)?)?;
+    module.add_function(wrap_pyfunction!(admin::format_size, module)?)?;
     module.add_function(wrap_pyfunction!(snapshot::read_snapshot, module)?)?;
     module.add_function(wrap_pyfunction!(cluster::mark_interpreter_exiting, module)?)?;
     module.add_class::<interception::Interception>()?;
