@@ -43,6 +43,12 @@ def test_unclean_election_is_rejected_with_the_reason(chronik_cluster, topic, mo
     assert "no election was held" in run(chronik_cluster, "cluster elect --unclean", code=1).errors
 
 
+def test_unclean_election_without_a_terminal_announces_that_it_will_need_yes(chronik_cluster, topic):
+    line = f"cluster elect --unclean --allow-empty --topic {topic}"
+    assert "pass --yes, which a future release will require" in run(chronik_cluster, line, code=1).errors
+    assert "--yes" not in run(chronik_cluster, line, "--yes", code=1).errors
+
+
 def test_unclean_election_rebuilds_topics_and_committed_offsets(tmp_path):
     config = {"offsets.topic.replication.factor": 2, "offsets.topic.num.partitions": 1}
     with chronik.Cluster(3, config=config, data_dir=tmp_path) as cluster:

@@ -66,9 +66,14 @@ def print_result(as_json: bool, value: object, lines: Iterable[str]) -> None:
         print_lines(*lines)
 
 
+def is_interactive() -> bool:
+    """Whether a person can see a prompt and respond to it."""
+    return system.is_terminal(sys.stdin) and system.is_terminal(sys.stderr)
+
+
 def confirm(prompt: str) -> bool:
     """Asks for confirmation in a terminal. Without a terminal, returns True."""
-    if not (system.is_terminal(sys.stdin) and system.is_terminal(sys.stderr)):
+    if not is_interactive():
         return True
     sys.stderr.write(f"{escape_unprintable(prompt)} [y/N] ")
     sys.stderr.flush()
