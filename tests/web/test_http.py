@@ -36,6 +36,17 @@ def write(cluster, values, topic="orders"):
         assert connection.produce(topic, values, timeout_ms=60_000).error_code == 0
 
 
+def test_api_reports_a_stalled_disk():
+    with chronik.Cluster(3, http=True, config={"chronik.disk.stall.timeout.ms": 1000}) as cluster:
+        cluster.create_topic("orders")
+        web, follower = WebClient(cluster.http_url), cluster.followers("orders")[0]
+        follower.stall_disk()
+        write(cluster, [b"a"])
+        wait_for(
+            lambda: [node["id"] for node in web.api("cluster")["nodes"] if node["disk_stalled"]] == [follower.id], 30
+        )
+
+
 def test_every_web_ui_file_is_served(web):
     for file in (ROOT / "rust" / "chronik-http" / "page").iterdir():
         assert web.request(f"/{file.name}")[::2] == (200, file.read_text())

@@ -57,6 +57,17 @@ def test_nodes_and_partitions_show_a_failure_without_a_reload(chronik_cluster, t
     expect(page.get_by_text("3: lag 0", exact=True)).to_be_visible()
 
 
+@pytest.mark.chronik(http=True, config={"chronik.disk.stall.timeout.ms": 1000})
+def test_a_node_with_a_stalled_disk_is_not_shown_as_up(chronik_cluster, topic, page):
+    follower = chronik_cluster.followers(topic)[0]
+    open_view(page, chronik_cluster)
+    with follower.stall_disk():
+        write(chronik_cluster, topic, b"a")
+        expect(cell(page, f"Node {follower.id}", "State")).to_contain_text("disk stalled")
+        expect(page.locator(".cards dd").first).to_have_text("2 of 3")
+    expect(cell(page, f"Node {follower.id}", "State")).to_contain_text("up")
+
+
 @pytest.mark.chronik(http=True, nodes=1)
 def test_user_topics_are_counted_separately_and_listed_with_records_and_size(chronik_cluster, page):
     chronik_cluster.create_topic("orders", 3)

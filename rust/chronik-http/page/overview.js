@@ -5,8 +5,8 @@ import { element, tag } from "./dom.js";
 import { badge, cards, link, note, number, omittedNote, size, table } from "./widgets.js";
 
 /**
- * @typedef {{id: number, host: string, port: number, rack: ?string, alive: boolean, leaders: number,
- *   replicas: number}} Broker
+ * @typedef {{id: number, host: string, port: number, rack: ?string, alive: boolean, disk_stalled: ?boolean,
+ *   leaders: number, replicas: number}} Broker
  * @typedef {{version: string, cluster_id: string, node: number, controller: ?number, user: ?string, nodes: Broker[],
  *   topics: number, partitions: number, internal_topics: number, internal_partitions: number,
  *   offline_partitions: number, under_replicated_partitions: number}} Cluster
@@ -37,7 +37,7 @@ export async function overview() {
   if (isOpening && cluster.controller == null) return starting(`Node ${cluster.node} is opening its logs.`);
   const { nodes, offline_partitions: offline, under_replicated_partitions: behind } = cluster;
   const { internal_topics: internalTopics, internal_partitions: internalPartitions } = cluster;
-  const alive = nodes.filter((node) => node.alive).length;
+  const up = nodes.filter((node) => node.alive && !node.disk_stalled).length;
   return [
     tag("h1", "Overview"),
     note(
@@ -47,7 +47,7 @@ export async function overview() {
     cluster.controller == null &&
       tag("p.banner.bad", "The cluster has no controller. Check that a majority of the nodes is running."),
     cards(
-      ["Nodes up", tag(alive < nodes.length ? "span.bad" : "span", `${alive} of ${nodes.length}`)],
+      ["Nodes up", tag(up < nodes.length ? "span.bad" : "span", `${up} of ${nodes.length}`)],
       ["Topics", [link(number(cluster.topics - internalTopics), "topics"), internal(internalTopics)]],
       ["Partitions", [number(cluster.partitions - internalPartitions), internal(internalPartitions)]],
       ["Under-replicated", tag(behind ? "span.warn" : "span", number(behind))],
@@ -56,8 +56,8 @@ export async function overview() {
     tag("h2", "Nodes"),
     table("nodes", nodes, {
       Node: ({ id }) => `Node ${id}`,
-      State: ({ id, alive }) => [
-        alive ? badge("up", "good") : badge("down", "bad"),
+      State: ({ id, alive, disk_stalled: isStalled }) => [
+        !alive ? badge("down", "bad") : isStalled ? badge("disk stalled", "bad") : badge("up", "good"),
         id === cluster.controller && badge("controller"),
       ],
       Address: ({ host, port }) => tag("code", host.includes(":") ? `[${host}]` : host, `:${port}`),
