@@ -24,6 +24,7 @@ from tests.support.paths import ROOT
 # mypy must report the lines that end in "# error", and no others.
 PROGRAM = """
 from datetime import timedelta
+from typing import TypedDict
 
 import chronik
 from chronik import Clustr  # error
@@ -60,6 +61,11 @@ cluster.wait_for_members("billing", timeout=timedelta(seconds=1))
 cluster.wait_for(lambda: True, "1s")  # error
 wait_for(lambda: True, timedelta(seconds=1))
 fetch_at(cluster.node(1), "orders", wait_ms=timedelta(0), timeout=timedelta(seconds=1))
+Order = TypedDict("Order", {"id": int})
+order: Order = {"id": 1}
+cluster.produce("orders", order, key=order, headers={"order": order})
+cluster.produce_many("orders", [order])
+cluster.produce("orders", {1, 2})  # error
 
 
 async def main() -> None:
@@ -71,6 +77,7 @@ async def main() -> None:
     await cluster.client_config(client="aio-kafka")  # error
     await cluster.wait_for_group("billing", timeout=timedelta(seconds=1))
     await cluster.create_topic("orders")
+    await cluster.produce("orders", order)
     await cluster.nodes[0].crash("half")  # error
     await cluster.leeder("orders")  # error
 """

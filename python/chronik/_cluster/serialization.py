@@ -37,7 +37,8 @@ class PydanticModel(Protocol):
         """Returns the fields."""
 
 
-_Plain: TypeAlias = bytes | bytearray | memoryview | str | int | float | dict[Any, Any] | list[Any] | None
+# A TypedDict is a Mapping for type checkers, but not a dict.
+_Plain: TypeAlias = bytes | bytearray | memoryview | str | int | float | Mapping[Any, Any] | list[Any] | None
 Data: TypeAlias = _Plain | UUID | datetime | date | time | Decimal | Enum | Dataclass | PydanticModel
 """A key, a value or the value of a header."""
 Headers: TypeAlias = Mapping[str, Data] | Iterable[tuple[str, Data]]
