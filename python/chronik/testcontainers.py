@@ -46,12 +46,9 @@ _DEFAULT_ENV = {
     "KAFKA_OFFSETS_TOPIC_NUM_PARTITIONS": "1",
     "KAFKA_GROUP_INITIAL_REBALANCE_DELAY_MS": "0",
 }
-# Keeps running clusters from being garbage-collected. Like a container, a cluster must run until it is stopped, even if
-# the test keeps only its address.
-_running: set[Cluster] = set()
 _NEEDS_DOCKER = (
     "needs a Docker container; to pause or restart the broker, "
-    "call freeze(), thaw(), kill() or restart() on container.cluster.nodes[0]"
+    "call freeze() or kill() on container.cluster.nodes[0], in a with block"
 )
 
 
@@ -250,14 +247,11 @@ class KafkaContainer:
             if not (bound and isinstance(error, AddressError)):
                 raise
             raise AddressError(f"cannot listen on port {bound}; pass a free port to with_bind_ports()") from error
-        _running.difference_update([cluster for cluster in list(_running) if not cluster.is_running])
-        _running.add(self._cluster)
         return self
 
     def stop(self, force: bool = True, delete_volume: bool = True) -> None:
         """Stops the broker and discards its data. Does nothing if it is not running. The arguments are ignored."""
         if self._cluster is not None:
-            _running.discard(self._cluster)
             self._cluster.stop()
         self._copies.close()
 
