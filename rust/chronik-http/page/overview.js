@@ -5,7 +5,7 @@ import { element, tag } from "./dom.js";
 import { badge, cards, link, note, number, omittedNote, size, table } from "./widgets.js";
 
 /**
- * @typedef {{id: number, host: string, port: number, rack: ?string, alive: boolean, disk_stalled: ?boolean,
+ * @typedef {{id: number, host: string, port: number, rack: ?string, alive: boolean, disk_stalled: boolean,
  *   leaders: number, replicas: number}} Broker
  * @typedef {{version: string, cluster_id: string, node: number, controller: ?number, user: ?string, nodes: Broker[],
  *   topics: number, partitions: number, internal_topics: number, internal_partitions: number,

@@ -134,9 +134,9 @@ impl Site {
         let context = RequestContext::new(node, client)?;
         let response = match request.path() {
             "/metrics" => metrics::scrape(&context, &nodes).await?,
-            _ => Response::json(
-                &api::handle_request(&context, &nodes, request, &body, &self.record_read_lock).await?,
-            ),
+            _ => {
+                Response::json(&api::handle_request(&context, request, &body, &self.record_read_lock).await?)
+            }
         };
         response.counted_in(&self.responses, &context.client).ok_or_else(|| {
             Status::UNAVAILABLE.with_message(format!(

@@ -159,6 +159,14 @@ impl DiskMonitor {
         latency_ms >= self.timeout_ms
     }
 
+    /// Whether the disk of this node, or of a live peer according to its last heartbeat, is stalled.
+    pub fn is_node_stalled(&self, node: NodeId) -> bool {
+        let state = self.state.lock();
+        let latency_ms =
+            if node == self.node { Some(state.latency().ms) } else { state.peers.get(&node).copied() };
+        latency_ms.is_some_and(|latency_ms| self.is_stall(latency_ms))
+    }
+
     /// Returns the latency if it should keep clients away from this node. That is not so while most nodes are as slow
     /// and still make progress, because the clients would have no node left.
     pub fn disabling_stall(&self) -> Option<DiskLatency> {

@@ -6,25 +6,22 @@ use serde_json::{Value, json};
 use super::topics::is_internal;
 use crate::context::RequestContext;
 use crate::leaders::effective_controller;
-use crate::node::LocalNode;
 use crate::partitions;
 use crate::request::Request;
 use crate::response::HttpError;
 
-pub(super) fn describe(context: &RequestContext<'_>, local_nodes: &[Box<dyn LocalNode>]) -> Value {
+pub(super) fn describe(context: &RequestContext<'_>) -> Value {
     let all: Vec<_> =
         context.visible_topics().flat_map(|topic| partitions::statuses_for_topic(context, topic)).collect();
     let live = context.live_nodes();
     let nodes = context.image.brokers.values().map(|broker| {
-        // The state of a disk is known only for the nodes in this process.
-        let local = local_nodes.iter().map(|node| node.state()).find(|state| state.config.node == broker.id);
         json!({
             "id": broker.id.0,
             "host": broker.endpoint.host,
             "port": broker.endpoint.port,
             "rack": broker.rack,
             "alive": live.contains(&broker.id),
-            "disk_stalled": local.map(|state| state.disk.is_stall(state.disk.latency().ms)),
+            "disk_stalled": context.node.state().disk.is_node_stalled(broker.id),
             "leaders": all.iter().filter(|partition| partition.leader == Some(broker.id)).count(),
             "replicas": all.iter().filter(|partition| partition.assignment.replicas.contains(&broker.id)).count(),
         })

@@ -15,7 +15,6 @@ use tokio::sync::Mutex;
 
 use self::decoder::ProvidedSchemas;
 use crate::context::RequestContext;
-use crate::node::LocalNode;
 use crate::request::Request;
 use crate::response::{HttpError, Status};
 
@@ -27,13 +26,12 @@ pub(crate) fn accepts_schemas(path: &str) -> bool {
 
 pub(crate) async fn handle_request(
     context: &RequestContext<'_>,
-    local_nodes: &[Box<dyn LocalNode>],
     request: &Request,
     body: &[u8],
     record_read_lock: &Mutex<()>,
 ) -> Result<Value, HttpError> {
     match request.path() {
-        "/api/cluster" => Ok(cluster::describe(context, local_nodes)),
+        "/api/cluster" => Ok(cluster::describe(context)),
         "/api/progress" => cluster::list_background_tasks(context, request).await,
         "/api/topics" => topics::list(context, request).await,
         "/api/topic" => topics::describe(context, request).await,
