@@ -54,8 +54,6 @@ _SESSION_WATCHES: WeakKeyDictionary[pytest.Config, ClusterWatch] = WeakKeyDictio
 # The cluster of `chronik_listen`.
 _LISTEN_CLUSTERS: WeakKeyDictionary[pytest.Config, Cluster | ExternalCluster] = WeakKeyDictionary()
 _TIMELINES: WeakKeyDictionary[pytest.Config, Timelines] = WeakKeyDictionary()
-# The report's lines about the groups that had lag when the scope of `chronik_scoped_cluster` began.
-_INITIAL_LAG: WeakKeyDictionary[pytest.Item, list[str]] = WeakKeyDictionary()
 _CHECKS: WeakKeyDictionary[pytest.Item, FalsePassCheck] = WeakKeyDictionary()
 # The fixtures that are being set up and will outlive their test, the innermost last.
 _SHARED_FIXTURES: list[str] = []
@@ -325,16 +323,13 @@ def chronik_session_cluster(
 @pytest.fixture
 def chronik_scoped_cluster(request: pytest.FixtureRequest, chronik_session_cluster: Cluster) -> Generator[Cluster]:
     """A view of chronik_session_cluster that shows only this test's records, and ends its faults after the test."""
-    from ._plugin.scopes import scope_for_test
-
     if _is_shared_by_workers(request.config) and "chronik_topic" not in request.fixturenames:
         _warn(
             request.node,
             "the pytest-xdist workers share the cluster of chronik_scoped_cluster, so tests can see each other's "
             "records and faults; give each test its own chronik_topic, or run these tests with -n 0",
         )
-    with scope_for_test(chronik_session_cluster) as (scoped, lag):
-        _INITIAL_LAG[request.node] = lag
+    with chronik_session_cluster.scope() as scoped:
         yield scoped
 
 
@@ -476,8 +471,6 @@ def pytest_runtest_makereport(
     report = outcome.get_result()
     if report.failed and item in _CHECKS:
         report.sections += _CHECKS[item].sections(_clusters_of(item))
-    if report.failed and (lag := _INITIAL_LAG.get(item)):
-        report.sections.append(("chronik scope", "\n".join(lag)))
     if watches or item.config in _TIMELINES:
         from ._plugin.report import add_sections
 
