@@ -535,22 +535,86 @@ def test_session(chronik_session_cluster):
         result.assert_outcomes(passed=1, deselected=9)
 
 
-def test_unused_plugin_imports_almost_nothing(inner):
+def test_unused_plugin_imports_almost_nothing_and_wraps_no_hook(inner):
     """A run without chronik fixtures imports neither the cluster, nor a Kafka client, nor asyncio."""
     inner.makepyfile(
         """
         import sys
+        import pytest
 
-        def test_plain():
+        @pytest.mark.xfail(strict=True)
+        def test_fails():
+            assert False
+
+        def test_plain(request):
             loaded = set(sys.modules)
-            assert "chronik.pytest_plugin" in loaded
             ours = {name for name in loaded if name.startswith("chronik")}
-            common = {"chronik._common", "chronik._common.clock", "chronik._common.hooks"}
-            assert ours == {"chronik", "chronik.pytest_plugin", *common}
+            assert ours == {"chronik", "chronik.pytest_plugin", "chronik._common", "chronik._common.hooks"}
             assert not loaded & {"kafka", "asyncio"}
+            assert request.fixturenames == ["request"]
+            wrappers = [
+                hook.function.__module__
+                for caller in vars(request.config.pluginmanager.hook).values()
+                for hook in caller.get_hookimpls()
+                if hook.hookwrapper or hook.wrapper
+            ]
+            assert wrappers and not [module for module in wrappers if module.startswith("chronik")]
         """
     )
-    inner.runpytest_subprocess("-p", "no:xdist", "-p", "no:timeout", "-p", "no:anyio").assert_outcomes(passed=1)
+    result = inner.runpytest_subprocess("-p", "no:xdist", "-p", "no:timeout", "-p", "no:anyio")
+    result.assert_outcomes(passed=1, xfailed=1)
+
+
+FIRST_USES = {
+    "body": """
+def test_first(request):
+    request.getfixturevalue("chronik_cluster").intercept(api="Produce", error="NOT_ENOUGH_REPLICAS")
+    request.getfixturevalue("chronik_cluster").produce("orders", "evidence")
+""",
+    "own": """
+def test_first():
+    cluster = chronik.Cluster(1).start()
+    cluster.produce("orders", "evidence")
+    assert False
+""",
+    "fixture": """
+@pytest.fixture(scope="module")
+def own():
+    with chronik.Cluster(1) as cluster:
+        cluster.produce("orders", "evidence")
+        yield cluster
+
+def test_first(own): pass
+def test_second(own): assert False
+""",
+}
+
+
+@pytest.mark.parametrize("use", ["body", *(pytest.param(use, marks=EDGE_CASE) for use in ("own", "fixture"))])
+def test_the_first_use_of_chronik_in_the_middle_of_a_test_gets_checks_and_reports(inner, use):
+    inner.makepyfile("import chronik, pytest\n" + FIRST_USES[use])
+    result = inner.runpytest_subprocess("-W", "error:possible false pass")
+    assert result.parseoutcomes()["failed"] == 1
+    result.stdout.fnmatch_lines(["*- chronik topics -*", "*value=*evidence*", "*- chronik timeline -*", "file://*"])
+
+
+def test_stopped_clusters_are_freed_after_their_test(inner):
+    inner.makepyfile(
+        """
+        import gc, weakref
+
+        references = []
+
+        def test_stopped(chronik_cluster, chronik_cluster_factory):
+            chronik_cluster.node(1).kill()
+            references.extend(map(weakref.ref, (chronik_cluster, chronik_cluster_factory(1))))
+
+        def test_freed():
+            gc.collect()
+            assert [reference() for reference in references] == [None, None]
+        """
+    )
+    inner.runpytest_subprocess().assert_outcomes(passed=2)
 
 
 @EDGE_CASE

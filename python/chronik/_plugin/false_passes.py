@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Final
 from .._cluster.base import runtime_of
 from .._cluster.members import groups_with_members
 from ..cluster import Cluster
-from .data_report import DataReport
 from .other_clusters import OtherCluster, StrayClients, has_had_clients
 from .report import Section, section
 
@@ -31,8 +30,7 @@ class FalsePassCheck:
     The ``clusters`` argument of a method holds all clusters that the test uses, which may include the session cluster.
     """
 
-    def __init__(self, item: pytest.Item, pool: Pool | None, *, is_session_shared: bool) -> None:
-        """Starts to watch the clusters of earlier tests."""
+    def __init__(self, item: pytest.Item, *, is_session_shared: bool) -> None:
         function = getattr(item, "function", None)
         arguments = () if function is None else inspect.signature(function).parameters
         # A test that takes the session cluster as an argument can check it. One that only has a fixture with it cannot.
@@ -41,7 +39,10 @@ class FalsePassCheck:
         self._is_session_shared = is_session_shared
         self._session: Cluster | None = None
         self._strays = StrayClients()
-        for other in [] if pool is None else pool.other_clusters(has_variables=self._has_variables):
+
+    def watch_pool(self, pool: Pool) -> None:
+        """Starts to watch the clusters of earlier tests."""
+        for other in pool.other_clusters(has_variables=self._has_variables):
             self._strays.watch(other)
 
     def watch_session(self, cluster: Cluster) -> None:
@@ -52,9 +53,9 @@ class FalsePassCheck:
             groups = functools.partial(groups_with_members, cluster)
             self._strays.watch(OtherCluster(cluster, "the session cluster", _SESSION_REMEDY, groups))
 
-    def begin_call(self, clusters: Sequence[Cluster]) -> None:
-        """Stops watching the clusters that the test has received, so that nothing is added to them."""
-        self._strays.unwatch(self._own(clusters))
+    def unwatch(self, cluster: Cluster) -> None:
+        """Stops watching a cluster that the test has received, so that nothing is added to it."""
+        self._strays.unwatch([cluster])
 
     def close(self) -> None:
         """Stops watching."""
@@ -77,6 +78,8 @@ class FalsePassCheck:
         """Returns the sections of a failure report that show what the application has done in other clusters."""
 
         def lines() -> list[str]:
+            from .data_report import DataReport
+
             found = self._strays.find(self._own(clusters) or clusters)
             return [line for cluster, text in found.items() for line in (text, *DataReport(cluster).topics())]
 

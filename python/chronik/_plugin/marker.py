@@ -6,6 +6,8 @@ from typing import Any, NamedTuple
 
 import pytest
 
+from .._cluster.launch import parse_variables
+
 # pytest shows the arguments of frames that are not hidden, and options may contain passwords.
 __tracebackhide__ = True
 
@@ -51,6 +53,30 @@ def combine_markers(item: pytest.Item) -> Markers:
     options.pop("inherit", None)
     outranked = {name for name, value in closest.items() if name != "inherit" and options.get(name) != value}
     return Markers(options, sorted(dropped - outranked) if inherit is None else [], sorted(outranked))
+
+
+def read_options(item: pytest.Item) -> tuple[dict[str, Any], list[str]]:
+    """Returns the cluster options of the markers, and the errors that they and the configuration allow."""
+    marker = item.get_closest_marker("chronik")
+    if marker is not None and marker.args:
+        raise pytest.UsageError(f"{item.nodeid}: @pytest.mark.chronik takes keywords only, such as nodes=5")
+    keywords = {} if marker is None else combine_markers(item).options
+    options = {name: value for name, value in keywords.items() if name not in ("env", "faults")}
+    return options, pop_allowed_errors(options, item.config, item.nodeid)
+
+
+def read_variables(item: pytest.Item) -> dict[str, str] | None:
+    """Returns the templates of the marker's ``env=``, or None if there is none."""
+    variables = combine_markers(item).options["env"] if item.get_closest_marker("chronik") else None
+    return None if variables is None else parse_variables("@pytest.mark.chronik(env=...)", variables)
+
+
+def pop_allowed_errors(options: dict[str, Any], config: pytest.Config, origin: str) -> list[str]:
+    """Removes ``allow_errors`` from the options and returns it, together with ``chronik_allowed_errors``."""
+    allowed = options.pop("allow_errors", ())
+    if isinstance(allowed, str):
+        raise pytest.UsageError(f"{origin}: allow_errors={allowed!r} must be a list of patterns, not a str")
+    return [*config.getini("chronik_allowed_errors"), *allowed]
 
 
 def _markers_by_distance(item: pytest.Item) -> list[pytest.Mark]:

@@ -15,7 +15,6 @@ from .._common import clock
 from ..cluster import Cluster
 from ..errors import ChronikError
 from ..node import LogLine
-from .data_report import DataReport
 
 if TYPE_CHECKING:
     import pytest
@@ -36,14 +35,13 @@ Section = tuple[str, str]
 
 
 def add_sections(
-    item: pytest.Item, report: pytest.TestReport, watches: Sequence[ClusterWatch], timelines: Timelines | None
+    item: pytest.Item, report: pytest.TestReport, watches: Sequence[ClusterWatch], timelines: Timelines
 ) -> None:
     """Adds to a report, in this order: the test's data, the timelines, and the state and logs of the nodes."""
     start = len(report.sections)
 
     def write_timelines() -> list[str]:
-        if timelines is not None:
-            timelines.report(item, report)
+        timelines.report(item, report)
         return []
 
     # Written first, so that the timeline ends at the moment of the failure.
@@ -53,7 +51,7 @@ def add_sections(
     # After its teardown, a cluster no longer holds the test's data.
     if report.when != "teardown":
         # The timelines also know the clusters that the test or its fixtures started, such as a `KafkaContainer`'s.
-        others = [] if timelines is None else timelines.clusters()
+        others = timelines.clusters()
         report.sections[start:start] = _data_sections([*(watch.cluster for watch in watches), *others], others)
     report.sections += [part for watch in watches for part in watch.cluster_sections()]
 
@@ -63,6 +61,8 @@ def _data_sections(clusters: Sequence[Cluster], numbered: Sequence[Cluster]) -> 
 
     If there are several, a title has the cluster's name, or else its position in ``numbered``, as its timeline has.
     """
+    from .data_report import DataReport
+
     running = [cluster for cluster in dict.fromkeys(clusters) if cluster.is_running]
     order = list(dict.fromkeys([*numbered, *running]))
     sections = []

@@ -2,25 +2,24 @@
 
 from __future__ import annotations
 
-import hashlib
 import re
-import tempfile
 import weakref
 from collections import deque
 from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from .._cluster import timeline
 from .._cluster.base import runtime_of
 from .._common import clock
 
 if TYPE_CHECKING:
     import pytest
 
+    from .._cluster.timeline import Note
     from ..cluster import Cluster
 
 CLUSTERS_PER_TEST_MAX: Final = 8
+FILES_LISTED_MAX: Final = 20
 FILE_STEM_MAX: Final = 120
 HEADLINE_MAX: Final = 200
 DETAILS_MAX: Final = 20_000
@@ -29,15 +28,14 @@ DETAILS_MAX: Final = 20_000
 class Timelines:
     """Tracks the clusters of the current test, and those of fixtures that outlive a test."""
 
-    def __init__(self, config: pytest.Config, *, always: bool) -> None:
+    def __init__(self, config: pytest.Config) -> None:
         self._config = config
-        self._always = always
-        # Weak references, so that an unreferenced cluster is stopped just as it would be without the plugin. If the
-        # test fails, its traceback keeps the cluster alive.
+        # Weak references, so that a stopped cluster is freed just as it would be without the plugin. If the test
+        # fails, its traceback keeps the cluster alive.
         self._test_clusters: deque[weakref.ref[Cluster]] = deque(maxlen=CLUSTERS_PER_TEST_MAX)
         self._fixture_clusters: weakref.WeakKeyDictionary[Cluster, str] = weakref.WeakKeyDictionary()
         self._strong_references: deque[Cluster] = deque(maxlen=CLUSTERS_PER_TEST_MAX)
-        self._notes: list[timeline.Note] = []
+        self._notes: list[Note] = []
         self._has_failed = False
 
     def begin(self, item: pytest.Item) -> None:
@@ -53,10 +51,10 @@ class Timelines:
 
     def add(self, cluster: Cluster, fixture: str | None = None) -> None:
         """Registers a cluster for the current test and, if ``fixture`` is given, for later tests with that fixture."""
-        if not runtime_of(cluster).options.timeline or weakref.ref(cluster) in list(self._test_clusters):
+        if self._mode == "never" or not runtime_of(cluster).options.timeline or cluster in self.clusters():
             return
         self._test_clusters.append(weakref.ref(cluster))
-        if self._always:
+        if self._mode == "always":
             self._strong_references.append(cluster)
         if fixture is not None:
             self._fixture_clusters[cluster] = fixture
@@ -70,7 +68,7 @@ class Timelines:
 
         This happens at the test's first failure. Timelines can also be configured to be written for every test.
         """
-        should_write = report.failed or (self._always and report.when == "call")
+        should_write = report.failed or (self._mode == "always" and report.when == "call")
         if self._has_failed or not should_write:
             return
         self._has_failed = report.failed
@@ -100,12 +98,18 @@ class Timelines:
                         properties.append((name, text))
 
     def _write_timeline(self, cluster: Cluster, stem: str, title: str) -> Path:
+        from .._cluster import timeline
+
         return timeline.write(cluster, self._directory / f"{stem}.html", title=title, notes=self._notes)
 
     def _write_snapshot(self, cluster: Cluster, stem: str, title: str) -> Path:
         path = self._directory / f"{stem}.chronik"
         cluster.snapshot().save(path)
         return path
+
+    @cached_property
+    def _mode(self) -> str:
+        return str(self._config.getoption("chronik_timeline") or self._config.getini("chronik_timeline"))
 
     @cached_property
     def _directory(self) -> Path:
@@ -123,9 +127,21 @@ def directory_of(config: pytest.Config) -> Path:
 
 def temporary_directory(config: pytest.Config) -> Path:
     """Returns pytest's temporary directory, which pytest cleans up, or a new one if that plugin is disabled."""
+    import tempfile
+
     # Hooks have no public API to access it.
     factory = getattr(config, "_tmp_path_factory", None)
     return Path(tempfile.mkdtemp(prefix="chronik-") if factory is None else factory.getbasetemp())
+
+
+def list_files(terminal: pytest.TerminalReporter, properties: list[tuple[str, str]]) -> None:
+    """Writes the section of the terminal summary that lists the files in these report properties."""
+    files = list(dict.fromkeys(display_text(name, value) for name, value in properties))
+    terminal.section("chronik timelines")
+    for file in files[:FILES_LISTED_MAX]:
+        terminal.line(file)
+    if len(files) > FILES_LISTED_MAX:
+        terminal.line(f"and {len(files) - FILES_LISTED_MAX} more")
 
 
 def display_text(name: str, value: str) -> str:
@@ -139,6 +155,8 @@ def display_text(name: str, value: str) -> str:
 
 def file_stem(test: str) -> str:
     """Returns a portable file name without a suffix, which is unique to the test and stable across runs."""
+    import hashlib
+
     readable = re.sub(r"[^a-zA-Z0-9_]+", "-", test.partition("::")[2] or test)[:FILE_STEM_MAX].strip("-")
     return f"{readable}-{hashlib.sha256(test.encode(errors='backslashreplace')).hexdigest()[:8]}"
 
