@@ -177,8 +177,12 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
     global _item
     _item = item
     _shared_fixtures.clear()
+    # A scope that began after another fixture would hide the records of that fixture.
+    first = ["chronik_scoped_cluster"] if "chronik_scoped_cluster" in getattr(item, "fixturenames", ()) else []
     if item.get_closest_marker("chronik"):
-        _set_up_first(item, ["_chronik_marker"])
+        first.append("_chronik_marker")
+    if first:
+        _set_up_first(item, first)
     if (session := item.config.pluginmanager.get_plugin(_SESSION_PLUGIN)) is not None:
         session.begin(item)
 

@@ -41,6 +41,47 @@ def test_each_test_and_its_report_see_only_its_own_records(pytester: pytest.Pyte
     assert "orders: 5 records" in unscoped
 
 
+ORDER = """
+import pytest
+
+@pytest.fixture(scope="module")
+def seeded(chronik_session_cluster):
+    chronik_session_cluster.produce("dlq", "module")
+
+@pytest.fixture(autouse=True)
+def automatic(chronik_session_cluster):
+    chronik_session_cluster.produce("dlq", "autouse")
+    yield
+    assert OUTAGES.pop().is_active
+
+@pytest.fixture
+def placed_order(chronik_session_cluster):
+    chronik_session_cluster.produce("dlq", "argument")
+
+@pytest.fixture
+def indirect(chronik_scoped_cluster):
+    return chronik_scoped_cluster
+
+OUTAGES = []
+
+def check(scoped):
+    OUTAGES.append(scoped.intercept(api="Fetch"))
+    assert [record.text for record in scoped.records("dlq")] == ["autouse", "argument"]
+
+@pytest.mark.parametrize("run", [1, 2], scope="module")
+def test_direct(placed_order, run, chronik_scoped_cluster, seeded):
+    check(chronik_scoped_cluster)
+
+def test_indirect(placed_order, indirect):
+    check(indirect)
+"""
+
+
+def test_the_scope_encloses_the_other_function_scoped_fixtures(pytester: pytest.Pytester):
+    pytester.makepyfile(ORDER)
+    pytester.runpytest_subprocess().assert_outcomes(passed=3)
+
+
 SHARING = """
 def test_it(chronik_scoped_cluster, chronik_topic):
     chronik_scoped_cluster.produce(chronik_topic, "a")
