@@ -3,7 +3,8 @@
 Start with :class:`Cluster`, or with the pytest fixture ``chronik_cluster``.
 
 Importing the package starts no threads and opens no ports, and the extension module is loaded on first use. This
-matters because pytest imports the package for its plugin in every project of the environment.
+matters because pytest imports the package for its plugin in every project of the environment. PYTEST_DONT_REWRITE
+keeps pytest from warning if the package was imported before pytest started.
 
 Example:
     with chronik.Cluster(3) as cluster:

@@ -4,6 +4,8 @@ pytest loads this module in every project of the environment, including those th
 imports almost nothing, has no autouse fixture and no hook wrapper, and uses only what pytest 6.2 has. The work is done
 by ``_plugin.session``, which is loaded when a test needs a cluster or starts one. ``--chronik-explore`` and
 ``--chronik-replay`` are plugins of their own, in ``_plugin.explore``.
+
+pytest compiles this module again in each new environment, so keep it small. It has no assertions: PYTEST_DONT_REWRITE.
 """
 
 from __future__ import annotations
@@ -61,8 +63,11 @@ _item: pytest.Item | None = None
 _shared_fixtures: list[pytest.FixtureDef[object]] = []
 
 
-def pytest_addoption(parser: pytest.Parser) -> None:
+def pytest_addoption(parser: pytest.Parser, pluginmanager: pytest.PytestPluginManager) -> None:
     """Adds the command-line and ini options."""
+    # pytest rewrites the assertions in all modules of a distribution that has a plugin, and ignores their installed
+    # bytecode. It has no public API to prevent that, and this is the first hook that it calls.
+    getattr(pluginmanager.rewrite_hook, "_must_rewrite", set()).discard("chronik")
     group = parser.getgroup("chronik", "chronik: an in-process Kafka cluster")
     text = (
         "start the session cluster before conftest.py is imported, on one port per node: "

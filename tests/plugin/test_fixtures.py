@@ -565,6 +565,23 @@ def test_unused_plugin_imports_almost_nothing_and_wraps_no_hook(inner):
     result.assert_outcomes(passed=1, xfailed=1)
 
 
+def test_pytest_does_not_rewrite_the_package(inner):
+    inner.makepyfile(
+        """
+        import sys
+
+        def test_loaders(chronik_cluster):
+            own = [module for name, module in sys.modules.items() if name.partition(".")[0] == "chronik"]
+            rewritten = {module.__name__ for module in own if type(module.__loader__) is type(__loader__)}
+            assert rewritten == {"chronik", "chronik.pytest_plugin"}
+            assert not {"chronik._plugin.data_report", "chronik._plugin.tracebacks"} & sys.modules.keys()
+        """
+    )
+    # `-p` marks the package for rewriting, as the file list of an installed wheel does.
+    result = inner.runpytest_subprocess("-p", "chronik", "-W", "error::pytest.PytestAssertRewriteWarning")
+    result.assert_outcomes(passed=1)
+
+
 FIRST_USES = {
     "body": """
 def test_first(request):
