@@ -249,9 +249,10 @@ def chronik_session_cluster(
 
 
 @pytest.fixture
-def chronik_scoped_cluster(request: pytest.FixtureRequest, chronik_session_cluster: Cluster) -> Generator[Cluster]:
+def chronik_scoped_cluster(chronik_session_cluster: Cluster) -> Generator[Cluster]:
     """A view of chronik_session_cluster that shows only this test's records, and ends its faults after the test."""
-    yield from _session(request.config).scoped_cluster(request, chronik_session_cluster)
+    with chronik_session_cluster.scope() as scoped:
+        yield scoped
 
 
 @pytest.fixture

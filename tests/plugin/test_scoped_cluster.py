@@ -88,13 +88,23 @@ def test_it(chronik_scoped_cluster, chronik_topic):
     with chronik_scoped_cluster.scope() as inner:
         assert inner.records(chronik_topic) == []
     assert len(chronik_scoped_cluster.records(chronik_topic)) == 1
+
+def test_shared_topic(chronik_scoped_cluster):
+    chronik_scoped_cluster.records("orders")
+
+def test_own_records(chronik_scoped_cluster, worker_id):
+    chronik_scoped_cluster.records("orders", where=lambda record: record.key == b"own")
+    chronik_scoped_cluster.records(f"orders-{worker_id}")
+    chronik_scoped_cluster.produce("new", "a")
+    chronik_scoped_cluster.records("new")
 """
 
 
 @slow("starts pytest-xdist workers")
 @pytest.mark.parametrize("listen", ["auto", "off"])
-def test_workers_are_warned_only_if_they_share_the_cluster(pytester: pytest.Pytester, listen: str):
-    pytester.makepyfile(SHARING + "\ndef test_without_its_own_topic(chronik_scoped_cluster): pass\n")
-    result = pytester.runpytest_subprocess(f"--chronik-listen={listen}", "-n", "2")
-    result.assert_outcomes(passed=2, warnings=int(listen == "auto"))
-    assert ("tests can see each other's records" in result.stdout.str()) == (listen == "auto")
+def test_workers_are_warned_only_if_they_read_a_shared_topic(pytester: pytest.Pytester, listen: str):
+    pytester.makepyfile(SHARING)
+    topics = [f"--chronik-topic={name}" for name in ("orders", "orders-gw0", "orders-gw1")]
+    result = pytester.runpytest_subprocess(f"--chronik-listen={listen}", *topics, "-n", "2")
+    result.assert_outcomes(passed=3, warnings=int(listen == "auto"))
+    assert ("has read topic 'orders' of a cluster that" in result.stdout.str()) == (listen == "auto")

@@ -111,22 +111,48 @@ def test_redirected(chronik_cluster):
 
 def test_no_fixture():
     send(os.environ["BROKERS"], "orders")
+
+def test_heartbeats_in_the_background(chronik_cluster):
+    send(os.environ["BROKERS"], "heartbeats")
+    assert chronik_cluster.records("orders") == []
+
+def test_same_topic_in_the_background(chronik_cluster):
+    send(os.environ["BROKERS"], "orders")
+    chronik_cluster.produce("orders", "own")
+    assert len(chronik_cluster.records("orders")) == 1
+
+@pytest.fixture
+def subscribed():
+    from chronik.testing import wait_for
+    wait_for(lambda: consumer().poll(0.01) is None and consumer().assignment(), 60)
+
+def test_wrong_reader(subscribed, chronik_cluster):
+    chronik_cluster.produce("orders", "not JSON")
+    assert chronik_cluster.records("dlq", missing_ok=True) == []
+
+def test_reader_in_the_background(subscribed, chronik_cluster):
+    chronik_cluster.produce("orders", "own")
+    assert len(chronik_cluster.records("orders")) == 1
+    assert chronik_cluster.records("dlq", missing_ok=True) == []
+
+def test_only_writes(subscribed, chronik_cluster):
+    assert chronik_cluster.produce("orders", "own").offset == 0
+
+def test_close():
+    consumer().close()
 """
-SESSION_FLAGS = ("--chronik-env=BROKERS", "--chronik-topic=orders")
+SESSION_FLAGS = ("--chronik-env=BROKERS", "--chronik-topic=orders", "--chronik-topic=heartbeats")
 
 
-def test_clients_of_the_session_cluster_are_reported_in_a_test_with_its_own_cluster(pytester: pytest.Pytester):
-    reports = run(pytester, SESSION, *SESSION_FLAGS)
-    assert list(reports) == ["test_wrong_cluster"]
+@pytest.mark.parametrize(
+    "arguments", [(), pytest.param(("-n", "1"), marks=slow("starts pytest-xdist workers"))], ids=["alone", "xdist"]
+)
+def test_clients_of_the_session_cluster_are_reported_only_with_a_topic_in_common(pytester: pytest.Pytester, arguments):
+    reports = run(pytester, SESSION, *SESSION_FLAGS, *arguments)
+    assert list(reports) == ["test_wrong_cluster", "test_wrong_reader"]
     assert "client 'shop' wrote to topic 'orders' of the session cluster" in reports["test_wrong_cluster"]
     assert "value=b'dead letter'" in reports["test_wrong_cluster"]
-
-
-@slow("starts pytest-xdist workers")
-def test_an_unused_cluster_is_reported_if_workers_share_the_session_cluster(pytester: pytest.Pytester):
-    reports = run(pytester, SESSION, *SESSION_FLAGS, "-n", "2")
-    assert list(reports) == ["test_wrong_cluster"]
-    assert "no client connected to this test's cluster" in reports["test_wrong_cluster"]
+    assert "group 'billing' reads topic 'orders' of the session cluster" in reports["test_wrong_reader"]
 
 
 MARKERS = """
@@ -160,6 +186,16 @@ def test_invalid(chronik_cluster):
 
 def test_session_ignores_nodes(chronik_scoped_cluster):
     pass
+
+@pytest.mark.chronik(nodes=3, name="own", inherit=True)
+def test_session_has_these_nodes(chronik_scoped_cluster):
+    pass
+
+@pytest.mark.chronik(allow_errors=["disk"], nodes=1, topics=[])
+class TestHarmless:
+    @pytest.mark.chronik(nodes=1, topics=[])
+    def test_stricter(self, chronik_cluster):
+        pass
 
 @pytest.mark.chronik(topics={"bills": {"partitions": 2, "config": {"cleanup.policy": "compact"}}}, inherit=False)
 def test_new_topic(chronik_session_cluster):

@@ -27,6 +27,7 @@ from ..node import Node
 from ..record import DecodeFunction, Record, enable_decoding
 from ..schema import SchemaLike
 from . import misleading_results, options, serialization, summaries
+from .base import RuntimeHandle, runtime_of
 from .internal_client import CALL_SECONDS, WAIT_RESPONSE_SECONDS
 from .record_waits import RecordWait, Selection
 from .scope import Scopes, open_scope
@@ -553,6 +554,9 @@ def select_records(
     level = _ISOLATION_LEVELS[options.choice("isolation", isolation, tuple(_ISOLATION_LEVELS))]
     if where is not None and not callable(where):
         raise InvalidTypeError(f"where={where!r} is not callable; expected a function that takes a Record")
+    if isinstance(cluster, RuntimeHandle):
+        read = runtime_of(cluster).topics_read
+        read[topic] = read.get(topic) or where is None
     id = None if node is None else cluster._replica_id(node)  # noqa: SLF001
     return Selection(topic, _validate_partition(partition), where, id, level)
 

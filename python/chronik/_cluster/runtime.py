@@ -62,6 +62,7 @@ class Runtime:
         advanced_ms: How far ``advance`` has moved the broker clock.
         fault_checks: For each recent interception of the current timeline, a function that returns a warning if it
             never fired.
+        topics_read: The topics that were read during the current timeline, and whether any read had no ``where``.
         steps: The marks and faults of the current timeline.
         faults: The faults that are in effect.
         interception_seeds: One line for the failure report per interception with a probability.
@@ -89,6 +90,7 @@ class Runtime:
         self.before_stop: list[Callable[[], None]] = []
         self.advanced_ms = 0
         self.fault_checks: deque[Callable[[], str | None]] = deque(maxlen=FAULT_CHECKS_MAX)
+        self.topics_read: dict[str, bool] = {}
         self._earlier_stats: dict[int, dict[str, int]] = {}
         self.steps = StepLog()
         self.faults = FaultTable()
@@ -279,6 +281,7 @@ class Runtime:
             self.steps.add("mark", f"clients see Kafka {release}")
         self.history_logs.clear()
         self.fault_checks.clear()
+        self.topics_read = {}
         self.first_fault = None
         self.applications = [application for application in self.applications if application.status is None]
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 import pytest
 
@@ -10,6 +10,9 @@ from .._cluster.launch import parse_variables
 
 # pytest shows the arguments of frames that are not hidden, and options may contain passwords.
 __tracebackhide__ = True
+
+# No test passes because it lacks one of these options.
+_HARMLESS: Final = frozenset({"inherit", "allow_errors", "name", "timeline", "http"})
 
 
 class Markers(NamedTuple):
@@ -49,9 +52,9 @@ def combine_markers(item: pytest.Item) -> Markers:
     options["env"] = next((marker.kwargs["env"] for marker in markers if "env" in marker.kwargs), None)
     if token := next((marker.kwargs for marker in by_distance if "faults" in marker.kwargs), None):
         options["faults"] = token["faults"]
-    dropped = {name for marker in markers for name in marker.kwargs} - {*options, "inherit"}
+    dropped = {name for marker in markers for name in marker.kwargs} - {*options, *_HARMLESS}
     options.pop("inherit", None)
-    outranked = {name for name, value in closest.items() if name != "inherit" and options.get(name) != value}
+    outranked = {name for name, value in closest.items() if name not in _HARMLESS and options.get(name) != value}
     return Markers(options, sorted(dropped - outranked) if inherit is None else [], sorted(outranked))
 
 
@@ -92,7 +95,7 @@ def _markers_by_distance(item: pytest.Item) -> list[pytest.Mark]:
     return [mark for mark in marks if getattr(mark, "name", None) == "chronik"]
 
 
-def describe_lost_options(item: pytest.Item, *, has_session_cluster: bool) -> list[str]:
+def describe_lost_options(item: pytest.Item, *, has_session_cluster: bool, session_nodes: int | None) -> list[str]:
     """Returns a warning for each way in which options of the test's markers have no effect.
 
     ``has_session_cluster`` is whether the marker's ``topics`` and ``env`` go to the session cluster.
@@ -117,7 +120,9 @@ def describe_lost_options(item: pytest.Item, *, has_session_cluster: bool) -> li
         )
     # A module's marker is not meant for its tests that request no cluster, or start their own.
     has_own_marker = any(marker.name == "chronik" for marker in item.own_markers)
-    ignored = options.keys() - {"env", "allow_errors", "faults", *(["topics"] if has_session_cluster else [])}
+    ignored = options.keys() - {"env", "faults", *_HARMLESS}
+    if has_session_cluster:
+        ignored -= {"topics", "nodes"} if options.get("nodes") == session_nodes else {"topics"}
     if ignored and not is_used and ("chronik_session_cluster" in fixtures or has_own_marker):
         texts.append(
             f"the chronik marker sets {', '.join(sorted(ignored))} for chronik_cluster, which the test does not "

@@ -9,7 +9,6 @@ exit of the process.
 from __future__ import annotations
 
 import contextlib
-import functools
 import os
 from collections import OrderedDict, deque
 from collections.abc import Mapping
@@ -26,7 +25,6 @@ from .._kafka.connection.groups import Group
 from .._waiting.blocking import wait_for
 from ..cluster import Cluster
 from ..errors import AddressError, ChronikError, ClusterTimeoutError
-from .other_clusters import OtherCluster
 
 if TYPE_CHECKING:
     from .external import ExternalCluster
@@ -72,19 +70,9 @@ class Pool:
         runtime_of(idle).begin_timeline()
         return idle
 
-    def other_clusters(self, *, has_variables: bool) -> list[OtherCluster]:
-        """Returns the clusters of earlier tests. ``has_variables`` is whether the next test's marker has ``env=``."""
-        remedy = (
-            "create the application's clients and settings again in each test, or let it outlive the tests with "
-            "chronik_env and chronik_scoped_cluster"
-        )
-        others = []
-        for cluster in (*self._idle.values(), *self._quarantined):
-            test, groups = self._left_by[cluster]
-            # Without `env=`, a consumer that was left running is no sign of an application that the test relies on.
-            readers = functools.partial(_still_connected, cluster, groups if has_variables else [])
-            others.append(OtherCluster(cluster, f"the cluster that {test} left behind", remedy, readers))
-        return others
+    def left_behind(self) -> list[tuple[Cluster, str, list[Group]]]:
+        """Returns the clusters of earlier tests, each with its last test and the groups that this test left running."""
+        return [(cluster, *self._left_by[cluster]) for cluster in (*self._idle.values(), *self._quarantined)]
 
     def is_quarantined(self, cluster: Cluster) -> bool:
         """Whether a cluster is kept only for the clients that its test has left running."""
@@ -239,10 +227,6 @@ def _has_clients(cluster: Cluster) -> bool:
     except ClusterTimeoutError:
         return True
     return False
-
-
-def _still_connected(cluster: Cluster, groups: list[Group]) -> list[Group]:
-    return groups if groups and cluster.stats()["connections_open"] else []
 
 
 def _delete_topics(cluster: Cluster) -> None:

@@ -37,8 +37,8 @@ __tracebackhide__ = True
 class CurrentTest:
     """The state of one test, from before its fixtures are set up until its last report."""
 
-    def __init__(self, item: pytest.Item, check: FalsePassCheck, *, uses_session: bool) -> None:
-        self.item, self.check, self.uses_session = item, check, uses_session
+    def __init__(self, item: pytest.Item, *, uses_session: bool) -> None:
+        self.item, self.check, self.uses_session = item, FalsePassCheck(item), uses_session
         self.began_ms = int(clock.unix_time() * 1000)
         self.watches: list[ClusterWatch] = []
         self.application_stops: list[Callable[[], None]] = []
@@ -86,10 +86,9 @@ class Session:
         # With `chronik_listen`, a test needs no fixture to use the session cluster.
         is_implied = self.listen_cluster is not None and "chronik_cluster" not in fixtures
         uses_session = is_implied or "chronik_session_cluster" in fixtures
-        check = FalsePassCheck(item, is_session_shared=self._is_shared_by_workers())
-        self.test = test = CurrentTest(item, check, uses_session=uses_session)
+        self.test = test = CurrentTest(item, uses_session=uses_session)
         if uses_session or item.get_closest_marker("chronik") or any(name.startswith("chronik_") for name in fixtures):
-            check.watch_pool(self.pool)
+            test.check.watch_pool(self.pool)
         if uses_session and self._watch is not None:
             scopes_of(self._watch.cluster).failed = None
             runtime = runtime_of(self._watch.cluster)
@@ -172,7 +171,7 @@ class Session:
             return
         if self.listen_cluster is not None:
             self._timelines.add(watch.cluster)
-        test.check.watch_session(watch.cluster)
+        test.check.watch_session(watch.cluster, is_used=test.uses_session)
         if test.uses_session:
             watch.begin(marker.read_options(test.item)[1], test.began_ms)
             test.watches = [*(other for other in test.watches if other.cluster is not watch.cluster), watch]
@@ -181,11 +180,6 @@ class Session:
         test.check.unwatch(cluster)
         test.watches.append(watch := ClusterWatch(cluster, allowed, self.pool.leaked_members))
         return watch
-
-    def _is_shared_by_workers(self) -> bool:
-        """Whether other pytest-xdist workers use this worker's session cluster."""
-        is_elsewhere = self.listen_cluster is not None or self._config.option.chronik_bootstrap is not None
-        return is_elsewhere and getattr(self._config, "workerinput", {}).get("workercount", 1) > 1
 
     # The fixtures.
 
@@ -210,7 +204,8 @@ class Session:
         """Sets the marker's ``env=`` variables, and creates its ``topics=`` if the test uses the session cluster."""
         test = self._test_of(request)
         uses_session = test.uses_session and "chronik_cluster" not in request.fixturenames
-        test.warn(*marker.describe_lost_options(test.item, has_session_cluster=uses_session))
+        nodes = None if self._watch is None else len(runtime_of(self._watch.cluster).nodes)
+        test.warn(*marker.describe_lost_options(test.item, has_session_cluster=uses_session, session_nodes=nodes))
         topics = marker.combine_markers(test.item).options.get("topics")
         if uses_session and topics is not None:
             cluster = request.getfixturevalue("chronik_session_cluster")
@@ -245,16 +240,6 @@ class Session:
                 _fail_on_errors([watch])
             finally:
                 pool.stop_unless_in_use(cluster)
-
-    def scoped_cluster(self, request: pytest.FixtureRequest, cluster: Cluster) -> Generator[Cluster]:
-        """Implements ``chronik_scoped_cluster``."""
-        if self._is_shared_by_workers() and "chronik_topic" not in request.fixturenames:
-            self._test_of(request).warn(
-                "the pytest-xdist workers share the cluster of chronik_scoped_cluster, so tests can see each other's "
-                "records and faults; give each test its own chronik_topic, or run these tests with -n 0",
-            )
-        with cluster.scope() as scoped:
-            yield scoped
 
     def cluster_factory(self, request: pytest.FixtureRequest) -> Generator[ClusterFactory]:
         """Implements ``chronik_cluster_factory``."""
