@@ -9,6 +9,7 @@ from chronik._cluster.base import runtime_of
 from chronik._cluster.timeline import events_of
 from chronik._plugin import data_report
 from chronik._plugin.data_report import DataReport
+from chronik._plugin.report import ClusterWatch
 from chronik.testing import Connection
 
 FAILING = r"""
@@ -123,6 +124,20 @@ def test_cluster_with_all_nodes_frozen_is_reported_as_unreadable(chronik_cluster
         node.freeze()
     report = DataReport(chronik_cluster)
     assert [line.partition(":")[0] for line in report.topics() + report.groups()] == ["the topics cannot be read"]
+
+
+def test_each_error_is_reported_once_unless_the_test_that_caused_it_allows_it(chronik_cluster_factory, monkeypatch):
+    cluster = chronik_cluster_factory(1)
+    watch, lines, now = ClusterWatch(cluster, []), [], 2**60
+    with monkeypatch.context() as patch:
+        patch.setattr(runtime_of(cluster), "node_logs", lambda node: lines)
+        watch.begin(["disk"], now)
+        watch.begin([], now + 2)
+        lines += [chronik.LogLine(now + at, "ERROR", "log", f"disk {at}") for at in (1, 3)]
+        lines += [chronik.LogLine(now + 3, "WARN", "log", "slow"), chronik.LogLine(1, "ERROR", "log", "earlier")]
+        assert (watch.new_errors(), watch.new_errors()) == (["node 1: ERROR log: disk 3"], [])
+        lines.clear()
+        assert (watch.new_errors(), watch._seen) == ([], set())
 
 
 READABLE = """

@@ -102,57 +102,62 @@ class ClusterWatch:
     def __init__(self, cluster: Cluster, allowed: Sequence[str], leaked_members: Collection[str] = ()) -> None:
         self.cluster = cluster
         self._always_allowed = _compile_patterns(allowed)
+        # The patterns of the current test, and of the previous one, whose errors may be logged after its last check.
         self._allowed: list[re.Pattern[str]] = []
+        self._allowed_earlier: list[re.Pattern[str]] = []
         self._leaked_members = leaked_members
-        self._errors_since_ms = self._shown_since_ms = int(clock.unix_time() * 1000)
+        self._errors_since_ms = self._test_began_ms = int(clock.unix_time() * 1000)
         self._seen: set[tuple[int, LogLine]] = set()
 
     def begin(self, allowed: Sequence[str], at_ms: int) -> None:
         """Switches to the next test on the same cluster. Its report shows the log lines from ``at_ms`` on."""
-        # An error that the previous test allowed may be logged after that test has ended. Mark such lines as seen
-        # before the patterns are replaced.
-        for id, lines in self._checked_logs().items():
-            self._seen.update((id, line) for line in lines if line.level == "ERROR" and self._is_allowed(line))
-        self._allowed = _compile_patterns(allowed)
-        self._shown_since_ms = at_ms
+        self._allowed_earlier, self._allowed = self._allowed, _compile_patterns(allowed)
+        self._test_began_ms = at_ms
 
     def new_errors(self) -> list[str]:
         """Returns the ERROR lines that are not allowed and that no earlier call has returned."""
-        found = []
-        for id, lines in self._checked_logs().items():
-            for line in lines:
-                if line.level == "ERROR" and (id, line) not in self._seen:
-                    self._seen.add((id, line))
-                    if not self._is_allowed(line):
-                        found.append(f"node {id}: {line}")
-        return found
+        errors = self._errors()
+        # A node keeps a limited number of lines, which also bounds this set.
+        seen, self._seen = self._seen, set(errors)
+        return [f"node {id}: {line}" for id, line in errors if (id, line) not in seen and not self._is_allowed(line)]
 
     def cluster_sections(self) -> list[Section]:
         """Returns the sections that show the state and the logs of the nodes."""
         sections = section("chronik cluster", self._state_lines)
         sections += section("chronik members left behind by earlier tests", lambda: list(self._leaked_members))
-        for id, lines in self._logs(self._shown_since_ms).items():
-            sections += section(f"chronik node {id} log", functools.partial(_log_lines, lines))
+        for id in runtime_of(self.cluster).nodes:
+            sections += section(f"chronik node {id} log", functools.partial(self._log_lines, id))
         return sections
 
     def _state_lines(self) -> list[str]:
         members = describe_group_members(self.cluster) if self.cluster.is_running else []
         return [repr(self.cluster), *self._counter_lines(), *members]
 
-    def _checked_logs(self) -> dict[int, list[LogLine]]:
+    def _errors(self) -> list[tuple[int, LogLine]]:
+        runtime = runtime_of(self.cluster)
         # An error in a shared cluster may be the expected result of a test in another pytest-xdist worker.
-        return {} if runtime_of(self.cluster).is_shared else self._logs(self._errors_since_ms)
-
-    def _logs(self, since_ms: int) -> dict[int, list[LogLine]]:
+        if runtime.is_shared:
+            return []
         try:
-            logs = self.cluster.logs()
+            return [
+                (id, LogLine(line.at_ms, line.level, line.target, line.text))
+                for id in runtime.nodes
+                for line in runtime.node_logs(id)
+                if line.level == "ERROR" and line.at_ms >= self._errors_since_ms
+            ]
         except Exception:
             # This also runs in the report hook, where no error may escape.
-            return {}
-        return {id: [line for line in lines if line.at_ms >= since_ms] for id, lines in logs.items()}
+            return []
 
     def _is_allowed(self, line: LogLine) -> bool:
-        return any(pattern.search(str(line)) for pattern in [*self._always_allowed, *self._allowed])
+        earlier = self._allowed_earlier if line.at_ms <= self._test_began_ms else []
+        return any(pattern.search(str(line)) for pattern in [*self._always_allowed, *self._allowed, *earlier])
+
+    def _log_lines(self, id: int) -> list[str]:
+        records = [line for line in runtime_of(self.cluster).node_logs(id) if line.at_ms >= self._test_began_ms]
+        shown = [LogLine(line.at_ms, line.level, line.target, line.text) for line in records[-LINES_PER_NODE_MAX:]]
+        omitted = [f"({len(records) - len(shown)} earlier lines left out)"] if len(records) > len(shown) else []
+        return [*omitted, *map(_format_with_time, shown)] or ["(no lines)"]
 
     def _counter_lines(self) -> list[str]:
         if not self.cluster.is_running:
@@ -172,12 +177,6 @@ class ClusterWatch:
 
 def _compile_patterns(patterns: Sequence[str]) -> list[re.Pattern[str]]:
     return [re.compile(pattern) for pattern in patterns]
-
-
-def _log_lines(lines: Sequence[LogLine]) -> list[str]:
-    shown = lines[-LINES_PER_NODE_MAX:]
-    omitted = [f"({len(lines) - len(shown)} earlier lines left out)"] if len(lines) > len(shown) else []
-    return [*omitted, *map(_format_with_time, shown)] or ["(no lines)"]
 
 
 def _format_with_time(line: LogLine) -> str:
