@@ -304,13 +304,12 @@ def test_a_failing_test_shows_cluster_and_node_logs(inner):
         [
             "*- chronik cluster -*",
             "*<chronik.Cluster of 3 nodes at 1=127.0.0.1:*leaders*shown/0->*",
-            "node 1 not running: *",
-            "node 2 running: fetches_served_as_leader *",
-            "*- chronik node 1 log -*",
+            "node 1 is not running",
             "*- chronik node 2 log -*",
             "*INFO*peer*1*",
         ]
     )
+    result.stdout.no_re_match_line(r"node [23] ")
 
 
 APPLICATION = """
@@ -376,9 +375,7 @@ def test_failure_report_shows_the_session_cluster(inner):
     )
     result = inner.runpytest_subprocess()
     result.assert_outcomes(passed=1, failed=1)
-    result.stdout.fnmatch_lines(
-        ["*- chronik cluster -*", "group 'billing': client 'app', *", "*- chronik node 1 log -*"]
-    )
+    result.stdout.fnmatch_lines(["*- chronik cluster -*", "group 'billing': client 'app', *"])
     result.stdout.no_fnmatch_line("*killed*")
 
 

@@ -149,7 +149,6 @@ def test_the_fixtures_and_reports_work(runner, arguments):
     done = runner.run(WITH_CHRONIK, *arguments)
     assert "2 failed, 2 passed" in done.stdout, done.stdout + done.stderr
     assert re.search(r"- chronik cluster -+\n<chronik.Cluster of 3 nodes at .* leaders shown/0->\d", done.stdout)
-    assert re.search(r"- chronik node 3 log -", done.stdout)
     assert re.search(r"= chronik timelines =+\n(file:///.*\.html\n){2}", done.stdout)
     assert re.search(r"_ test_logs_an_error _+\n(.*\n)?a node logged an ERROR:\nnode 2: ERROR forged", done.stdout)
 

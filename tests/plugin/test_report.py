@@ -75,12 +75,10 @@ def test_a_report_starts_with_the_data_and_survives_its_own_errors(pytester: pyt
             "*seed=42*",
             "*- chronik timeline -*",
             "*- chronik cluster -*",
-            "*read_gate_rounds*",
             "*_ test_broken_report _*",
             "this section could not be written: ZeroDivisionError*",
             "this section could not be written: KeyError*",
             "this section could not be written: Failed: blocked",
-            "*- chronik node 1 log -*",
             "*_ test_without_sockets _*",
             "offline: 1 record",
         ]
@@ -138,6 +136,12 @@ def test_each_error_is_reported_once_unless_the_test_that_caused_it_allows_it(ch
         assert (watch.new_errors(), watch.new_errors()) == (["node 1: ERROR log: disk 3"], [])
         lines.clear()
         assert (watch.new_errors(), watch._seen) == ([], set())
+
+
+def test_a_report_has_no_empty_logs_and_no_counters(chronik_cluster: chronik.Cluster):
+    watch = ClusterWatch(chronik_cluster, [])
+    watch.begin([], 2**60)
+    assert watch.cluster_sections() == [("chronik cluster", repr(chronik_cluster))]
 
 
 READABLE = """

@@ -13,7 +13,6 @@ from .._cluster.members import describe_group_members
 from .._cluster.summaries import output_lines, printable
 from .._common import clock
 from ..cluster import Cluster
-from ..errors import ChronikError
 from ..node import LogLine
 
 if TYPE_CHECKING:
@@ -22,13 +21,6 @@ if TYPE_CHECKING:
     from .timelines import Timelines
 
 LINES_PER_NODE_MAX: Final = 40
-COUNTERS: Final = (
-    "fetches_served_as_leader",
-    "fetches_served_as_follower",
-    "read_gate_rounds",
-    "read_gate_waits",
-    "read_gate_timeouts",
-)
 
 Section = tuple[str, str]
 """A title and a text, as in ``TestReport.sections``."""
@@ -130,8 +122,14 @@ class ClusterWatch:
         return sections
 
     def _state_lines(self) -> list[str]:
-        members = describe_group_members(self.cluster) if self.cluster.is_running else []
-        return [repr(self.cluster), *self._counter_lines(), *members]
+        if not self.cluster.is_running:
+            return [repr(self.cluster)]
+        states = [
+            f"node {node.id} {'has no vote' if node.is_running else 'is not running'}"
+            for node in self.cluster.nodes
+            if not node.has_vote
+        ]
+        return [repr(self.cluster), *states, *describe_group_members(self.cluster)]
 
     def _errors(self) -> list[tuple[int, LogLine]]:
         runtime = runtime_of(self.cluster)
@@ -157,22 +155,7 @@ class ClusterWatch:
         records = [line for line in runtime_of(self.cluster).node_logs(id) if line.at_ms >= self._test_began_ms]
         shown = [LogLine(line.at_ms, line.level, line.target, line.text) for line in records[-LINES_PER_NODE_MAX:]]
         omitted = [f"({len(records) - len(shown)} earlier lines left out)"] if len(records) > len(shown) else []
-        return [*omitted, *map(_format_with_time, shown)] or ["(no lines)"]
-
-    def _counter_lines(self) -> list[str]:
-        if not self.cluster.is_running:
-            return []
-        lines = []
-        for node in self.cluster.nodes:
-            try:
-                stats = node.stats()
-            except ChronikError as error:
-                lines.append(f"node {node.id}: {error}")
-                continue
-            state = "running" if node.is_running else "not running"
-            counts = ", ".join(f"{name} {stats.get(name, 0)}" for name in COUNTERS)
-            lines.append(f"node {node.id} {state}: {counts}")
-        return lines
+        return [*omitted, *map(_format_with_time, shown)]
 
 
 def _compile_patterns(patterns: Sequence[str]) -> list[re.Pattern[str]]:
