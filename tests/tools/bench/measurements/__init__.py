@@ -17,6 +17,7 @@ from . import (
     idle_consumer,
     leader_acks,
     load_generator,
+    plugin,
     producers,
     python_api,
     replicas,
@@ -39,6 +40,7 @@ class Measurement(NamedTuple):
 TABLES = {
     "startup": Measurement(startup.measure),
     "python": Measurement(python_api.measure),
+    "pytest": Measurement(plugin.measure, rounds=3),
     "explore": Measurement(explore.measure, rounds=1),
     "producers": Measurement(producers.compare_with_kafka, rounds=3),
     "builds": Measurement(producers.compare_builds),

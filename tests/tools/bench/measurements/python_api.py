@@ -26,7 +26,6 @@ from ..tables import CHRONIK, Sample, Samples
 SEEDED_RECORDS = 100_000
 # `cluster.records` reads the whole topic on each call, so each topic gets only a few records.
 SMALL_TOPICS, RECORDS_PER_TOPIC = 20, 10
-SCOPES, SCOPE_TOPICS, SCOPE_PARTITIONS_PER_TOPIC = 200, 10, 10
 LATER_GROUPS = 4
 CONNECT_SECONDS = 0.3
 PAUSE_SECONDS_MIN = 0.02
@@ -34,7 +33,7 @@ HELD_GIGABYTES = 2
 
 
 def measure(run: Run) -> Samples:
-    for part in (_record_helpers, _scopes, _new_groups, _reactions):
+    for part in (_record_helpers, _new_groups, _reactions):
         for _ in range(run.rounds):
             yield from part(run)
     yield from _memory(run)
@@ -73,31 +72,17 @@ def _record_helpers(run: Run) -> Samples:
         del producer  # It would log errors when the cluster stops.
 
 
-def _scopes(run: Run) -> Samples:
-    topics = {f"topic-{number}": SCOPE_PARTITIONS_PER_TOPIC for number in range(SCOPE_TOPICS)}
-    with Cluster(3, topics=topics) as cluster:
-        seconds = []
-        for number in range(run.scaled(SCOPES)):
-            cluster.produce(f"topic-{number % SCOPE_TOPICS}", number)
-            began = time.perf_counter()
-            with cluster.scope():
-                pass
-            seconds.append(time.perf_counter() - began)
-    row = f"`cluster.scope()` without faults, with {sum(topics.values())} partitions"
-    yield Sample(row, CHRONIK, median(seconds), "s", limit=0.002)
-
-
 def _new_groups(run: Run) -> Samples:
     """Times `subscribe` until the first record, with default timeouts and a consumer that is already connected."""
     for client, subscribe in {"kafka-python": _subscribe_kafka_python, "confluent-kafka": _subscribe_confluent}.items():
         with Cluster(3) as cluster:
             cluster.produce("orders", b"hello")
+            # The first group is a warm-up.
             groups = (f"group-{number}" for number in range(1 + run.scaled(LATER_GROUPS)))
-            (first, *later), pauses = zip(*(subscribe(cluster.bootstrap_servers, name) for name in groups), strict=True)
+            (_, *later), pauses = zip(*(subscribe(cluster.bootstrap_servers, name) for name in groups), strict=True)
         yield Sample(f"`subscribe` to a new group's first record, {client}", CHRONIK, median(later), "s", limit=0.05)
-        yield Sample(f"The same for a cluster's first group, {client}", CHRONIK, first, "s", limit=0.05)
         if any(pauses):
-            yield Sample(f"The pause that {client} adds to both", CHRONIK, median(pauses), "s")
+            yield Sample(f"The pause that {client} adds to it", CHRONIK, median(pauses), "s")
 
 
 def _subscribe_kafka_python(servers: str, group: str) -> tuple[float, float]:
