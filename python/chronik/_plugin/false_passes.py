@@ -15,10 +15,8 @@ import inspect
 from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING, Final
 
-from .._cluster import summaries
 from .._cluster.base import runtime_of
 from .._cluster.internal_client import WAIT_RESPONSE_SECONDS
-from .._cluster.members import groups_with_members
 from .._cluster.records import scopes_of
 from ..errors import ChronikError
 from .report import Section, section
@@ -89,6 +87,8 @@ class FalsePassCheck:
 
     def watch_session(self, cluster: Cluster, *, is_used: bool) -> None:
         """Starts to watch the session cluster, if the test gets a cluster of its own."""
+        from .._cluster.members import groups_with_members
+
         self._session = cluster
         fixtures, function = getattr(self._item, "fixturenames", ()), getattr(self._item, "function", None)
         has_fixture = "chronik_cluster" in fixtures or "chronik_cluster_factory" in fixtures
@@ -182,7 +182,7 @@ class FalsePassCheck:
                 topics = set() if has_clients else empty
             text = other.describe_writes(topics) or other.describe_readers(written - read if expects_reader else set())
             if text:
-                found[cluster] = summaries.printable(text)
+                found[cluster] = text
         return found
 
 
@@ -195,8 +195,10 @@ def _still_connected(cluster: Cluster, groups: list[Group]) -> list[Group]:
 
 
 def _written_topics(cluster: Cluster, among: set[str] | None) -> list[str]:
+    from .._cluster.summaries import offset_ranges
+
     with contextlib.closing(runtime_of(cluster).connect(WAIT_RESPONSE_SECONDS)) as brokers:
-        ranges = summaries.offset_ranges(brokers, brokers.leaders(among))
+        ranges = offset_ranges(brokers, brokers.leaders(among))
     return [name for name, partitions in ranges.items() if any(offsets.stop for offsets in partitions.values())]
 
 

@@ -19,14 +19,12 @@ from .._cluster import initial_topics, launch
 from .._cluster.base import runtime_of
 from .._cluster.internal_client import WAIT_RESPONSE_SECONDS
 from .._cluster.listeners import LISTENER_SETTINGS
-from .._cluster.members import describe_members, groups_with_members
 from .._cluster.records import Records, connect_function
-from .._kafka.connection.groups import Group
-from .._waiting.blocking import wait_for
 from ..cluster import Cluster
 from ..errors import AddressError, ChronikError, ClusterTimeoutError
 
 if TYPE_CHECKING:
+    from .._kafka.connection.groups import Group
     from .external import ExternalCluster
 
 # pytest shows the arguments of frames that are not hidden, and these may contain passwords.
@@ -83,6 +81,8 @@ class Pool:
 
         The cluster is reset and reused, unless clients or faults from this test could affect the next one.
         """
+        from .._cluster.members import describe_members, groups_with_members
+
         if not cluster.is_running:
             return
         has_clients = _has_clients(cluster)
@@ -223,7 +223,7 @@ def _pool_key(options: Mapping[str, Any]) -> str:
 def _has_clients(cluster: Cluster) -> bool:
     """Whether a client is still connected."""
     try:
-        wait_for(lambda: cluster.stats()["connections_open"] == 0, CLOSING_SECONDS)
+        cluster.wait_for(lambda: cluster.stats()["connections_open"] == 0, CLOSING_SECONDS)
     except ClusterTimeoutError:
         return True
     return False

@@ -9,8 +9,6 @@ from collections.abc import Callable, Collection, Sequence
 from typing import TYPE_CHECKING, Final
 
 from .._cluster.base import runtime_of
-from .._cluster.members import describe_group_members
-from .._cluster.summaries import output_lines, printable
 from .._common import clock
 from ..cluster import Cluster
 from ..node import LogLine
@@ -53,6 +51,7 @@ def _data_sections(clusters: Sequence[Cluster], numbered: Sequence[Cluster]) -> 
 
     If there are several, a title has the cluster's name, or else its position in ``numbered``, as its timeline has.
     """
+    from .._cluster.summaries import output_lines, printable
     from .data_report import DataReport
 
     running = [cluster for cluster in dict.fromkeys(clusters) if cluster.is_running]
@@ -122,6 +121,8 @@ class ClusterWatch:
         return sections
 
     def _state_lines(self) -> list[str]:
+        from .._cluster.members import describe_group_members
+
         if not self.cluster.is_running:
             return [repr(self.cluster)]
         states = [
