@@ -120,8 +120,7 @@ def pytest_addoption(parser: pytest.Parser, pluginmanager: pytest.PytestPluginMa
 @pytest.hookimpl(tryfirst=True)
 def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
     """Starts the cluster of ``chronik_listen``, because many suites read the broker address at import time."""
-    _exclude_exploring_process()
-    _start_listen_cluster(early_config, early_config.known_args_namespace)
+    _start_early(early_config, early_config.known_args_namespace)
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -153,11 +152,10 @@ def pytest_configure(config: pytest.Config) -> None:
         raise pytest.UsageError(f"chronik_snapshot: {error}; expected true or false") from error
     # Also started here, because a plugin that a conftest.py loads with `pytest_plugins` misses the hook
     # `pytest_load_initial_conftests`.
-    _exclude_exploring_process()
-    _start_listen_cluster(config, config.option)
+    _start_early(config, config.option)
 
     def on_start(cluster: Cluster) -> None:
-        _session(config).on_cluster_start(cluster, _shared_fixture_in_setup())
+        _session(config).timelines.add(cluster, _shared_fixture_in_setup())
 
     def on_application(stop: Callable[[], None]) -> None:
         _session(config).on_application(stop, _shared_fixture_in_setup())
@@ -330,7 +328,8 @@ def _load_explore(config: pytest.Config) -> None:
     register(config, _session(config).pool.is_quarantined)
 
 
-def _exclude_exploring_process() -> None:
+def _start_early(config: pytest.Config, arguments: argparse.Namespace) -> None:
+    """Does what must precede the import of conftest.py. A second call has no effect."""
     from ._common import hooks
 
     # The variable is removed, because a test may start pytest itself.
@@ -338,9 +337,6 @@ def _exclude_exploring_process() -> None:
         from ._plugin.explore.exclusion import exclude_process
 
         exclude_process(int(pid))
-
-
-def _start_listen_cluster(config: pytest.Config, arguments: argparse.Namespace) -> None:
     if arguments.help or arguments.version:
         return
     try:

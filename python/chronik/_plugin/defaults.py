@@ -23,30 +23,23 @@ _INTERNAL_REPLICATION: Final = (
 )
 
 
+def _read_ini(config: pytest.Config, name: str) -> Any:
+    try:
+        return config.getini(name)
+    except TypeError as error:
+        raise pytest.UsageError(str(error)) from None
+
+
 def read_list_option(config: pytest.Config, arguments: Namespace, name: str) -> list[str]:
     """Returns the entries of an ini option, followed by those of its command-line option."""
-    try:
-        return [*config.getini(name), *(getattr(arguments, name) or ())]
-    except TypeError as error:
-        raise pytest.UsageError(str(error)) from None
-
-
-def _read_schema_registry(config: pytest.Config, arguments: Namespace) -> bool | int:
-    try:
-        text = arguments.chronik_schema_registry or config.getini("chronik_schema_registry") or "off"
-    except TypeError as error:
-        raise pytest.UsageError(str(error)) from None
-    return launch.parse_schema_registry("chronik_schema_registry", str(text))
+    return [*_read_ini(config, name), *(getattr(arguments, name) or ())]
 
 
 def _read_schemas(config: pytest.Config, arguments: Namespace) -> str | None:
     """The flag is relative to the directory in which pytest was started, and the key to its root directory."""
     if arguments.chronik_schemas:
         return os.path.join(config.invocation_params.dir, arguments.chronik_schemas)
-    try:
-        path = config.getini("chronik_schemas")
-    except TypeError as error:
-        raise pytest.UsageError(str(error)) from None
+    path = _read_ini(config, "chronik_schemas")
     return os.path.join(config.rootpath, str(path)) if path else None
 
 
@@ -67,7 +60,8 @@ def with_defaults(
     settings = launch.parse_settings("chronik_config", read_list_option(config, arguments, "chronik_config"))
     topics = launch.parse_topics("chronik_topics", read_list_option(config, arguments, "chronik_topics"))
     merged = dict(options)
-    if registry := _read_schema_registry(config, arguments):
+    port_text = arguments.chronik_schema_registry or _read_ini(config, "chronik_schema_registry") or "off"
+    if registry := launch.parse_schema_registry("chronik_schema_registry", str(port_text)):
         # Only one cluster can use a fixed port.
         merged.setdefault("schema_registry", registry if is_session else True)
     if schemas := _read_schemas(config, arguments):

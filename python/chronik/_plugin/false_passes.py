@@ -67,7 +67,7 @@ class _OtherCluster:
 
 
 class FalsePassCheck:
-    """Observes one test, from before its fixtures are set up until its teardown.
+    """Observes one test, from before its fixtures are set up until its last report.
 
     The ``clusters`` argument of a method holds all clusters that the test uses, which may include the session cluster.
     """

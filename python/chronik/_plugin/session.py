@@ -67,7 +67,7 @@ class Session:
         self.listen_cluster: Cluster | ExternalCluster | None = None
         self.test: CurrentTest | None = None
         self._config = config
-        self._timelines = Timelines(config)
+        self.timelines = Timelines(config)
         # Checks the session cluster's logs for errors. Consecutive tests share it.
         self._watch: ClusterWatch | None = None
 
@@ -94,14 +94,10 @@ class Session:
             runtime = runtime_of(self._watch.cluster)
             if runtime.is_in_own_process and self._watch.cluster.is_running:
                 runtime.begin_timeline()
-        self._timelines.begin(item)
+        self.timelines.begin(item)
         if self._watch is not None:
             self._watch_session_cluster(self._watch)
         return test
-
-    def on_cluster_start(self, cluster: Cluster, shared_fixture: str | None) -> None:
-        """Gives the current test the cluster's timeline, and also the later tests that use ``shared_fixture``."""
-        self._timelines.add(cluster, shared_fixture)
 
     def on_application(self, stop: Callable[[], None], shared_fixture: str | None) -> None:
         """Stops an application at the end of the test that starts it, unless a fixture starts it for several tests."""
@@ -110,12 +106,6 @@ class Session:
             self.test.application_stops.append(stop)
             with contextlib.suppress(AssertionError):
                 self.test.item.addfinalizer(stop)
-
-    @pytest.hookimpl(tryfirst=True)
-    def pytest_runtest_teardown(self) -> None:
-        """Stops watching other clusters."""
-        if self.test is not None:
-            self.test.check.close()
 
     @pytest.hookimpl(hookwrapper=True)
     def pytest_runtest_makereport(
@@ -130,7 +120,7 @@ class Session:
             report = outcome.get_result()
             if report.failed:
                 report.sections += test.check.sections(test.clusters())
-            add_sections(item, report, test.watches, self._timelines)
+            add_sections(item, report, test.watches, self.timelines)
             if not report.passed and self._watch is not None and self._watch in test.watches:
                 # Errors logged during this test must not fail the next one, even if this test was expected to fail.
                 self._watch.new_errors()
@@ -170,7 +160,7 @@ class Session:
         if test is None:
             return
         if self.listen_cluster is not None:
-            self._timelines.add(watch.cluster)
+            self.timelines.add(watch.cluster)
         test.check.watch_session(watch.cluster, is_used=test.uses_session)
         if test.uses_session:
             watch.begin(marker.read_options(test.item)[1], test.began_ms)
@@ -194,7 +184,7 @@ class Session:
             options.setdefault("schema_registry", True)
         options = _with_default_options(options, test.item)
         cluster = self.pool.acquire(options)
-        self._timelines.add(cluster)
+        self.timelines.add(cluster)
         watch = self._watch_own_cluster(test, cluster, allowed)
         yield cluster
         self.pool.release(cluster, options, test.item.nodeid)
