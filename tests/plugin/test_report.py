@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from types import SimpleNamespace
+
 import pytest
 
 import chronik
@@ -128,7 +130,7 @@ def test_each_error_is_reported_once_unless_the_test_that_caused_it_allows_it(ch
     cluster = chronik_cluster_factory(1)
     watch, lines, now = ClusterWatch(cluster, []), [], 2**60
     with monkeypatch.context() as patch:
-        patch.setattr(runtime_of(cluster), "node_logs", lambda node: lines)
+        patch.setattr(runtime_of(cluster), "latest_engine", lambda: SimpleNamespace(node_logs=lambda node: lines))
         watch.begin(["disk"], now)
         watch.begin([], now + 2)
         lines += [chronik.LogLine(now + at, "ERROR", "log", f"disk {at}") for at in (1, 3)]

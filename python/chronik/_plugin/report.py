@@ -141,7 +141,7 @@ class ClusterWatch:
             return [
                 (id, LogLine(line.at_ms, line.level, line.target, line.text))
                 for id in runtime.nodes
-                for line in runtime.node_logs(id)
+                for line in runtime.latest_engine().node_logs(id)
                 if line.level == "ERROR" and line.at_ms >= self._errors_since_ms
             ]
         except Exception:
@@ -153,7 +153,8 @@ class ClusterWatch:
         return any(pattern.search(str(line)) for pattern in [*self._always_allowed, *self._allowed, *earlier])
 
     def _log_lines(self, id: int) -> list[str]:
-        records = [line for line in runtime_of(self.cluster).node_logs(id) if line.at_ms >= self._test_began_ms]
+        records = runtime_of(self.cluster).latest_engine().node_logs(id)
+        records = [line for line in records if line.at_ms >= self._test_began_ms]
         shown = [LogLine(line.at_ms, line.level, line.target, line.text) for line in records[-LINES_PER_NODE_MAX:]]
         omitted = [f"({len(records) - len(shown)} earlier lines left out)"] if len(records) > len(shown) else []
         return [*omitted, *map(_format_with_time, shown)]
