@@ -24,10 +24,9 @@ from types import TracebackType
 from typing import TYPE_CHECKING, Any, NoReturn
 from urllib.parse import urlsplit
 
-from ._chronik import listener_protocol
+from ._chronik import listener_protocol, setting_name, translate_settings
 from ._cluster import options
 from ._cluster.listeners import LISTENER_SETTINGS, PROTOCOL_MAP, fits_security_option
-from ._cluster.variables import setting_name, translate_settings
 from ._kafka.protocol.security import PROTOCOLS
 from .cluster import Cluster
 from .errors import AddressError, ChronikWarning, ClusterStateError, InvalidValueError, NotFoundError

@@ -8,7 +8,7 @@
 - ``control``: the base class for rebalances, evictions, compaction, quotas and time;
 - ``initial_topics`` and ``initial_schemas``: the options ``topics=`` and ``schemas=``;
 - ``settings``: ``KAFKA_*`` variables, and settings such as ``node.id`` that correspond to an option;
-- ``variables`` and ``listeners``: the names of those variables, and the listeners of a container;
+- ``listeners``: the listeners of a container;
 - ``launch``: the options that the pytest plugin and ``chronik run`` share;
 - ``topic_admin``: the base class for topics and leadership;
 - ``option_types`` and ``unknown_names``: the types of options, and errors for misspelled options and attributes;

@@ -7,9 +7,9 @@ from collections.abc import Mapping
 from typing import Final, NamedTuple
 
 from .. import _chronik
+from .._chronik import setting_name, translate_settings
 from ..errors import InvalidValueError
 from .options import Options
-from .variables import setting_name, translate_settings
 
 # pytest shows the arguments of frames that are not hidden, and settings may contain passwords.
 __tracebackhide__ = True

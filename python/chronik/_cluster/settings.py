@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
+from .._chronik import translate_settings
 from ..errors import InvalidValueError
 from .listeners import apply_listeners, has_listener_variables
 from .options import NODE_ID_MAX, Options
-from .variables import translate_settings
 
 # pytest shows the arguments of frames that are not hidden, and settings may contain passwords.
 __tracebackhide__ = True

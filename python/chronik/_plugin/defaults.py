@@ -9,9 +9,9 @@ from typing import Any, Final
 
 import pytest
 
+from .._chronik import setting_name
 from .._cluster import initial_topics, launch
 from .._cluster.listeners import LISTENER_SETTINGS, without_fixed_ports
-from .._cluster.variables import setting_name
 
 # pytest shows the arguments of frames that are not hidden, and settings may contain passwords.
 __tracebackhide__ = True
