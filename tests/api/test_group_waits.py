@@ -16,6 +16,7 @@ from kafka import KafkaConsumer, OffsetAndMetadata, TopicPartition
 
 import chronik
 from chronik import _chronik
+from chronik._plugin.data_report import DataReport
 from chronik._plugin.external import ExternalCluster
 from chronik.testing import Connection
 from tests.support.tiers import slow
@@ -229,6 +230,7 @@ def behind_in_refunds(cluster: chronik.Cluster, protocol: str = "classic") -> It
 
 def assert_behind_in_refunds(cluster: Any) -> None:
     assert cluster.lag("billing") == 1
+    assert DataReport(cluster).groups()[0].endswith("lag 1")
     with pytest.raises(TimeoutError, match="refunds/0 committed nothing"):
         cluster.wait_for_group("billing", timeout=0)
 

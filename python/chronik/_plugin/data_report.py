@@ -19,7 +19,7 @@ from .._common import clock
 from .._kafka.client.brokers import Brokers
 from .._kafka.client.checkpoint import Checkpoint
 from .._kafka.client.coordinator import coordinator_of, read_group_at
-from .._kafka.client.progress import read_progress, topics_of
+from .._kafka.client.progress import read_progress, read_topics
 from .._kafka.client.reader import TopicReader
 from .._schemas.decoding import Decoder
 from .._schemas.registry import Registry
@@ -160,13 +160,13 @@ def _describe_topic(
 def _describe_group(brokers: Brokers, name: str) -> list[str]:
     with coordinator_of(brokers, name) as coordinator:
         state = read_group_at(coordinator, name)
-    progress = read_progress(brokers, state, topics_of(state))
+    progress = read_progress(brokers, state, topics := read_topics(brokers, state))
     # The partitions with lag come first, because those are the ones that explain a failure.
     lines = [
         f"{topic}/{number}: committed {'nothing' if committed is None else committed}, end {end}, lag {lag}"
         for (topic, number), (committed, end, lag) in sorted(progress.items(), key=lambda item: item[1].lag == 0)
     ]
-    absent = sorted(topics_of(state) - {topic for topic, _ in progress})
+    absent = sorted(topics - {topic for topic, _ in progress})
     lines = [*(f"topic {topic!r} does not exist" for topic in absent), *lines]
     total = f"{sum(partition.lag for partition in progress.values()):,}" if progress else "unknown"
     title = f"{printable(name)}: {state.group.state}, {format_count(len(state.group.members), 'member')}, lag {total}"

@@ -22,15 +22,11 @@ class Progress(NamedTuple):
     lag: int
 
 
-def topics_of(state: GroupState) -> set[str]:
-    """Returns the topics that a group has committed offsets for, subscribes to or is assigned."""
-    return {topic for topic, _ in state.offsets} | state.group.topics
-
-
 def read_topics(brokers: Brokers, state: GroupState) -> set[str]:
-    """Like ``topics_of``, with the subscription of a group that is rebalancing or has lost its members."""
+    """Returns the topics that a group has committed offsets for, subscribes to or is assigned, in any state."""
     is_hidden = state.group.state != "Stable" and (state.group.members or state.offsets)
-    return topics_of(state) | (brokers.hidden_subscription(state.group) if is_hidden else set())
+    hidden = brokers.hidden_subscription(state.group) if is_hidden else set()
+    return {topic for topic, _ in state.offsets} | state.group.topics | hidden
 
 
 def read_progress(brokers: Brokers, state: GroupState, topics: Iterable[str]) -> dict[TopicPartition, Progress]:
