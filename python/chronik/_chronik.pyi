@@ -569,8 +569,8 @@ class Cluster:
     def node_stats(self, node: int) -> dict[str, int]:
         """Returns the node's counters by name."""
 
-    def node_logs(self, node: int) -> list[LogRecord]:
-        """Returns the node's most recent log lines, oldest first."""
+    def node_logs(self, node: int, since_ms: int = 0) -> list[LogRecord]:
+        """Returns the node's most recent log lines from `since_ms` on, oldest first."""
 
     def clear_logs(self) -> None:
         """Discards the log lines of all nodes."""

@@ -384,12 +384,16 @@ import pytest
 from chronik import LogLine
 from chronik._plugin import report
 
-def forged(watch):
-    return [(2, LogLine(2**60, "ERROR", "chronik_replica", "segment 3 is damaged"))]
+real = report.ClusterWatch._logs
+
+def forged(watch, since_ms):
+    logs = real(watch, since_ms)
+    logs[2] = [*logs.get(2, []), LogLine(2**60, "ERROR", "chronik_replica", "segment 3 is damaged")]
+    return logs
 
 @pytest.fixture(autouse=True)
 def forge(monkeypatch):
-    monkeypatch.setattr(report.ClusterWatch, "_errors", forged)
+    monkeypatch.setattr(report.ClusterWatch, "_logs", forged)
 """
 
 

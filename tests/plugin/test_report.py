@@ -129,8 +129,12 @@ def test_cluster_with_all_nodes_frozen_is_reported_as_unreadable(chronik_cluster
 def test_each_error_is_reported_once_unless_the_test_that_caused_it_allows_it(chronik_cluster_factory, monkeypatch):
     cluster = chronik_cluster_factory(1)
     watch, lines, now = ClusterWatch(cluster, []), [], 2**60
+
+    def lines_since(node, since_ms):
+        return [line for line in lines if line.at_ms >= since_ms]
+
     with monkeypatch.context() as patch:
-        patch.setattr(runtime_of(cluster), "latest_engine", lambda: SimpleNamespace(node_logs=lambda node: lines))
+        patch.setattr(runtime_of(cluster), "latest_engine", lambda: SimpleNamespace(node_logs=lines_since))
         watch.begin(["disk"], now)
         watch.begin([], now + 2)
         lines += [chronik.LogLine(now + at, "ERROR", "log", f"disk {at}") for at in (1, 3)]

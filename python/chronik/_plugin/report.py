@@ -19,6 +19,8 @@ if TYPE_CHECKING:
     from .timelines import Timelines
 
 LINES_PER_NODE_MAX: Final = 40
+# A line gets its time before it is stored, so a check also reads the lines from shortly before the previous check.
+CHECK_OVERLAP_MS: Final = 100
 
 Section = tuple[str, str]
 """A title and a text, as in ``TestReport.sections``."""
@@ -107,8 +109,11 @@ class ClusterWatch:
 
     def new_errors(self) -> list[str]:
         """Returns the ERROR lines that are not allowed and that no earlier call has returned."""
-        errors = self._errors()
-        # A node keeps a limited number of lines, which also bounds this set.
+        since_ms, now_ms = self._errors_since_ms, int(clock.unix_time() * 1000)
+        self._errors_since_ms = max(since_ms, now_ms - CHECK_OVERLAP_MS)
+        # An error in a shared cluster may be the expected result of a test in another pytest-xdist worker.
+        logs = {} if runtime_of(self.cluster).is_shared else self._logs(since_ms)
+        errors = [(id, line) for id, lines in logs.items() for line in lines if line.level == "ERROR"]
         seen, self._seen = self._seen, set(errors)
         return [f"node {id}: {line}" for id, line in errors if (id, line) not in seen and not self._is_allowed(line)]
 
@@ -116,8 +121,8 @@ class ClusterWatch:
         """Returns the sections that show the state and the logs of the nodes."""
         sections = section("chronik cluster", self._state_lines)
         sections += section("chronik members left behind by earlier tests", lambda: list(self._leaked_members))
-        for id in runtime_of(self.cluster).nodes:
-            sections += section(f"chronik node {id} log", functools.partial(self._log_lines, id))
+        for id, lines in self._logs(self._test_began_ms).items():
+            sections += section(f"chronik node {id} log", functools.partial(_log_lines, lines))
         return sections
 
     def _state_lines(self) -> list[str]:
@@ -132,36 +137,28 @@ class ClusterWatch:
         ]
         return [repr(self.cluster), *states, *describe_group_members(self.cluster)]
 
-    def _errors(self) -> list[tuple[int, LogLine]]:
+    def _logs(self, since_ms: int) -> dict[int, list[LogLine]]:
         runtime = runtime_of(self.cluster)
-        # An error in a shared cluster may be the expected result of a test in another pytest-xdist worker.
-        if runtime.is_shared:
-            return []
         try:
-            return [
-                (id, LogLine(line.at_ms, line.level, line.target, line.text))
-                for id in runtime.nodes
-                for line in runtime.latest_engine().node_logs(id)
-                if line.level == "ERROR" and line.at_ms >= self._errors_since_ms
-            ]
+            records = {id: runtime.latest_engine().node_logs(id, since_ms) for id in runtime.nodes}
         except Exception:
             # This also runs in the report hook, where no error may escape.
-            return []
+            return {}
+        return {id: [LogLine(line.at_ms, line.level, line.target, line.text) for line in records[id]] for id in records}
 
     def _is_allowed(self, line: LogLine) -> bool:
         earlier = self._allowed_earlier if line.at_ms <= self._test_began_ms else []
         return any(pattern.search(str(line)) for pattern in [*self._always_allowed, *self._allowed, *earlier])
 
-    def _log_lines(self, id: int) -> list[str]:
-        records = runtime_of(self.cluster).latest_engine().node_logs(id)
-        records = [line for line in records if line.at_ms >= self._test_began_ms]
-        shown = [LogLine(line.at_ms, line.level, line.target, line.text) for line in records[-LINES_PER_NODE_MAX:]]
-        omitted = [f"({len(records) - len(shown)} earlier lines left out)"] if len(records) > len(shown) else []
-        return [*omitted, *map(_format_with_time, shown)]
-
 
 def _compile_patterns(patterns: Sequence[str]) -> list[re.Pattern[str]]:
     return [re.compile(pattern) for pattern in patterns]
+
+
+def _log_lines(lines: Sequence[LogLine]) -> list[str]:
+    shown = lines[-LINES_PER_NODE_MAX:]
+    omitted = [f"({len(lines) - len(shown)} earlier lines left out)"] if len(lines) > len(shown) else []
+    return [*omitted, *map(_format_with_time, shown)]
 
 
 def _format_with_time(line: LogLine) -> str:

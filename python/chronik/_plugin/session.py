@@ -187,7 +187,11 @@ class Session:
         self.timelines.add(cluster)
         watch = self._watch_own_cluster(test, cluster, allowed)
         yield cluster
-        self.pool.release(cluster, options, test.item.nodeid)
+        try:
+            # Checked before the release too, because the logs of a cluster that is reused are cleared.
+            _fail_on_errors([watch])
+        finally:
+            self.pool.release(cluster, options, test.item.nodeid)
         _fail_on_errors([watch])
 
     def apply_marker(self, request: pytest.FixtureRequest) -> Generator[None]:

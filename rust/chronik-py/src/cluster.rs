@@ -661,9 +661,10 @@ impl Cluster {
         self.call_inline(py, |cluster| cluster.node_stats(NodeId(node)))
     }
 
-    /// Returns the node's most recent log lines, oldest first.
-    fn node_logs(&self, py: Python<'_>, node: i32) -> PyResult<Vec<LogRecord>> {
-        let lines = self.call_inline(py, |cluster| cluster.node_logs(NodeId(node)))?;
+    /// Returns the node's most recent log lines from `since_ms` on, oldest first.
+    #[pyo3(signature = (node, since_ms=0))]
+    fn node_logs(&self, py: Python<'_>, node: i32, since_ms: i64) -> PyResult<Vec<LogRecord>> {
+        let lines = self.call_inline(py, |cluster| cluster.node_logs(NodeId(node), since_ms))?;
         Ok(lines.into_iter().map(LogRecord::from).collect())
     }
 

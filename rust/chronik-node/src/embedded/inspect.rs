@@ -223,10 +223,10 @@ impl Cluster {
         sum
     }
 
-    /// Returns the most recent log lines of a node, oldest first. The result is empty if the process had
-    /// already installed its own `tracing` subscriber.
-    pub fn node_logs(&self, node: NodeId) -> Result<Vec<LogLine>, ClusterError> {
-        Ok(self.nodes.get(node)?.setup.log.lines())
+    /// Returns the most recent log lines of a node from the Unix time `since_ms` on, oldest first. The result is empty
+    /// if the process had already installed its own `tracing` subscriber.
+    pub fn node_logs(&self, node: NodeId, since_ms: i64) -> Result<Vec<LogLine>, ClusterError> {
+        Ok(self.nodes.get(node)?.setup.log.lines_since(since_ms))
     }
 
     /// Discards the log lines of all nodes.

@@ -57,9 +57,9 @@ impl NodeLog {
         Arc::new(NodeLog { cluster: Arc::from(cluster), node, lines: Mutex::new(VecDeque::new()) })
     }
 
-    /// Returns the retained lines, oldest first.
-    pub(crate) fn lines(&self) -> Vec<LogLine> {
-        self.lines.lock().iter().cloned().collect()
+    /// Returns the most recent lines that were logged at or after `since_ms`, oldest first.
+    pub(crate) fn lines_since(&self, since_ms: i64) -> Vec<LogLine> {
+        self.lines.lock().iter().filter(|line| line.at_ms >= since_ms).cloned().collect()
     }
 
     pub(crate) fn clear(&self) {
@@ -260,10 +260,10 @@ mod tests {
             drop(outer);
             tracing::info!("outside any scope");
         });
-        let texts: Vec<String> = first_log.lines().into_iter().map(|line| line.message).collect();
+        let texts: Vec<String> = first_log.lines_since(0).into_iter().map(|line| line.message).collect();
         assert_eq!(texts, ["first topic=orders", "third"]);
-        assert_eq!(second_log.lines().len(), 1);
-        assert_eq!(second_log.lines()[0].level, Level::WARN);
+        assert_eq!(second_log.lines_since(0).len(), 1);
+        assert_eq!(second_log.lines_since(0)[0].level, Level::WARN);
     }
 
     #[test]
@@ -276,7 +276,7 @@ mod tests {
             }
             tracing::info!("{}", "ü".repeat(limits::LOG_LINE_BYTES_MAX));
         });
-        let lines = log.lines();
+        let lines = log.lines_since(0);
         assert_eq!(lines.len(), limits::LOG_LINES_PER_NODE);
         assert_eq!(lines[0].message, "line 2");
         assert!(lines.last().unwrap().message.len() <= limits::LOG_LINE_BYTES_MAX + '…'.len_utf8());

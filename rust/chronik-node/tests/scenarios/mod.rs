@@ -86,7 +86,7 @@ fn stat(cluster: &Cluster, node: NodeId, name: &str) -> u64 {
 /// Returns the log lines of all nodes, for a failure message.
 fn format_node_logs(cluster: &Cluster) -> String {
     let lines = cluster.node_ids().into_iter().flat_map(|node| {
-        let lines = cluster.node_logs(node).unwrap();
+        let lines = cluster.node_logs(node, 0).unwrap();
         lines.into_iter().map(move |line| format!("\n  node {node}: {line}"))
     });
     lines.collect()

@@ -165,7 +165,7 @@ pub fn start_cluster_with_topic(configure: impl FnOnce(&mut ClusterOptions)) -> 
 pub fn assert_no_warnings(cluster: &Cluster) {
     for node in cluster.node_ids() {
         let warnings: Vec<String> = cluster
-            .node_logs(node)
+            .node_logs(node, 0)
             .expect("logs")
             .into_iter()
             .filter(|line| line.level <= tracing::Level::WARN)
