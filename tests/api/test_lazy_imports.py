@@ -8,6 +8,7 @@ import pytest
 START = "import chronik; cluster = chronik.Cluster(3, topics=['orders']).start()"
 OPTIONAL = {"asyncio", "hashlib", "ssl", "tempfile", "chronik.testing"}
 ON_FIRST_USE = {"http", "chronik._schemas.registry", "chronik._cluster.supervisor", "chronik._cluster.group_waits"}
+ON_FIRST_USE |= {"chronik._kafka.connection.basic", "chronik._kafka.connection.groups"}
 
 
 @pytest.mark.parametrize(

@@ -24,7 +24,7 @@
 - ``serialization`` and ``loading``: records from Python values and from files;
 - ``record_waits``: waiting for records;
 - ``summaries``: records, topics and groups in error messages and reports;
-- ``group_waits``: waiting for the members or the commits of a consumer group;
+- ``group_offsets`` and ``group_waits``: the lag of a consumer group, and waiting for its members or its commits;
 - ``members`` and ``positions``: the consumers of a cluster, and whether they know where to read;
 - ``misleading_results``: warnings about results that would let a test pass for the wrong reason;
 - ``steps`` and ``timeline``: the marks and faults of a test, and the HTML page that shows them;
@@ -35,7 +35,7 @@
 ``runtime`` and the modules that it uses import neither ``Node`` nor ``Cluster``. ``Node`` builds on ``runtime``, and
 the base classes of ``Cluster`` build on both.
 
-Imports take most of the time of the first start in a process, so schemas, applications, waits for groups, ``ssl``,
-``tempfile`` and ``hashlib`` are imported only where they are used. The Kafka client is not deferred: an import fails
-when no descriptor is free, and hangs in a child that was forked during it.
+Imports take most of the time of the first start in a process, so schemas, applications, groups, sockets, ``ssl``,
+``tempfile`` and ``hashlib`` are imported only where they are used. Writing and reading records is not deferred: an
+import fails when no descriptor is free, and hangs in a child that was forked during it.
 """

@@ -6,17 +6,19 @@ Each check sends requests only in the rare case that it is about. A failure of t
 from __future__ import annotations
 
 import contextlib
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from .._common.false_passes import warn_of_false_pass
 from .._kafka.client.brokers import Brokers
-from .._kafka.client.coordinator import GroupState
 from .._kafka.client.offsets import TopicPartition, try_list_offsets
-from .._kafka.client.progress import Progress
 from .._kafka.client.reader import TopicReader
 from .._kafka.protocol.messages import EARLIEST
 from ..errors import ChronikError
 from .summaries import format_count, offset_ranges
+
+if TYPE_CHECKING:
+    from .._kafka.client.coordinator import GroupState
+    from .._kafka.client.progress import Progress
 
 __tracebackhide__ = True
 

@@ -11,22 +11,18 @@ from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final, Literal, TypeVar
 
 from .._common.durations import Duration, duration
-from .._common.false_passes import warn_of_false_pass
-from .._common.suggestions import did_you_mean
 from .._kafka.client.brokers import Brokers, select_partitions
 from .._kafka.client.checkpoint import Checkpoint
-from .._kafka.client.coordinator import GroupState, read_group
 from .._kafka.client.offsets import list_offsets
 from .._kafka.client.producer import NewRecord
-from .._kafka.client.progress import read_progress, read_topics
 from .._kafka.client.writer import TopicWriter
 from .._kafka.exceptions import RetryTimeoutError
 from .._kafka.protocol.messages import LATEST, READ_COMMITTED, READ_UNCOMMITTED
-from ..errors import ClusterStateError, ClusterTimeoutError, InvalidTypeError, InvalidValueError, NotFoundError
+from ..errors import ClusterStateError, ClusterTimeoutError, InvalidTypeError, InvalidValueError
 from ..node import Node
 from ..record import DecodeFunction, Record, enable_decoding
 from ..schema import SchemaLike
-from . import misleading_results, options, serialization, summaries
+from . import misleading_results, options, serialization
 from .base import RuntimeHandle, runtime_of
 from .internal_client import CALL_SECONDS, WAIT_RESPONSE_SECONDS
 from .record_waits import RecordWait, Selection
@@ -44,7 +40,6 @@ V = TypeVar("V", bound=Data)
 _ISOLATION_LEVELS: Final = {"read_committed": READ_COMMITTED, "read_uncommitted": READ_UNCOMMITTED}
 _INT32_MAX: Final = (1 << 31) - 1
 _WRITERS_KEPT_MAX: Final = 1024
-_GROUPS_SHOWN_MAX: Final = 10
 
 
 class Records:
@@ -443,8 +438,10 @@ class Records:
             assert cluster.committed("billing") == {("orders", 0): 2, ("orders", 2): 1}
         """
         options.text("group", group)
+        from .group_offsets import read_existing_group
+
         with self._open_client() as brokers:
-            return dict(sorted(_read_existing_group(brokers, group).offsets.items()))
+            return dict(sorted(read_existing_group(brokers, group).offsets.items()))
 
     def lag(self, group: str, topic: str | None = None) -> int:
         """Returns how far a consumer group is behind: the end offsets minus the committed offsets.
@@ -470,18 +467,10 @@ class Records:
         options.text("group", group)
         if topic is not None:
             options.text("topic", topic)
+        from .group_offsets import read_lag
+
         with self._open_client() as brokers:
-            state, topics = brokers.retry(lambda: _read_group_with_topics(brokers, group, topic))
-            progress = brokers.retry(lambda: read_progress(brokers, state, topics))
-            if topic is not None and not progress:
-                raise brokers.unknown_topic_error(topic)
-            if not progress:
-                warn_of_false_pass(
-                    f"lag({group!r}) is 0 because the group reads no topic that exists; its topics are "
-                    f"{sorted(topics)}; check their names, or create them"
-                )
-            misleading_results.warn_of_unread_records(brokers, state, progress)
-        return sum(partition.lag for partition in progress.values())
+            return read_lag(brokers, group, topic)
 
     @functools.cached_property
     def _scopes(self) -> Scopes:
@@ -596,24 +585,3 @@ def _decode_function(registry: Registry | None, topic: str) -> DecodeFunction | 
 
 def _validate_partition(partition: int | None) -> int | None:
     return None if partition is None else options.integer("partition", partition, 0, _INT32_MAX)
-
-
-def _read_group_with_topics(brokers: Brokers, group: str, topic: str | None) -> tuple[GroupState, set[str]]:
-    state = _read_existing_group(brokers, group)
-    topics = read_topics(brokers, state) if topic is None else {topic}
-    if not topics and not state.group.members:
-        raise InvalidValueError(
-            f"the topics of group {group!r} are unknown, because it has no members and has committed nothing; "
-            f"pass topic=, as in lag({group!r}, topic='orders')"
-        )
-    return state, topics
-
-
-def _read_existing_group(brokers: Brokers, group: str) -> GroupState:
-    state = read_group(brokers, group)
-    if state.group.state != "Dead" or state.offsets:
-        return state
-    names = summaries.group_names(brokers)
-    known = f"; the groups are {', '.join(map(repr, names))}" if 0 < len(names) <= _GROUPS_SHOWN_MAX else ""
-    remedy = did_you_mean(group, names) or f"{known}; use wait_for_members() to wait until a consumer has joined it"
-    raise NotFoundError(f"group {group!r} does not exist{remedy}")

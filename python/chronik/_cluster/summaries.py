@@ -8,7 +8,6 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
-from .._kafka.client import coordinator
 from .._kafka.client.brokers import Brokers
 from .._kafka.client.offsets import try_list_offsets
 from .._kafka.protocol.messages import EARLIEST, LATEST
@@ -66,6 +65,8 @@ def offset_ranges(brokers: Brokers, partitions: Iterable[tuple[str, int]]) -> di
 
 def group_names(brokers: Brokers) -> list[str]:
     """Returns the groups of all coordinators that respond."""
+    from .._kafka.client import coordinator
+
     names: set[str] = set()
     with contextlib.suppress(ChronikError):
         brokers.metadata([])

@@ -5,23 +5,25 @@ from __future__ import annotations
 import contextlib
 import selectors
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeAlias, TypeVar
 
 from ... import _chronik
 from ..._common import clock
 from ..._common.suggestions import did_you_mean
 from ...errors import AddressError, ChronikError, ClusterTimeoutError, KafkaError, NotFoundError
 from .. import limits
-from ..connection.groups import Group
 from ..connection.in_process import InProcessConnection
-from ..connection.negotiated import NegotiatedConnection
 from ..connection.settings import Settings
 from ..exceptions import raise_for_error
 from ..protocol.messages import FieldDict
 from .retry import Backoff
 
+if TYPE_CHECKING:
+    from ..connection.groups import Group
+    from ..connection.negotiated import NegotiatedConnection
+
 T = TypeVar("T")
-BrokerConnection = NegotiatedConnection | InProcessConnection
+BrokerConnection: TypeAlias = "NegotiatedConnection | InProcessConnection"
 
 # A Metadata response has an error code but no error message.
 _TOPIC_NAME_RULE = "expected 1 to 249 ASCII letters, digits, '.', '_' or '-', and not '.' or '..' alone"
@@ -52,7 +54,7 @@ class Brokers:
     def abort(self) -> None:
         """Makes the requests that other threads are waiting for fail."""
         for connection in list(self._connections.values()):
-            if isinstance(connection, NegotiatedConnection):
+            if not isinstance(connection, InProcessConnection):
                 connection.abort()
 
     def address(self, node: int) -> str:
@@ -235,7 +237,7 @@ class Brokers:
         # Each request uses a new connection, because closing the connection is the only way to cancel a request.
         with contextlib.ExitStack() as stack, selectors.DefaultSelector() as selector:
             for node, fields in requests.items():
-                connection = NegotiatedConnection(self.address(node), self.settings)
+                connection = self._open_socket(self.address(node))
                 stack.callback(connection.close)
                 connection.start(api, connection.version(api), **fields)
                 selector.register(connection.socket, selectors.EVENT_READ)
@@ -264,6 +266,12 @@ class Brokers:
         return self.wait_for_partitions(topic, create=True)
 
     def _connect(self, address: str) -> BrokerConnection:
+        return self._open_socket(address)
+
+    def _open_socket(self, address: str) -> NegotiatedConnection:
+        # Imported late, because a cluster in this process needs no socket.
+        from ..connection.negotiated import NegotiatedConnection
+
         return NegotiatedConnection(address, self.settings)
 
 

@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import TYPE_CHECKING
 
 from ... import _chronik
-from ..connection.groups import Group
 from ..connection.in_process import InProcessConnection, first_response
 from ..connection.settings import Settings
 from ..protocol.messages import FieldDict
 from .brokers import Brokers
+
+if TYPE_CHECKING:
+    from ..connection.groups import Group
 
 
 class InProcessBrokers(Brokers):
