@@ -9,10 +9,15 @@ from tests.support.tiers import slow
 TESTS = """
 import os
 import pytest
+from confluent_kafka import Consumer, TopicPartition
 
 def test_first(chronik_scoped_cluster):
     assert os.environ["BROKERS"] == chronik_scoped_cluster.bootstrap_servers
     chronik_scoped_cluster.produce_many("orders", ["first-a", "first-b", "first-c"])
+    for group, offset in (("billing", 1), ("shipping", 3)):
+        consumer = Consumer({"bootstrap.servers": os.environ["BROKERS"], "group.id": group})
+        consumer.commit(offsets=[TopicPartition("orders", 0, offset)], asynchronous=False)
+        consumer.close()
     chronik_scoped_cluster.nodes[0].kill()
 
 def test_second(chronik_scoped_cluster):
@@ -36,6 +41,8 @@ def test_each_test_and_its_report_see_only_its_own_records(pytester: pytest.Pyte
     result.assert_outcomes(passed=1, failed=3)
     second, _, rest = result.stdout.str().partition("_ test_own_scope _")
     own, _, unscoped = rest.partition("_ test_no_scope _")
+    assert "group 'billing' still had lag 2 in 'orders' when the scope began" in second
+    assert "group 'shipping' still" not in second
     assert "since the scope began:\norders: 1 record\n  partition 0 offset 3: value=b'second'" in second
     assert "since the scope began:\norders: 1 record\n  partition 0 offset 4: value=b'third'" in own
     assert "orders: 5 records" in unscoped

@@ -19,7 +19,7 @@ from .._common import clock
 from .._kafka.client.brokers import Brokers
 from .._kafka.client.checkpoint import Checkpoint
 from .._kafka.client.coordinator import coordinator_of, read_group_at
-from .._kafka.client.progress import read_progress, read_topics
+from .._kafka.client.progress import Progress, read_progress, read_topics
 from .._kafka.client.reader import TopicReader
 from .._schemas.decoding import Decoder
 from .._schemas.registry import Registry
@@ -94,7 +94,10 @@ class DataReport:
             names = _sort_used_first(
                 summaries.group_names(brokers), {event.get("group", "") for event in self._requests}
             )
-            return _describe_each(names, GROUPS_MAX, "group", brokers, lambda name: _describe_group(brokers, name))
+            scope = scopes_of(self._cluster).reported()
+            return _describe_each(
+                names, GROUPS_MAX, "group", brokers, lambda name: _describe_group(brokers, name, scope)
+            )
 
     def client_errors(self) -> list[str]:
         """Returns the errors that clients received, with their counts, in the order in which they first occurred."""
@@ -157,7 +160,7 @@ def _describe_topic(
     return [f"{name}: {count}{where}{hidden}{suffix}", *(f"  {line}" for line in shown)]
 
 
-def _describe_group(brokers: Brokers, name: str) -> list[str]:
+def _describe_group(brokers: Brokers, name: str, scope: Checkpoint | None) -> list[str]:
     with coordinator_of(brokers, name) as coordinator:
         state = read_group_at(coordinator, name)
     progress = read_progress(brokers, state, topics := read_topics(brokers, state))
@@ -170,7 +173,24 @@ def _describe_group(brokers: Brokers, name: str) -> list[str]:
     lines = [*(f"topic {topic!r} does not exist" for topic in absent), *lines]
     total = f"{sum(partition.lag for partition in progress.values()):,}" if progress else "unknown"
     title = f"{printable(name)}: {state.group.state}, {format_count(len(state.group.members), 'member')}, lag {total}"
-    return [title, *(f"  {line}" for line in _truncate_lines(lines, PARTITIONS_MAX, "other partition"))]
+    lines = _truncate_lines(lines, PARTITIONS_MAX, "other partition")
+    if scope is not None and progress:
+        lines += _describe_earlier_lag(brokers, name, progress, scope)
+    return [title, *(f"  {line}" for line in lines)]
+
+
+def _describe_earlier_lag(
+    brokers: Brokers, group: str, progress: dict[tuple[str, int], Progress], scope: Checkpoint
+) -> list[str]:
+    """Returns a line if the group has not yet committed records from before the scope."""
+    own = scope.narrow(brokers, summaries.offset_ranges(brokers, progress))
+    earlier = {key: lag for key in progress if (lag := progress[key].lag - len(own[key[0]][key[1]])) > 0}
+    topics = ", ".join(sorted({repr(topic) for topic, _ in earlier}))
+    text = (
+        f"group {group!r} still had lag {sum(earlier.values()):,} in {topics} when the scope began, so this test may "
+        f"see the results of earlier records; end the earlier test with wait_for_group({group!r})"
+    )
+    return [printable(text)] if earlier else []
 
 
 def _errors_of(request: Event) -> Iterator[str]:
