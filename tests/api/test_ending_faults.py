@@ -192,3 +192,9 @@ def test_faults_that_newer_ones_have_replaced_do_not_accumulate(chronik_cluster,
     assert (cut.is_active, delays[0].is_active, delays[-1].is_active) == (True, False, True)
     shown = [span.text for span in runtime_of(chronik_cluster).steps.active_spans()]
     assert shown == ["cut between nodes 1 and 3", "delay of 9 ms between nodes 1 and 2"]
+
+
+def test_reset_works_while_the_first_node_is_isolated(chronik_cluster):
+    with chronik_cluster.isolate(1):
+        chronik_cluster.reset()
+    assert chronik_cluster.topics() == ["orders"]

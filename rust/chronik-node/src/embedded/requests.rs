@@ -53,12 +53,15 @@ pub(super) fn execute_request<R: Request>(
     Ok(response)
 }
 
-/// Selects the controller if it is live, and otherwise the first live node.
+/// Selects a live node with the fewest severed links, and among those the controller or else the first.
 fn controller_or_live_node(shard: &Shard) -> Option<Rc<HostedNode>> {
     let controller = known_leader(&live_states_on_shard(shard), PartitionKey::META);
-    let live_nodes: Vec<Rc<HostedNode>> =
-        shard.hosted_nodes().into_iter().filter(|hosted| !hosted.scope.is_frozen()).collect();
-    live_nodes.iter().find(|hosted| Some(hosted.node) == controller).or_else(|| live_nodes.first()).cloned()
+    let links = shard.links().borrow();
+    let live_nodes = shard.hosted_nodes().into_iter().filter(|hosted| !hosted.scope.is_frozen());
+    live_nodes.min_by_key(|hosted| {
+        let severed = links.severed().filter(|(from, to)| [*from, *to].contains(&hosted.node)).count();
+        (severed, Some(hosted.node) != controller)
+    })
 }
 
 pub(super) fn concat_chunks(chunks: Vec<Bytes>) -> Bytes {
