@@ -242,6 +242,7 @@ def test_a_group_keeps_its_topics_during_a_rebalance_and_without_members(chronik
         chronik_cluster.rebalance("billing")
         assert_behind_in_refunds(chronik_cluster)
     assert_behind_in_refunds(chronik_cluster)
+    chronik_cluster.restore(chronik_cluster.snapshot())
     with chronik_cluster.coordinator("billing").kill():
         assert chronik_cluster.lag("billing") == 1
     chronik_cluster.delete_topic("refunds")

@@ -15,7 +15,7 @@ use crate::limits;
 #[derive(Debug, Default)]
 pub struct Subscriptions(Mutex<Remembered>);
 
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 struct Remembered {
     /// The topics of each group, with the value of `changes` at which they were stored.
     groups: BTreeMap<String, (u64, Vec<String>)>,
@@ -28,9 +28,10 @@ impl Subscriptions {
         self.0.lock().groups.get(group).map(|(_, topics)| topics.clone()).unwrap_or_default()
     }
 
-    /// Forgets all groups.
-    pub fn clear(&self) {
-        self.0.lock().groups.clear();
+    /// Replaces all groups with those of `other`.
+    pub fn copy_from(&self, other: &Subscriptions) {
+        let copy = other.0.lock().clone();
+        *self.0.lock() = copy;
     }
 
     /// Replaces the topics of a group. At the limit, the older half of the groups is forgotten.

@@ -308,7 +308,7 @@ impl Cluster {
         snapshot.check_same_nodes(&self.nodes.ids())?;
         self.runner.kill_all()?;
         self.context.producer_id_base.skip_used_ids();
-        self.context.subscriptions.clear();
+        self.context.subscriptions.copy_from(&snapshot.subscriptions);
         let mut running = Vec::new();
         for record in self.nodes.all() {
             if snapshot.restore_node_disk(&record)? {

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use chronik_broker::Subscriptions;
 use chronik_log::DiskImage;
 use chronik_metadata::config_catalogue;
 use chronik_wire::types::NodeId;
@@ -21,6 +22,8 @@ pub struct Snapshot {
     /// The cluster's configuration, reduced to the settings for which [`is_portable_setting`] holds.
     pub(super) config: BTreeMap<String, String>,
     pub(super) nodes: BTreeMap<NodeId, NodeImage>,
+    /// The last subscriptions of the groups. A file does not have them.
+    pub(super) subscriptions: Subscriptions,
 }
 
 #[derive(Debug)]

@@ -213,7 +213,15 @@ fn decode(content: Bytes) -> Result<Snapshot, FormatError> {
     let nodes = nodes.into_iter().map(|(node, rack, was_running, disk)| {
         (node, NodeImage { rack, was_running, disk: disk.capture_image() })
     });
-    Ok(Snapshot { initial_members, next_node_id, wall_ms, next_producer_id, config, nodes: nodes.collect() })
+    Ok(Snapshot {
+        initial_members,
+        next_node_id,
+        wall_ms,
+        next_producer_id,
+        config,
+        nodes: nodes.collect(),
+        subscriptions: chronik_broker::Subscriptions::default(),
+    })
 }
 
 fn put_text(out: &mut Writer, text: &str) {

@@ -13,6 +13,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use chronik_broker::Subscriptions;
 use chronik_wire::types::NodeId;
 
 use super::error::ClusterError;
@@ -55,6 +56,8 @@ impl Snapshot {
         set_all_paused(false, nodes, shards)?;
         let mut config = options.config.clone();
         config.retain(|name, _| is_portable_setting(name));
+        let subscriptions = Subscriptions::default();
+        subscriptions.copy_from(&context.subscriptions);
         Ok(Snapshot {
             initial_members: (options.first_node_id, options.nodes),
             next_node_id: nodes.next_id(),
@@ -62,6 +65,7 @@ impl Snapshot {
             next_producer_id: context.producer_id_base.first_unused(),
             config,
             nodes: images?,
+            subscriptions,
         })
     }
 
