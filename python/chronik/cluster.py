@@ -17,7 +17,7 @@ from ._cluster.applications import Applications
 from ._cluster.base import runtime_of
 from ._cluster.client_faults import ClientFaults
 from ._cluster.control import Control
-from ._cluster.fault_table import Kind
+from ._cluster.fault_table import Entry, Kind, Part
 from ._cluster.initial_topics import PARTITIONS_MAX
 from ._cluster.internal_client import WAIT_RESPONSE_SECONDS
 from ._cluster.links import LinkFaults
@@ -488,7 +488,10 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
             cluster.recover()
         """
         runtime = self._runtime
-        runtime.faults.recovered_nodes.update(node.id for node in self.nodes if not node.is_running)
+        stopped = [node.id for node in self.nodes if not node.is_running]
+        runtime.faults.recovered_nodes.update(stopped)
+        # A snapshot or another process may have stopped a node, which then has no fault in the table.
+        runtime.faults.add(Entry("stop of nodes", {Part(Kind.STOP, (id,)): True for id in stopped}))
         # Not only the links in the table, because a process that shares the cluster may have injected faults.
         runtime.running_engine().recover()
         faults.end(runtime, lambda *_: True)

@@ -21,6 +21,7 @@ class Fault:
     The fault is already in effect. It lasts until the end of its ``with`` block, its :meth:`remove`, the end of its
     scope, or :meth:`Cluster.recover`. Discarding the object ends nothing. Ending one fault leaves overlapping ones in
     force. While several faults give different values to one thing, such as the delay of a link, the newest applies.
+    If other faults leave too few nodes to remove a quota or to readmit a wiped node, that happens when they end.
 
     Example:
         with cluster.leader("orders").kill():

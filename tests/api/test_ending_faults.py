@@ -155,15 +155,29 @@ def test_a_program_may_restart_a_node_once_after_recover(chronik_cluster):
         chronik_cluster.node(1).restart()
 
 
-def test_a_fault_that_cannot_end_stays_active(chronik_cluster):
-    quota = chronik_cluster.set_quota(producer_byte_rate=1)
-    for node in chronik_cluster.nodes:
-        node.kill()
-    with pytest.raises(chronik.ChronikError):
-        quota.remove()
-    assert quota.is_active
-    chronik_cluster.recover()
+@pytest.mark.parametrize("end", ["remove", "restart"])
+def test_a_quota_that_ends_without_a_majority_is_removed_when_the_majority_returns(chronik_cluster, end):
+    with chronik_cluster.set_quota(producer_byte_rate=1):
+        chronik_cluster.node(3).kill()
+        kill = chronik_cluster.node(2).kill()
+    kill.remove() if end == "remove" else chronik_cluster.node(2).restart()
     assert quotas(chronik_cluster) == {}
+
+
+@pytest.mark.parametrize("outer", ["kill", "isolate", "freeze", "stall_disk", "other node"])
+def test_a_wiped_node_is_readmitted_when_the_faults_around_its_wipe_end(chronik_cluster, outer):
+    inject = FAULTS.get(outer, lambda cluster: cluster.node(1).kill())
+    with inject(chronik_cluster), chronik_cluster.node(2).wipe():
+        pass
+    assert_healthy(chronik_cluster)
+
+
+def test_recover_starts_a_node_that_a_snapshot_has_stopped(chronik_cluster):
+    with chronik_cluster.node(2).kill():
+        snapshot = chronik_cluster.snapshot()
+    chronik_cluster.restore(snapshot)
+    chronik_cluster.recover()
+    assert chronik_cluster.node(2).is_running
 
 
 @pytest.mark.chronik(nodes=1, topics=["orders"])

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import enum
 import threading
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from typing import Any, Final, NamedTuple
 
 from .steps import FaultSpan
@@ -62,6 +62,7 @@ class FaultTable:
     """The faults in the order of their injection. Any thread may call its methods.
 
     Attributes:
+        deferred: The parts whose faults have ended, but which other faults keep from becoming healthy.
         recovered_nodes: The nodes that ``recover()`` has restarted, and for which ``restart()`` was not called since.
     """
 
@@ -70,6 +71,7 @@ class FaultTable:
         # Reentrant, because a signal handler may end a fault.
         self._lock = threading.RLock()
         self._entries: list[Entry] = []
+        self.deferred: set[Part] = set()
         self.recovered_nodes: set[int] = set()
 
     def add(self, entry: Entry) -> None:
@@ -87,6 +89,25 @@ class FaultTable:
         """Returns the setting that each of the parts must have, which is ``None`` for a healthy one."""
         newest = self._newest_settings()
         return {part: newest.get(part) for part in parts}
+
+    def texts(self) -> list[str]:
+        """Describes the faults of nodes, and the other faults that have an effect."""
+        with self._lock:
+            shown = [entry for entry in self._entries if entry.span or not entry.has_span]
+        return [entry.text for entry in shown if entry.last_kind != Kind.INTERCEPTION]
+
+    def blocks(self, kind: Kind, nodes: Collection[int]) -> bool:
+        """Whether faults keep the cluster from restoring a part of this kind.
+
+        Removing a quota needs a majority of the nodes. A readmission may need any node, because partitions differ.
+        """
+        outages = [part for part, setting in self._newest_settings().items() if _is_outage(part.kind, setting)]
+        keys = [set(part.key) for part in outages if set(part.key) <= set(nodes)]
+        if kind != Kind.QUOTA:
+            return kind == Kind.VOTE and bool(keys)
+        wiped = [part.key for part in (*self._newest_settings(), *self.deferred) if part.kind == Kind.VOTE]
+        up = [node for node in nodes if {node} not in keys and (node,) not in wiped]
+        return not any(2 * sum({node, other} not in keys for other in up) > len(nodes) for node in up)
 
     def release(self, selects: Callable[[Entry, Part], bool]) -> list[tuple[Entry, Part, Any]]:
         """Ends the effect of faults on the selected parts, and returns what it has removed."""
@@ -124,3 +145,9 @@ class FaultTable:
     def _newest_settings(self) -> dict[Part, Any]:
         with self._lock:
             return {part: setting for entry in self._entries for part, setting in entry.settings.items()}
+
+
+def _is_outage(kind: Kind, setting: Any) -> bool:
+    """Whether a setting makes a node or a link unusable, and not only slow."""
+    is_total = (kind, setting) in ((Kind.DISK, "stalled"), (Kind.LOSS, 1))
+    return is_total or kind in (Kind.CUT, Kind.FREEZE, Kind.STOP)

@@ -40,8 +40,14 @@ def end(runtime: Runtime, selects: Callable[[Entry, Part], bool]) -> None:
 
 def forget(runtime: Runtime, kinds: Collection[Kind], node: int | None = None) -> None:
     """Records that a call such as ``restart()`` has ended the faults of these kinds, at one node or everywhere."""
-    runtime.faults.release(lambda _, part: part.kind in kinds and (node is None or part.key == (node,)))
-    runtime.faults.update_spans(runtime.steps.begin_span)
+
+    def selects(part: Part) -> bool:
+        return part.kind in kinds and (node is None or part.key == (node,))
+
+    runtime.faults.release(lambda _, part: selects(part))
+    runtime.faults.deferred -= {part for part in list(runtime.faults.deferred) if selects(part)}
+    # This ends no fault, but completes the endings that those faults have deferred.
+    end(runtime, lambda *_: False)
 
 
 def restart(runtime: Runtime, node: int) -> None:
@@ -66,12 +72,18 @@ def readmit(runtime: Runtime, node: int) -> None:
 
 def _end_kind(runtime: Runtime, kind: Kind, selects: Callable[[Entry, Part], bool]) -> None:
     released = runtime.faults.release(lambda entry, part: part.kind == kind and selects(entry, part))
-    if not released:
+    deferred = {part for part in list(runtime.faults.deferred) if part.kind == kind}
+    parts = list(dict.fromkeys([*(part for _, part, _ in released), *deferred]))
+    if not parts:
         return
-    parts = list(dict.fromkeys(part for _, part, _ in released))
     if kind != Kind.INTERCEPTION:
         for text in dict.fromkeys(entry.text for entry, _, _ in released if entry.has_span):
             runtime.announce_fault(f"end of the {text}")
+    if runtime.faults.blocks(kind, runtime.nodes):
+        # The call that ends the last fault in the way completes this.
+        runtime.faults.deferred.update(parts)
+        return
+    runtime.faults.deferred -= deferred
     try:
         _synchronize(runtime, kind, parts)
     except Exception:
