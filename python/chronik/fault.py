@@ -60,6 +60,14 @@ class Fault:
     ) -> None:
         self.remove()
 
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
+    ) -> None:
+        self.__exit__(kind, error, traceback)
+
     def __repr__(self) -> str:
         return f"<chronik.Fault: {self._entry.text}, {'active' if self.is_active else 'over'}>"
 

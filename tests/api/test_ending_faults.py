@@ -82,6 +82,10 @@ def test_async_faults_work_with_and_without_await_and_as_tasks(chronik_cluster):
             assert not fault.is_active
         async with await cluster.isolate(1), await cluster.nodes[0].kill():
             assert not cluster.nodes[0].is_running
+        async with chronik_cluster.isolate(1):
+            pass
+        with pytest.raises(TypeError, match="write `async with`"), cluster.isolate(1):
+            pass
         for fault in await asyncio.gather(cluster.cut(1, 2), asyncio.create_task(cluster.nodes[2].stop())):
             await fault.remove()
 

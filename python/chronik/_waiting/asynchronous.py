@@ -13,10 +13,11 @@ import inspect
 from collections.abc import Awaitable, Callable, Coroutine, Generator
 from contextlib import AbstractAsyncContextManager
 from types import MethodType
-from typing import Any, Concatenate, Generic, ParamSpec, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, TypeVar, cast
 
 from .._common import clock
 from .._common.durations import Duration
+from ..errors import InvalidTypeError
 from . import trio_calls
 from .blocking import is_met, poll_intervals, timeout_error, validate_wait_arguments
 from .predicates import RequireAwait
@@ -76,6 +77,14 @@ class Opening(Coroutine[Any, Any, M]):
     def __getattr__(self, name: str) -> Any:
         # trio and anyio inspect the frame of a task's coroutine.
         return getattr(self._coroutine, name)
+
+    if not TYPE_CHECKING:
+
+        def __enter__(self, *_: object) -> None:
+            self.close()
+            raise InvalidTypeError("this call is asynchronous; write `async with` instead of `with`")
+
+        __exit__ = __enter__
 
     async def __aenter__(self) -> M:
         self._manager = await self._coroutine
