@@ -305,6 +305,7 @@ def test_a_failing_test_shows_cluster_and_node_logs(inner):
             "*- chronik cluster -*",
             "*<chronik.Cluster of 3 nodes at 1=127.0.0.1:*leaders*shown/0->*",
             "node 1 is not running",
+            "in effect: kill of node 1",
             "*- chronik node 2 log -*",
             "*INFO*peer*1*",
         ]

@@ -127,6 +127,7 @@ class ClusterWatch:
 
     def _state_lines(self) -> list[str]:
         from .._cluster.members import describe_group_members
+        from .._cluster.summaries import printable
 
         if not self.cluster.is_running:
             return [repr(self.cluster)]
@@ -135,7 +136,8 @@ class ClusterWatch:
             for node in self.cluster.nodes
             if not node.has_vote
         ]
-        return [repr(self.cluster), *states, *describe_group_members(self.cluster)]
+        faults = [f"in effect: {printable(text)}" for text in runtime_of(self.cluster).faults.texts()]
+        return [repr(self.cluster), *states, *faults, *describe_group_members(self.cluster)]
 
     def _logs(self, since_ms: int) -> dict[int, list[LogLine]]:
         runtime = runtime_of(self.cluster)
