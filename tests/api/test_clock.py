@@ -47,7 +47,11 @@ from chronik.testing import wait_for
 at_prompt, done = threading.Event(), threading.Event()
 
 class User:
+    commands = ["wait_for(lambda: False, timeout=0.2)"]
+
     def readline(self):
+        if self.commands:
+            return self.commands.pop()
         # Stays at the prompt until the wait below has outlasted its timeout.
         at_prompt.set()
         done.wait()
@@ -69,6 +73,6 @@ except TimeoutError:
 """
 
 
-def test_a_wait_pauses_while_another_thread_is_at_a_breakpoint():
+def test_a_wait_pauses_at_a_breakpoint_unless_it_is_typed_there():
     output = subprocess.check_output([sys.executable, "-c", AT_A_BREAKPOINT], text=True, timeout=120)
     assert output == "the clock runs again\n"

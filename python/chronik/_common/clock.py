@@ -49,6 +49,8 @@ _SAMPLE_SECONDS = 0.05
 _SUSPENDED_SECONDS = 1.0
 # The functions in which debuggers wait for the user, and their modules. ipdb and pytest's debugger call that of pdb.
 _PROMPTS = {"interaction": ("pdb", "pdbpp", "pudb.debugger"), "do_wait_suspend": ("pydevd",)}
+# The functions in which they execute the user's commands.
+_COMMANDS = ("onecmd", "process_internal_commands")
 
 
 def wait_time() -> float:
@@ -71,7 +73,8 @@ def watch_debugger() -> float:
 
 
 def _is_at_prompt(frame: FrameType | None) -> bool:
-    while frame is not None:
+    # A command that the user has typed may be a wait, which must be able to time out.
+    while frame is not None and frame.f_code.co_name not in _COMMANDS:
         if frame.f_code.co_name in _PROMPTS and frame.f_globals.get("__name__") in _PROMPTS[frame.f_code.co_name]:
             return True
         frame = frame.f_back
