@@ -145,5 +145,6 @@ def _apply_to_part(runtime: Runtime, kind: Kind, key: tuple[Any, ...], setting: 
             restart(runtime, key[0])
             if any(runtime.faults.settings([Part(Kind.FREEZE, key)]).values()):
                 set_frozen(runtime, key[0], True)
-        case Kind.VOTE if not setting and (node := engine.node(key[0])).is_running and not node.has_vote:
+        case Kind.VOTE if not setting and engine.node(key[0]).is_running:
+            # `has_vote` is no guide here: it is true until the node has learned that its disk was replaced.
             readmit(runtime, key[0])

@@ -107,6 +107,18 @@ fn is_removed(shards: &Shards, node: NodeId) -> Result<bool, ClusterError> {
 /// Admits a node's current disk as the replacement for its lost disk, and waits until the node has caught up.
 /// Returns a warning if partitions were lost with the old disk.
 pub(super) fn readmit(shards: &Shards, node: NodeId) -> Result<Option<String>, ClusterError> {
+    // The controller admits the disk of the node's last registration, which a link fault may have delayed.
+    let is_registered = move |shard: &Shard| {
+        let incarnation = shard.hosted_node(node)?.incarnation();
+        let is_current = |image: &chronik_metadata::MetaImage| {
+            image.brokers.get(&node).is_some_and(|at| at.incarnation == incarnation)
+        };
+        shard.hosted_nodes().iter().any(|hosted| is_current(&hosted.state.image())).then_some(())
+    };
+    if shards.wait_for(limits::CONTROL_TIMEOUT, is_registered)?.is_none() {
+        let hint = "check that it can reach a majority of the nodes";
+        return Err(timeout_error("the node to register", limits::CONTROL_TIMEOUT, hint));
+    }
     let warning = shards.call(0, "the metadata", move |shard| {
         let images = shard.hosted_nodes().into_iter().map(|hosted| hosted.state.image());
         launch::ready_future(images.max_by_key(|image| image.offset).and_then(|image| {
