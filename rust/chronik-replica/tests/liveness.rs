@@ -166,6 +166,26 @@ fn a_log_start_write_that_fails_on_a_full_disk_is_retried() {
     assert_eq!(world.view(3).log_start, Offset(1));
 }
 
+#[test]
+fn no_input_changes_raft_while_a_ready_is_stalled() {
+    let mut world = World::new(3);
+    // Every append needs a new file, and a lack of file descriptors stalls it like a full disk.
+    world.log_config = Arc::new(LogConfig { segment_bytes: 100, ..LogConfig::default() });
+    world.create_on_all_nodes(KEY, TopicSettings::default());
+    world.produce(1, batch(&["a"])).unwrap();
+    let (fault, scope) = (DiskFault::Open, FileScope::everywhere());
+    world.node(1).disk.inject_fault(FaultPlan { fault, scope, skip: 0, times: 8 });
+    let _response = world.append(1, batch(&["a"]));
+    world.turn(NodeId(1));
+    let _ = world.host(1).transfer_leader(KEY, NodeId(2));
+    world.host(1).step_down_all();
+    world.host(1).suspend_votes();
+    assert_eq!(world.counters(1).leader_transfers.get(), 0);
+    assert_eq!(world.view(1).role, Role::Leader);
+    world.tick_until("the suspension takes effect", |world| world.view(1).role != Role::Leader);
+    world.tick_until("node 1 has the record", |world| world.view(1).high_watermark == Offset(2));
+}
+
 #[cfg(feature = "mutants")]
 #[test]
 fn scenarios_kill_their_mutants() {

@@ -173,6 +173,7 @@ impl Replica {
             && member.commit_index() == last
             && member.applied_index() == last
             && self.readies.is_idle()
+            && self.member.accepts_input()
             && !self.read_index.needs_group()
             && self.appends.is_idle()
             && !self.divergence.is_undecided()
@@ -184,6 +185,7 @@ impl Replica {
         self.member.voter_status(env) == VoterStatus::Learner
             && self.member.last_index() < index
             && self.readies.is_idle()
+            && self.member.accepts_input()
             && !self.read_index.needs_group()
     }
 
@@ -255,7 +257,7 @@ impl Replica {
         }
         if member.leader() == Some(node) {
             member.wake_up(env, queues);
-            if certain && !self.readies.is_stalled() {
+            if certain && !self.readies.is_stalled(member) {
                 member.start_staggered_election(env, queues);
             }
         }

@@ -146,7 +146,7 @@ impl Replica {
         let Replica { member, readies, .. } = self;
         wake_for_message(member, &message, &shared.env, &mut shared.queues);
         if !is_valid_for_member(member, from, &message, &shared.env)
-            || readies.is_stalled()
+            || readies.is_stalled(member)
             || !check_disk_space_and_snapshot(member, &message, &shared.env)
         {
             return;
@@ -199,7 +199,7 @@ impl Replica {
         let is_valid = is_valid_for_member(member, from, &message, &shared.env)
             && message.from == member.raft_id_of(from);
         if is_valid
-            && !readies.is_stalled()
+            && !readies.is_stalled(member)
             && check_disk_space_and_snapshot(member, &message, &shared.env)
             && self.screen_for_conflicts(&message, shared)
         {

@@ -259,7 +259,7 @@ impl Replica {
         env: &Environment,
         queues: &mut WorkQueues,
     ) -> AppendReceiver {
-        let is_stalled = self.readies.is_stalled();
+        let is_stalled = self.readies.is_stalled(&self.member);
         self.appends.enqueue(request, is_stalled, &self.state.producers, &mut self.member, env, queues)
     }
 

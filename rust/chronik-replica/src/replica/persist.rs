@@ -35,21 +35,19 @@ pub(super) struct PendingReadies {
     unsynced: VecDeque<UnsyncedReady>,
     /// The number of the newest `Ready` that the sync in flight covers.
     syncing: Option<u64>,
-    /// A `Ready` that could not be written because the disk is full. Raft is paused until the write succeeds.
-    stalled: Option<Box<Ready>>,
     /// The term and vote that were last written, and the number of the `Ready` that changed them.
     vote: ((Term, u64), u64),
 }
 
 impl PendingReadies {
-    /// Whether every `Ready` is written and synced.
+    /// Whether every written `Ready` is synced.
     pub(super) fn is_idle(&self) -> bool {
-        self.unsynced.is_empty() && self.stalled.is_none()
+        self.unsynced.is_empty()
     }
 
-    /// Whether Raft is paused, because a `Ready` could not be written or too many wait for a sync.
-    pub(super) fn is_stalled(&self) -> bool {
-        self.stalled.is_some() || self.unsynced.len() >= limits::UNSYNCED_READIES_MAX
+    /// Whether Raft is paused, because it accepts no input or too many `Ready`s wait for a sync.
+    pub(super) fn is_stalled(&self, member: &RaftMember) -> bool {
+        !member.accepts_input() || self.unsynced.len() >= limits::UNSYNCED_READIES_MAX
     }
 
     /// Whether so many `Ready`s wait for a sync that a response to an empty append would only repeat one of theirs.
@@ -65,21 +63,9 @@ impl PendingReadies {
             && !is_injected(Mutant::HeartbeatsWaitForSync)
     }
 
-    /// Keeps a `Ready` that could not be written, for a later retry.
-    pub(super) fn stall(&mut self, ready: Ready) {
-        debug_assert!(self.stalled.is_none(), "Raft must be paused while a Ready is stalled");
-        self.stalled = Some(Box::new(ready));
-    }
-
-    /// Takes the stalled `Ready` in order to retry it.
-    pub(super) fn take_stalled(&mut self) -> Option<Ready> {
-        self.stalled.take().map(|ready| *ready)
-    }
-
     /// Discards all pending messages unsent, because the replica has stopped.
     pub(super) fn clear(&mut self) {
         self.unsynced.clear();
-        self.stalled = None;
     }
 
     pub(super) fn free_buffers(&mut self) {

@@ -76,7 +76,7 @@ impl Replica {
     /// Lets the designated leader campaign first, as it does when it is opened.
     pub(crate) fn on_campaigns_resumed(&mut self, shared: &mut Shared) {
         let member = &mut self.member;
-        if !member.is_stopped() && !self.readies.is_stalled() && member.leader().is_none() {
+        if !self.readies.is_stalled(member) && member.leader().is_none() {
             member.forget_leader(&shared.env);
             if self.is_designated_leader {
                 member.campaign(&shared.env, &mut shared.queues);

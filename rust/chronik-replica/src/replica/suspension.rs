@@ -19,9 +19,7 @@ impl Replica {
             return;
         }
         member.set_suspended(true);
-        if member.remote_leader().is_none() {
-            member.forget_leader(env);
-        }
+        member.withdraw_if_suspended(env);
         member.wake_up(env, queues);
         member.mark_dirty(queues);
     }

@@ -45,7 +45,7 @@ impl Replica {
         self.drain_readies(shared);
         // Raft's last log read may have failed without producing a `Ready`, so check once more.
         let readable = !self.stop_if_unreadable(shared);
-        if readable && !self.member.is_stopped() && !self.readies.is_stalled() {
+        if readable && !self.readies.is_stalled(&self.member) {
             self.complete_ready_appends(&shared.env);
             self.hibernate_if_due(shared);
             // A hibernating group gets no tick that could announce a change later.
@@ -60,12 +60,12 @@ impl Replica {
             return;
         }
         self.resume_isr_timers(&shared.env);
-        if self.readies.is_stalled() || self.member.storage().has_postponed_read() {
+        if self.readies.is_stalled(&self.member) || self.member.storage().has_postponed_read() {
             self.member.mark_dirty(&mut shared.queues);
         }
         // Raft is paused until the stalled `Ready` is written. Only the timeouts of transfers, ReadIndex
         // requests and appends continue to expire.
-        if !self.readies.is_stalled() {
+        if !self.readies.is_stalled(&self.member) {
             if self.member.leader().is_some() || self.readies.is_idle() {
                 self.member.tick_raft(&shared.env, &mut shared.queues);
             } else {
@@ -112,6 +112,7 @@ impl Replica {
                 return;
             }
             self.rebuild_if_due(&shared.env);
+            self.member.withdraw_if_suspended(&shared.env);
             self.observe_leadership(shared);
             self.read_index.start_rounds(
                 &mut self.member,
@@ -158,9 +159,9 @@ impl Replica {
     /// Retries the `Ready` that could not be written, if there is one. Returns false if Raft is still paused
     /// or the retry stopped the replica.
     fn retry_stalled_ready(&mut self, shared: &mut Shared) -> bool {
-        let Some(ready) = self.readies.take_stalled() else { return true };
+        let Some(ready) = self.member.take_stalled() else { return true };
         self.persist_and_apply(ready, shared);
-        !self.readies.is_stalled() && !self.member.is_stopped()
+        !self.readies.is_stalled(&self.member)
     }
 
     /// Proposes the queued batches up to the limits per `Ready`, the pending control entries and at most one
@@ -252,7 +253,7 @@ impl Replica {
                     tracing::warn!(node = %self.member.node(), %error, "replica is paused until writes succeed again");
                 }
                 self.member.disk_budget.record_disk_full(&shared.env);
-                self.readies.stall(ready);
+                self.member.stall(ready);
                 return;
             }
             Err(error) => return self.stop_on_log_error("log write failed", &error, shared),

@@ -141,7 +141,11 @@ impl RaftMember {
     /// Starts an election now, unless this member is the leader, may not campaign, or defers because of its
     /// disk.
     pub(in crate::replica) fn campaign(&mut self, env: &Environment, queues: &mut WorkQueues) {
-        if self.is_leader() || !self.may_campaign(env) || self.should_defer_campaign(env) {
+        if !self.accepts_input()
+            || self.is_leader()
+            || !self.may_campaign(env)
+            || self.should_defer_campaign(env)
+        {
             return;
         }
         self.elections.attempts += 1;
@@ -215,7 +219,8 @@ impl RaftMember {
     /// group would wait for a whole election timeout after the node timeout. The timer advances at most to the minimum
     /// timeout, so that the randomized remainder still separates the candidates.
     pub(super) fn count_silence_during_hibernation(&mut self, env: &Environment) {
-        if self.hibernation.is_election_timer_behind()
+        if self.accepts_input()
+            && self.hibernation.is_election_timer_behind()
             && self.remote_leader().is_some_and(|leader| env.down.contains(&leader))
         {
             self.hibernation.mark_election_timer_current();
@@ -244,6 +249,17 @@ impl RaftMember {
         let term = self.raw.raft.term;
         self.raw.raft.become_follower(term, INVALID_ID);
         self.override_election_timeout(env);
+    }
+
+    /// Ends the leadership or campaign of a member whose vote is suspended.
+    pub(in crate::replica) fn withdraw_if_suspended(&mut self, env: &Environment) {
+        if self.is_suspended()
+            && self.raw.raft.state != StateRole::Follower
+            && !self.has_vote(env)
+            && self.accepts_input()
+        {
+            self.forget_leader(env);
+        }
     }
 
     /// Starts an election without waiting for the timeout, because the leader is known to be down.
@@ -398,7 +414,7 @@ impl RaftMember {
         message: &Message,
         env: &Environment,
     ) -> bool {
-        if self.is_successor_id(message.to) {
+        if self.is_successor_id(message.to) && self.accepts_input() {
             self.switch_to_successor_id(env);
         }
         let addressed = message.to == self.raw.raft.id;

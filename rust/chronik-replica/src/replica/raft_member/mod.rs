@@ -2,6 +2,7 @@
 //!
 //! Only this module and its children access `RawNode`:
 //!
+//! - [`engine`]: rejects inputs while a `Ready` is outstanding.
 //! - [`election`]: who may vote and when this member campaigns.
 //! - [`election_grace`]: lengthens the election timeout on slow disks.
 //! - [`replication`]: outgoing messages, and a leader's record of its followers' progress.
@@ -17,6 +18,7 @@ mod commit_updates;
 mod conflicts;
 mod election;
 mod election_grace;
+mod engine;
 mod flow_control;
 mod outgoing_snapshots;
 mod pacing;
@@ -46,7 +48,7 @@ pub(super) use election::MessageAdmission;
 pub(crate) struct RaftMember {
     key: PartitionKey,
     node: NodeId,
-    raw: RawNode<LogStorage>,
+    raw: engine::Engine,
     /// Why the replica stopped. Once this is set, `raw` must get no more input.
     stop_reason: Option<String>,
     applied: Index,
@@ -91,7 +93,7 @@ impl RaftMember {
             key: spec.key,
             node: spec.node,
             grace: election_grace::ElectionGrace::none_since(Term(raw.raft.term)),
-            raw,
+            raw: engine::Engine::new(raw),
             stop_reason: None,
             applied: spec.applied,
             applied_term: spec.applied_term,
@@ -132,6 +134,7 @@ impl RaftMember {
     /// Marks the member as stopped and poisons its log, so that all further writes fail.
     pub(super) fn stop(&mut self, reason: String) {
         self.stop_reason = Some(reason);
+        self.raw.stalled = None;
         self.abandon_snapshot_transfers();
         self.log_mut().poison();
     }
@@ -318,14 +321,32 @@ impl RaftMember {
         self.raw.ready()
     }
 
+    /// Keeps a `Ready` that could not be written because the disk is full. Raft is paused until its retry.
+    pub(super) fn stall(&mut self, ready: Ready) {
+        self.raw.stalled = Some(Box::new(ready));
+    }
+
+    /// Takes the stalled `Ready` in order to retry it.
+    pub(super) fn take_stalled(&mut self) -> Option<Ready> {
+        self.raw.stalled.take().map(|ready| *ready)
+    }
+
+    /// Whether Raft may be changed: the member is running, and no `Ready` is stalled.
+    pub(super) fn accepts_input(&self) -> bool {
+        !self.is_stopped() && self.raw.stalled.is_none()
+    }
+
     /// Notifies Raft that a `Ready` is written, though possibly not synced.
     pub(super) fn on_written(&mut self, ready: Ready) {
         self.raw.advance_append_async(ready);
     }
 
-    /// Notifies Raft that every `Ready` up to `number` is durable.
+    /// Notifies Raft that every `Ready` up to `number` is durable. While one is stalled, its own notification will
+    /// cover these.
     pub(super) fn on_persisted(&mut self, number: u64) {
-        self.raw.on_persist_ready(number);
+        if self.accepts_input() {
+            self.raw.on_persist_ready(number);
+        }
     }
 
     /// Notifies Raft that the entries up to `index` are applied.
@@ -366,8 +387,9 @@ impl RaftMember {
 
     /// Resumes sending the entries that had to be read from the disk first (see `take_cold_read`).
     pub(crate) fn on_cold_read_done(&mut self, queues: &mut WorkQueues) {
-        if self.stop_reason.is_none() {
-            let contexts = self.raw.store().on_cold_read_done();
+        let contexts = self.raw.store().on_cold_read_done();
+        // A send that is dropped here is repeated after the follower's next heartbeat response.
+        if self.accepts_input() {
             contexts.into_iter().for_each(|context| self.raw.on_entries_fetched(context));
             self.mark_dirty(queues);
         }

@@ -150,9 +150,13 @@ impl RaftMember {
         env: &Environment,
         queues: &mut WorkQueues,
     ) {
+        if !self.accepts_input() {
+            return;
+        }
         self.wake_up(env, queues);
         env.counters.leader_transfers.increment();
-        self.raw.transfer_leader(self.raft_id_of(to));
+        let id = self.raft_id_of(to);
+        self.raw.transfer_leader(id);
         self.override_election_timeout(env);
         self.mark_dirty(queues);
     }
@@ -209,7 +213,7 @@ impl RaftMember {
     /// Releases the slot if no entries are needed from the disk.
     pub(crate) fn resume_catch_up(&mut self, follower: NodeId, env: &Environment, queues: &mut WorkQueues) {
         let id = self.raft_id_of(follower);
-        if self.stop_reason.is_none()
+        if self.accepts_input()
             && self.is_leader()
             && let Some(progress) = self.raw.raft.mut_prs().get_mut(id)
         {
