@@ -283,8 +283,6 @@ pub const DISK_HISTORY_INTERVAL_MS: u64 = 1_000;
 pub const REPLICAS_RECOVERING_MAX: usize = 64;
 /// Longest pause between two passes over the suspended replicas, in milliseconds.
 pub const ROLLBACK_RECOVERY_PAUSE_MS: u64 = 500;
-/// Time for which a replica that is suspended after an unclean stop lets better ones try to elect a leader.
-pub const BETTER_REPLICAS_WAIT_MS: u64 = 20_000;
 
 /// Maximum time for which one pause of a backup delays transaction commits and DeleteRecords requests, in milliseconds.
 pub const BACKUP_PAUSE_MS_MAX: u64 = 5_000;

@@ -187,6 +187,28 @@ fn a_replica_that_lost_its_page_cache_does_not_outvote_an_intact_one() {
 }
 
 #[test]
+fn a_replica_that_lost_its_page_cache_elects_only_the_best_log_across_a_cut_link() {
+    let mut cluster = start_without_syncs();
+    cluster.cut_link(NodeId(1), NodeId(3));
+    cluster.cut_link(NodeId(3), NodeId(1));
+    cluster.advance_ms(LONG_MS);
+    cluster.produce_value("t", "b");
+    lose_power(&mut cluster, 2);
+    cluster.advance_ms(LONG_MS);
+    // Node 3 reports its log, but only node 1 can request votes.
+    cluster.cut_raft_group_at(KEY, NodeId(3));
+    cluster.restart(NodeId(2));
+    cluster.advance_ms(50_000);
+    assert_eq!(cluster.leader(KEY), None);
+
+    cluster.heal_links();
+    cluster.cut_link(NodeId(1), NodeId(3));
+    cluster.wait_for("the election of node 3", |cluster| cluster.leader(KEY) == Some(NodeId(3)));
+    cluster.heal_links();
+    assert_replicated(&mut cluster, &[1, 2, 3], &["a", "b"]);
+}
+
+#[test]
 fn after_all_nodes_stopped_uncleanly_the_best_log_wins() {
     for intact in 1..=3 {
         let mut cluster = start_without_syncs();
@@ -203,7 +225,7 @@ fn after_all_nodes_stopped_uncleanly_the_best_log_wins() {
         cluster.wait_for("all votes", |cluster| {
             cluster.nodes.values().all(|node| node.host.borrow().is_voting(KEY))
         });
-        assert!(cluster.now_ms() - started_ms < chronik_broker::limits::BETTER_REPLICAS_WAIT_MS);
+        assert!(cluster.now_ms() - started_ms < 5_000);
         assert_eq!(record_values(&cluster.fetch(NodeId(1), "t", 0, 1_000)), ["a", "b"]);
     }
 }
@@ -239,6 +261,10 @@ fn scenarios_kill_their_mutants() {
     assert_mutant_killed(
         Mutant::ReplacedDataDeleted,
         a_remounted_volume_keeps_its_records_and_an_unclean_election_uses_them,
+    );
+    assert_mutant_killed(
+        Mutant::VoteFloorIgnored,
+        a_replica_that_lost_its_page_cache_elects_only_the_best_log_across_a_cut_link,
     );
     assert_mutant_killed(
         Mutant::UncleanStopIgnored,

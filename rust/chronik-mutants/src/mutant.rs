@@ -367,6 +367,8 @@ mutants! {
     ReplacedDataDeleted = "replaced-data-deleted",
     /// After an unclean stop with durability `os`, a replica votes immediately. Caught by: `lost-write`.
     UncleanStopIgnored = "unclean-stop-ignored",
+    /// After an unclean stop, a replica votes for a shorter log than one that it knows of. Caught by: `lost-write`.
+    VoteFloorIgnored = "vote-floor-ignored",
     /// Scrubbing does not copy a corrupt entry from another replica. Caught by: replicas that stay corrupt.
     CorruptEntryNotRepaired = "corrupt-entry-not-repaired",
 
@@ -425,6 +427,7 @@ impl Mutant {
                 | Mutant::DivergenceIgnored
                 | Mutant::ReplacedDataDeleted
                 | Mutant::UncleanStopIgnored
+                | Mutant::VoteFloorIgnored
                 | Mutant::CorruptEntryNotRepaired
                 | Mutant::OldMembersUnfenced
                 | Mutant::StaleMembersCampaign

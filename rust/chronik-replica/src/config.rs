@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use chronik_log::compaction::CompactionRules;
-use chronik_log::{Index, LogConfig};
+use chronik_log::{Index, LogConfig, Term};
 use chronik_wire::types::{NodeId, Offset, PartitionKey};
 
+use crate::gate::LogPosition;
 use crate::limits;
 
 /// Determines when written entries count as persisted. The steps of a turn have the same order in all modes.
@@ -64,6 +65,16 @@ pub enum VoterStatus {
     /// A vote given from the previous disk may still be in flight. If this replica's acknowledgements
     /// counted, a leader could commit entries that the candidate of that vote does not have.
     Learner,
+}
+
+/// Upper bounds on what a suspended replica may have forgotten, taken from all voters after its restart (see
+/// `replica/suspension`).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct VoteFloor {
+    /// The highest term of any voter.
+    pub term: Term,
+    /// The end of the most recent log that can be elected.
+    pub last_entry: LogPosition,
 }
 
 /// Settings shared by all replicas of one node on one shard.

@@ -54,7 +54,7 @@ pub use chronik_log::compaction::{CompactionRules, PrefixPosition};
 pub use chronik_log::{FoundBatch, Index, Term};
 pub use config::{
     Faults, GateMode, HostConfig, ReplicaSpec, StateMachine, StateMachineError, SyncMode, TopicSettings,
-    VoterStatus,
+    VoteFloor, VoterStatus,
 };
 pub use counters::{Counter, ReplicaCounters};
 pub use disk_stalls::{DiskLatency, DiskMonitor, DiskWait, DiskWork};

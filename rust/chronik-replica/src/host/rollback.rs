@@ -9,6 +9,7 @@ use chronik_wire::types::{NodeId, PartitionKey};
 
 use super::Host;
 use super::held_messages::HeldMessages;
+use crate::config::VoteFloor;
 use crate::replica::Replica;
 use crate::shared::DiskActivity;
 
@@ -44,6 +45,13 @@ impl Host {
     /// passing the read gate (see `replica/suspension`).
     pub fn end_suspension(&mut self, key: PartitionKey) {
         self.replicas.with_replica(key, |replica, shared| replica.end_suspension(shared));
+    }
+
+    /// Lets a suspended replica take part in the elections above `floor` (see `replica/suspension`).
+    pub fn set_vote_floor(&mut self, key: PartitionKey, floor: VoteFloor) {
+        self.replicas.with_replica(key, |replica, shared| {
+            replica.raft_member().set_vote_floor(floor, &shared.env, &mut shared.queues)
+        });
     }
 
     /// Wakes the leader of a partition, so that it contacts the replica on this host.

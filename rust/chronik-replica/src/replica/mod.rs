@@ -186,6 +186,11 @@ impl Replica {
         self.member.is_suspended()
     }
 
+    /// Whether the replica has applied its own removal from the group.
+    pub fn has_left_group(&self) -> bool {
+        self.member.has_left_group()
+    }
+
     /// Returns the checksum of the applied entries, if it is known.
     pub fn checksum(&self) -> Option<u64> {
         self.member.checksum.current()

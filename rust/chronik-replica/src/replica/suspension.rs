@@ -4,6 +4,15 @@
 //! [learner](crate::VoterStatus::Learner). It may vote again after it has passed the read gate: a majority
 //! that does not include it has then confirmed the leader, and the replica has everything that this leader
 //! had committed. This is the recovery protocol of Viewstamped Replication. The broker drives it.
+//!
+//! After an unclean stop, the group may be unable to elect a leader without this replica. The broker then sets a
+//! [`VoteFloor`](crate::VoteFloor) from the reports of all voters:
+//!
+//! - The replica stays a learner up to the floor's term, which covers every vote and acknowledgement that it has lost.
+//! - In later terms it votes as if its log were the most recent one reported. That log has every committed entry that
+//!   still exists, so the winner has them too.
+//!
+//! No timeout ends a suspension or lowers a floor.
 
 use chronik_wire::types::NodeId;
 
@@ -15,7 +24,7 @@ impl Replica {
     /// Stops the replica from voting and leading, and its acknowledgements from counting toward a quorum.
     pub(crate) fn suspend_voting(&mut self, env: &Environment, queues: &mut WorkQueues) {
         let member = &mut self.member;
-        if member.is_stopped() || member.is_suspended() {
+        if member.is_stopped() {
             return;
         }
         member.set_suspended(true);

@@ -14,17 +14,17 @@
 //! to the group, the replica must pass the read gate in any case.
 //!
 //! After an unclean stop, passing the read gate is sufficient. Such stops often hit all nodes together, so a group
-//! may have no leader. When all its voters are live, they then compare their logs (see `standing`).
+//! may have no leader. When all its voters are live, the replica then helps to elect the most recent of their
+//! logs, and no other (see `standing`).
 //!
 //! Replicas other than the metadata replica also wait until the node has caught up with the metadata.
 
-use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use chronik_log::unclean_stop;
 use chronik_metadata::MetaImage;
-use chronik_replica::Host;
+use chronik_replica::{Host, VoteFloor};
 use chronik_wire::types::{NodeId, PartitionKey};
 use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
@@ -32,9 +32,6 @@ use futures_util::{StreamExt, stream};
 use super::Cluster;
 use crate::limits;
 use crate::state::cluster::standing;
-
-/// Since when each group has had all its voters but no announced leader.
-type LeaderlessSince = RefCell<BTreeMap<PartitionKey, u64>>;
 
 /// A replica that the metadata assigns to this node, with the cluster state needed to decide whether it may
 /// vote again.
@@ -103,12 +100,12 @@ impl Cluster {
     }
 
     async fn recover(self: Rc<Self>) {
-        let (leaderless, mut pause_ms) = (LeaderlessSince::default(), 1);
+        let mut pause_ms = 1;
         let was_rolled_back = loop {
             let is_rolled_back = self.membership.is_recovering_from_rollback();
             let rollback_signals =
                 self.membership.with_disk_history(|tracker| tracker.rollback_signal_count());
-            if self.try_reinstate_all_voters(&leaderless).await
+            if self.try_reinstate_all_voters().await
                 && self.membership.with_disk_history(|tracker| tracker.end_recovery(rollback_signals))
             {
                 break is_rolled_back;
@@ -127,12 +124,12 @@ impl Cluster {
     }
 
     /// Tries once to let each suspended replica vote again. Returns true if no replica is suspended any more.
-    async fn try_reinstate_all_voters(&self, leaderless: &LeaderlessSince) -> bool {
+    async fn try_reinstate_all_voters(&self) -> bool {
         let image = self.metadata.image();
         // An image from before this node's registration may not list all the replicas that this disk has had.
         let is_current = self.membership.startup.is_registered_as_of(image.offset);
         let mut results = stream::iter(self.expected_replicas(&image, is_current))
-            .map(|expected| self.try_reinstate_voter(expected, leaderless))
+            .map(|expected| self.try_reinstate_voter(expected))
             .buffer_unordered(limits::REPLICAS_RECOVERING_MAX);
         let mut is_done = is_current;
         while let Some(is_reinstated) = results.next().await {
@@ -165,24 +162,19 @@ impl Cluster {
 
     /// Lets one suspended replica vote again if that is safe. Returns true if the replica is not suspended
     /// afterwards.
-    async fn try_reinstate_voter(&self, expected: ExpectedReplica, leaderless: &LeaderlessSince) -> bool {
-        let (key, has_announced_leader) = (expected.key, expected.leader.is_some());
-        let since_ms = leaderless.borrow_mut().remove(&key).unwrap_or(self.runtime.now_ms());
+    async fn try_reinstate_voter(&self, expected: ExpectedReplica) -> bool {
+        let key = expected.key;
         match self.hosts.run_on_host(key, move |host| expected.next_step(host)).await {
             Ok(RecoveryStep::Done) => return true,
             Ok(RecoveryStep::Wait) | Err(_) => return false,
             Ok(RecoveryStep::Reinstate) => {}
             Ok(RecoveryStep::CompareLogs(voters)) => {
-                let Some(is_next) = self.is_next_to_vote(key, voters).await else { return false };
-                // The announced leader may be real, so the timeout below must not reinstate a lagging replica.
-                if !is_next && has_announced_leader {
-                    return false;
+                if let Some(floor) = self.request_vote_floor(key, voters).await
+                    && !self.membership.is_recovering_from_rollback()
+                {
+                    let _ = self.hosts.run_on_host(key, move |host| host.set_vote_floor(key, floor)).await;
                 }
-                // Replicas that disagree about the voters could otherwise wait for each other permanently.
-                if !is_next && self.runtime.now_ms() < since_ms + limits::BETTER_REPLICAS_WAIT_MS {
-                    leaderless.borrow_mut().insert(key, since_ms);
-                    return false;
-                }
+                return false;
             }
             Ok(RecoveryStep::PassGate) => {
                 let deadline_ms = self.runtime.now_ms() + self.config.gate_cap_ms;
@@ -198,9 +190,15 @@ impl Cluster {
     }
 
     /// Returns `None` unless all voters respond.
-    async fn is_next_to_vote(&self, key: PartitionKey, voters: BTreeSet<NodeId>) -> Option<bool> {
-        let request = async |voter| Some((voter, self.controller.request_standing(voter, key).await.ok()?));
-        let standings: Option<Vec<_>> = join_all(voters.into_iter().map(request)).await.into_iter().collect();
-        Some(standing::is_next_to_vote(self.config.node, &standings?))
+    async fn request_vote_floor(&self, key: PartitionKey, mut voters: BTreeSet<NodeId>) -> Option<VoteFloor> {
+        // The replica may have lost membership changes too.
+        if let Some(assignment) = self.metadata.image().assignment(key) {
+            let is_moving = |node| assignment.adding.contains(node) || assignment.removing.contains(node);
+            voters.extend(assignment.replicas.iter().filter(|node| !is_moving(node)));
+        }
+        let responses =
+            join_all(voters.into_iter().map(|voter| self.controller.request_standing(voter, key))).await;
+        let running: Result<Vec<_>, _> = responses.into_iter().filter_map(Result::transpose).collect();
+        standing::vote_floor(&running.ok()?)
     }
 }

@@ -51,12 +51,13 @@ impl ControllerClient {
             let Some((replica, state)) = host.replica(key).zip(host.voting_state(key)) else {
                 return if host.is_opening(key) { Err(NoResponse) } else { Ok(None) };
             };
-            let log = replica.log();
+            let (log, is_member) = (replica.log(), !replica.has_left_group());
             Ok(Some(Standing {
                 last_entry: (log.term(log.last_index()).map_or(0, |term| term.0), log.last_index().0),
-                can_vote: state.can_vote,
-                awaits_reinstatement: state.is_only_suspended && only_stopped_uncleanly,
+                can_vote: is_member && state.can_vote,
+                awaits_reinstatement: is_member && state.is_only_suspended && only_stopped_uncleanly,
                 is_intact,
+                term: Some(replica.term().0),
             }))
         };
         self.hosts.run_on_host(key, read).await.unwrap_or(Err(NoResponse))

@@ -16,10 +16,11 @@ use raft::{GetEntriesContext, INVALID_ID, StateRole};
 
 use super::RaftMember;
 use super::election_grace::ElectionGrace;
-use crate::config::VoterStatus;
+use crate::config::{VoteFloor, VoterStatus};
 use crate::disk_space::DiskSpace;
 use crate::election::{TimeoutInput, timeout_ticks};
 use crate::entry;
+use crate::gate::LogPosition;
 use crate::limits;
 use crate::message::ReplicaMessage;
 use crate::shared::{Environment, Outbox, WorkQueues};
@@ -32,11 +33,13 @@ pub(super) struct MemberStatus {
     has_left: bool,
     /// Whether the member's disk was rolled back and it has not caught up yet (see `suspension`).
     is_suspended: bool,
+    /// The elections in which the member takes part despite its suspension.
+    vote_floor: Option<Box<VoteFloor>>,
 }
 
 impl MemberStatus {
     pub(super) fn new(successor: Option<u64>, voter_status: Option<VoterStatus>) -> MemberStatus {
-        MemberStatus { successor, voter_status, has_left: false, is_suspended: false }
+        MemberStatus { successor, voter_status, has_left: false, is_suspended: false, vote_floor: None }
     }
 }
 
@@ -77,15 +80,33 @@ pub(in crate::replica) enum MessageAdmission {
 
 impl RaftMember {
     /// Returns this member's voter status, which decides whether its votes and acknowledgements count toward
-    /// a quorum. A suspended member is a learner.
+    /// a quorum.
     pub(in crate::replica) fn voter_status(&self, env: &Environment) -> VoterStatus {
+        self.voter_status_in(self.raw.raft.term, env)
+    }
+
+    /// Returns the voter status in `term`. A suspended member is a learner, except in the terms above its floor.
+    fn voter_status_in(&self, term: u64, env: &Environment) -> VoterStatus {
         if is_injected(Mutant::WipedDiskVotes) {
             return VoterStatus::Voter;
         }
-        if self.is_suspended() && !is_injected(Mutant::RestoredDiskVotes) {
+        let is_above_floor =
+            || self.member_status.vote_floor.as_ref().is_some_and(|floor| term > floor.term.0);
+        if self.is_suspended() && !is_above_floor() && !is_injected(Mutant::RestoredDiskVotes) {
             return VoterStatus::Learner;
         }
         self.voter_status_of_disk(env)
+    }
+
+    /// Returns the voter status with which a message is sent or received. A pre-vote promises nothing, and its response
+    /// is how a candidate below the floor's term reaches that term.
+    fn voter_status_for(&self, message: &Message, env: &Environment) -> VoterStatus {
+        match message.get_msg_type() {
+            MessageType::MsgRequestPreVote | MessageType::MsgRequestPreVoteResponse => {
+                self.voter_status_in(u64::MAX, env)
+            }
+            _ => self.voter_status_in(message.term, env),
+        }
     }
 
     /// Returns the voter status without regard to a suspension.
@@ -98,7 +119,33 @@ impl RaftMember {
     }
 
     pub(in crate::replica) fn set_suspended(&mut self, is_suspended: bool) {
-        self.member_status.is_suspended = is_suspended;
+        (self.member_status.is_suspended, self.member_status.vote_floor) = (is_suspended, None);
+    }
+
+    /// Lets a suspended member take part in the elections above `floor`.
+    pub(crate) fn set_vote_floor(&mut self, floor: VoteFloor, env: &Environment, queues: &mut WorkQueues) {
+        if !self.is_suspended() || !self.accepts_input() {
+            return;
+        }
+        // Every floor since the restart is safe. The best log may have been lost since an earlier one.
+        let known = self.member_status.vote_floor.get_or_insert_with(|| Box::new(floor));
+        known.last_entry = known.last_entry.min(floor.last_entry);
+        if self.raw.raft.term < known.term.0 {
+            self.raw.raft.become_follower(known.term.0, INVALID_ID);
+            self.override_election_timeout(env);
+            self.mark_dirty(queues);
+        }
+    }
+
+    /// Whether a log that ends with this entry is less recent than one that this suspended member knows of.
+    fn is_below_vote_floor(&self, term: u64, index: u64) -> bool {
+        let last_entry = LogPosition { term: Term(term), index: Index(index) };
+        self.member_status.vote_floor.as_ref().is_some_and(|floor| last_entry < floor.last_entry)
+            && !is_injected(Mutant::VoteFloorIgnored)
+    }
+
+    fn is_own_log_below_vote_floor(&self) -> bool {
+        self.is_below_vote_floor(self.raw.raft.raft_log.last_term(), self.last_index().0)
     }
 
     /// Lets this member vote although its disk has replaced a lost one, because an unclean election chose it.
@@ -363,8 +410,11 @@ impl RaftMember {
         env.are_campaigns_paused && self.key != PartitionKey::META && self.other_members().next().is_some()
     }
 
+    /// Whether this member may start the next election. A sole voter would win it without any response.
     fn has_vote(&self, env: &Environment) -> bool {
-        self.members().is_voter(self.raw.raft.id) && self.voter_status(env) == VoterStatus::Voter
+        self.members().is_voter(self.raw.raft.id)
+            && self.voter_status_in(self.raw.raft.term + 1, env) == VoterStatus::Voter
+            && !(self.is_suspended() && self.is_sole_voter() && self.is_own_log_below_vote_floor())
     }
 
     /// Whether a committed membership change may be unapplied. The scan is limited in size, and returns true
@@ -439,10 +489,22 @@ impl RaftMember {
         message: &mut Message,
         env: &Environment,
     ) -> MessageAdmission {
-        let is_learner = self.voter_status(env) == VoterStatus::Learner;
+        let is_learner = self.voter_status_for(message, env) == VoterStatus::Learner;
         match message.get_msg_type() {
             MessageType::MsgRequestVote | MessageType::MsgRequestPreVote | MessageType::MsgTimeoutNow
                 if is_learner =>
+            {
+                MessageAdmission::NotEligible
+            }
+            MessageType::MsgRequestVote | MessageType::MsgRequestPreVote
+                if self.is_below_vote_floor(message.log_term, message.index) =>
+            {
+                MessageAdmission::NotEligible
+            }
+            // These two would make this member vote for itself. It still requests pre-votes, because their commit
+            // index may show the member with the best log that it has become a voter.
+            MessageType::MsgTimeoutNow | MessageType::MsgRequestPreVoteResponse
+                if !message.reject && self.is_own_log_below_vote_floor() =>
             {
                 MessageAdmission::NotEligible
             }
@@ -471,7 +533,7 @@ impl RaftMember {
     /// Wraps a Raft message for sending. A learner's append and heartbeat responses are marked as such.
     /// Returns `None` for a learner's other messages and for messages to fenced members, which must not be sent.
     pub(super) fn wrap_outgoing(&self, message: Message, env: &Environment) -> Option<ReplicaMessage> {
-        match (self.voter_status(env), message.get_msg_type()) {
+        match (self.voter_status_for(&message, env), message.get_msg_type()) {
             _ if self.is_fenced(message.to) => None,
             (VoterStatus::Voter, _) => Some(ReplicaMessage::Raft(message)),
             (VoterStatus::Learner, MessageType::MsgAppendResponse | MessageType::MsgHeartbeatResponse) => {
