@@ -92,11 +92,7 @@ def test_the_records_of_a_volume_that_was_given_up_can_be_elected(processes):
         node.wait_for_log(message)
         node.kill()
     node.command.append(always)
-    logged = len(node.log())
-    node.spawn()
-    # The node may stay unready until its partition is rebuilt.
-    settled = ("node 3 is ready", "not yet an in-sync voter of 1 partition")
-    wait_for(lambda: any(text in node.log()[logged:] for text in settled), node.timeout)
+    node.start()
     assert b"Rebuilt from a set-aside replica" in cli.run(node.address, "cluster elect --unclean --yes").output
     assert values(node.address, "single") == [b"acknowledged"]
 

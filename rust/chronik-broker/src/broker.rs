@@ -311,13 +311,18 @@ impl Broker {
         }
         self.parts.corrupt_replicas.replace_newly_corrupt();
         self.parts.reassignment_reports.report_completed();
-        let changes = self.parts.hosts.own_host().borrow_mut().take_leader_changes();
+        let BrokerParts { node, runtime, cluster, hosts, .. } = &*self.parts;
+        let (mut changes, image) = (hosts.own_host().borrow_mut().take_leader_changes(), node.image());
+        // Every node removes a deleted partition from its view by itself.
+        let is_deleted = |key| key != PartitionKey::META && image.assignment(key).is_none();
+        for ended in changes.extract_if(.., |change| change.leader.is_none() && is_deleted(change.key)) {
+            node.view.with(|view| view.remove_partition(ended.key));
+        }
         if changes.is_empty() {
             return;
         }
-        let BrokerParts { node, runtime, cluster, .. } = &*self.parts;
         if let Some(timeline) = &node.config.timeline {
-            timeline.record_leader_changes(runtime.now_us(), node.config.node, &node.image(), &changes);
+            timeline.record_leader_changes(runtime.now_us(), node.config.node, &image, &changes);
         }
         cluster.announce_leader_changes(&changes);
         changes.iter().for_each(|change| self.parts.own_coordinators.on_leadership(change));

@@ -105,13 +105,13 @@ pub const CATCH_UP_POLL_MS: u64 = 100;
 pub const READMISSION_POLL_MS: u64 = 1_000;
 /// Maximum node messages queued for the transport between two turns. Further messages are dropped.
 pub const NODE_OUTBOX_MAX: usize = 100_000;
-/// Maximum leadership entries in one message; a longer list is split.
-pub const LEADERSHIP_PER_MESSAGE_MAX: usize = 4_096;
 /// Maximum partitions, over all topics, whose leader one node tracks.
 pub const LEADER_TABLE_MAX: usize = 1_000_000;
 /// Maximum bytes of the command or reply in a `ControllerCall` or `ControllerReply` message.
 pub const NODE_MESSAGE_BYTES_MAX: usize = chronik_metadata::limits::REPLY_BYTES_MAX;
 const _: () = assert!(chronik_metadata::limits::COMMAND_BYTES_MAX <= NODE_MESSAGE_BYTES_MAX);
+// A node's list of leaderships is one message. An entry of 320 bytes has an ISR of more than 64 replicas.
+const _: () = assert!(chronik_metadata::limits::PARTITIONS_MAX * 320 <= NODE_MESSAGE_BYTES_MAX);
 /// Maximum size of a record batch, whatever `max.message.bytes` allows. A batch must fit into one log entry.
 pub const BATCH_BYTES_MAX: usize = chronik_log::limits::ENTRY_DATA_BYTES_MAX;
 const _: () = assert!(chronik_metadata::limits::BROKERS_MAX <= chronik_log::limits::IDENTITY_MEMBERS_MAX);

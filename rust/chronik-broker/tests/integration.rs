@@ -12,6 +12,7 @@ mod authorization;
 mod backups;
 mod balancing;
 mod configs;
+mod convergence;
 mod cut_links;
 mod delegation_tokens;
 mod distant_reads;

@@ -32,10 +32,6 @@ impl DirtyReplicas {
         self.keys.insert(key);
     }
 
-    pub(crate) fn remove(&mut self, key: PartitionKey) {
-        self.keys.remove(&key);
-    }
-
     /// Removes and returns the replicas for the next turn; the metadata group is always included if it is
     /// dirty. The number is limited because the node sends heartbeats to its peers only between turns.
     pub(crate) fn take_for_turn(&mut self) -> Vec<PartitionKey> {

@@ -172,7 +172,7 @@ impl MetadataView {
                 leader_id: leader.map_or(UNKNOWN, |leader| leader.0),
                 leader_epoch,
                 replicas: assignment.replicas.iter().map(|node| node.0).chain(vacancies()).collect(),
-                isr: known.map_or_else(Vec::new, |known| ids(&known.isr)),
+                isr: leader.and(known).map_or_else(Vec::new, |known| ids(&known.isr)),
                 offline: assignment
                     .replicas
                     .iter()

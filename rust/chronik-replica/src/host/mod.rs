@@ -292,11 +292,6 @@ impl Host {
         self.replicas.shared.outbox.has_reports()
     }
 
-    /// Adds a change that no replica reports, because its replica is being closed.
-    pub fn report_leader_change(&mut self, change: LeaderChange) {
-        self.replicas.shared.outbox.record_leader_change(change);
-    }
-
     /// Takes the leader and ISR changes since the last call; only the latest one per partition is kept.
     pub fn take_leader_changes(&mut self) -> Vec<LeaderChange> {
         self.replicas.shared.outbox.take_leader_changes()

@@ -44,8 +44,9 @@ impl Replicas {
 
     /// Removes a replica, including its entries in the work queues and its pending reports.
     pub(super) fn remove(&mut self, key: PartitionKey) -> Option<Box<Replica>> {
-        let replica = self.by_key.remove(&key)?;
+        let mut replica = self.by_key.remove(&key)?;
         self.shared.forget_replica(key);
+        replica.withdraw_leadership(None, &mut self.shared);
         Some(replica)
     }
 

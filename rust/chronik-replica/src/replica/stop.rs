@@ -34,15 +34,20 @@ impl Replica {
             &shared.env,
             &mut shared.outbox,
         );
-        if std::mem::take(&mut self.last_leadership.is_leader) {
-            shared.env.counters.leaderships_lost.increment();
-            report_leader_change(leader, Vec::new(), &self.member, &mut shared.outbox, &mut shared.queues);
-        }
+        shared.env.counters.leaderships_lost.add(u64::from(self.last_leadership.is_leader));
+        self.withdraw_leadership(leader, shared);
         self.followers.end_leadership();
         self.readies.clear();
         self.prefix_transfer.clear();
         self.incoming_snapshot.clear();
         shared.queues.cancel_work(self.key());
+    }
+
+    /// Reports the end of the leadership of a replica that takes no further turn.
+    pub(crate) fn withdraw_leadership(&mut self, hint: Option<NodeId>, shared: &mut Shared) {
+        if std::mem::take(&mut self.last_leadership.is_leader) {
+            report_leader_change(hint, Vec::new(), &self.member, &mut shared.outbox, &mut shared.queues);
+        }
     }
 
     /// Wakes the group of a stopped replica a few more times, in case the first message was lost or the

@@ -61,10 +61,11 @@ impl Shared {
         messages
     }
 
-    /// Drops the status, the queued work and the pending reports of a removed replica.
+    /// Drops the status, the queued work and the pending reports of a removed replica. A turn that it has requested
+    /// still runs, because the broker collects leader changes after turns.
     pub(crate) fn forget_replica(&mut self, key: PartitionKey) {
         self.env.board.publish(key, None, &[]);
-        self.queues.forget_replica(key);
+        self.queues.cancel_work(key);
         self.outbox.drop_reports_of(key);
     }
 }

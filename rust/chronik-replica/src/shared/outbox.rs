@@ -102,10 +102,9 @@ impl Outbox {
         std::iter::from_fn(|| self.leader_changes.pop_first()).map(|(_, change)| change).collect()
     }
 
-    /// Drops the reports of a replica that was removed. Its messages are still sent.
+    /// Drops the reports of a replica that was removed. Its messages and the end of its leadership remain.
     pub(super) fn drop_reports_of(&mut self, key: PartitionKey) {
         self.completed_reassignments.remove(&key);
         self.corrupt_replicas.retain(|corrupt_key| *corrupt_key != key);
-        self.leader_changes.remove(&key);
     }
 }

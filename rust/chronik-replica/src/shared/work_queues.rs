@@ -137,10 +137,4 @@ impl WorkQueues {
             self.signal.request_turn();
         }
     }
-
-    /// Removes a replica from all queues.
-    pub(super) fn forget_replica(&mut self, key: PartitionKey) {
-        self.cancel_work(key);
-        self.dirty.remove(key);
-    }
 }

@@ -93,6 +93,7 @@ impl Cluster {
             );
             self.publish_detours();
         }
+        self.publish_changed_leaders();
         if outcome.stale {
             self.rpc.send(from, NodeMessage::LeadershipRequest);
         }

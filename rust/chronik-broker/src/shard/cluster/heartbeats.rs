@@ -5,7 +5,6 @@ use chronik_replica::LeaderChange;
 use chronik_wire::types::NodeId;
 
 use super::Cluster;
-use crate::limits;
 use crate::state::internal_rpc::message::{NodeCondition, NodeMessage};
 
 impl Cluster {
@@ -61,6 +60,7 @@ impl Cluster {
             self.membership.with_disk_history(|tracker| tracker.on_peer_up(from));
             self.request_voter_status();
             self.hosts.run_on_all_shards(move |host| host.on_peer_up(from));
+            self.publish_changed_leaders();
             self.view.notify();
         }
         self.announce_disk_history(from);
@@ -80,22 +80,20 @@ impl Cluster {
 
     /// Applies leadership changes of local replicas to the view, and announces them to all peers.
     pub(crate) fn announce_leader_changes(&self, changes: &[LeaderChange]) {
-        let (from_version, to_version) = self.view.with(|view| {
-            let before = view.own_announcement_version();
-            for change in changes {
-                view.on_local_leader_change(change);
+        let peers = self.peers();
+        // Send under the lock, so that the announcements of different shards leave in the order of their versions.
+        self.view.with(|view| {
+            let from_version = view.own_announcement_version() + 1;
+            changes.iter().for_each(|change| view.on_local_leader_change(change));
+            let to_version = view.own_announcement_version();
+            for peer in peers {
+                self.rpc.send(
+                    peer,
+                    NodeMessage::Leadership { from_version, to_version, changes: changes.to_vec() },
+                );
             }
-            (before + 1, view.own_announcement_version())
         });
-        self.view.notify();
-        for peer in self.peers() {
-            if changes.len() <= limits::LEADERSHIP_PER_MESSAGE_MAX {
-                let changes = changes.to_vec();
-                self.rpc.send(peer, NodeMessage::Leadership { from_version, to_version, changes });
-            } else {
-                self.send_leaderships(peer);
-            }
-        }
+        self.publish_changed_leaders();
     }
 
     /// Applies a peer's leadership announcement to the view.
@@ -106,28 +104,22 @@ impl Cluster {
         to_version: u64,
         changes: &[LeaderChange],
     ) {
-        if self.view.with(|view| view.on_leadership_announcement(from, from_version, to_version, changes)) {
+        self.view.with(|view| view.on_leadership_announcement(from, from_version, to_version, changes));
+        self.publish_changed_leaders();
+    }
+
+    pub(super) fn publish_changed_leaders(&self) {
+        if !self.view.with(|view| view.take_changed_partitions()).is_empty() {
             self.view.notify();
         }
     }
 
-    /// Sends the complete list of partitions that this node leads to a peer, in chunks if necessary.
+    /// Sends the complete list of partitions that this node leads to a peer.
     pub(crate) fn send_leaderships(&self, to: NodeId) {
-        let (version, changes) = self.view.with(|view| view.own_leaderships());
-        let mut chunks = changes.chunks(limits::LEADERSHIP_PER_MESSAGE_MAX).peekable();
-        if chunks.peek().is_none() {
-            let message =
-                NodeMessage::Leadership { from_version: 0, to_version: version, changes: Vec::new() };
-            self.rpc.send(to, message);
-        }
-        while let Some(chunk) = chunks.next() {
-            // Only the last chunk carries the version, so the peer is not up to date until it has received
-            // that chunk. This relies on the connection being FIFO: if one chunk is lost, the later ones are
-            // lost too.
-            let to_version = if chunks.peek().is_none() { version } else { 0 };
-            let message = NodeMessage::Leadership { from_version: 0, to_version, changes: chunk.to_vec() };
-            self.rpc.send(to, message);
-        }
+        self.view.with(|view| {
+            let (to_version, changes) = view.own_leaderships();
+            self.rpc.send(to, NodeMessage::Leadership { from_version: 0, to_version, changes });
+        });
     }
 
     pub(crate) fn send_heartbeats(&self) {

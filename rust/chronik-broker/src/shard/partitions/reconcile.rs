@@ -281,15 +281,14 @@ impl Partitions {
         let node = self.config.node;
         for key in keys {
             self.coordinators.remove_partition(key);
-            if let Some(replica) = host.replica(key).filter(|replica| replica.is_leader()) {
+            // The timeline could not name a deleted topic when the host reports the end of this leadership.
+            if let Some(timeline) = &self.config.timeline
+                && let Some(replica) = host.replica(key).filter(|replica| replica.is_leader())
+                && self.metadata.image().assignment(key).is_none()
+            {
                 let change =
                     LeaderChange { key, leader: None, epoch: replica.leader_epoch(), isr: Vec::new() };
-                if self.metadata.image().assignment(key).is_some() {
-                    // The partition may get no other leader, and this node would then remain listed as its leader.
-                    host.report_leader_change(change);
-                } else if let Some(timeline) = &self.config.timeline {
-                    timeline.record_leader_replica_removal(self.runtime.now_us(), node, topic, change);
-                }
+                timeline.record_leader_replica_removal(self.runtime.now_us(), node, topic, change);
             }
             // `close_replica` returns no directory for a replica that was never created.
             self.closed_directories.borrow_mut().extend(host.close_replica(key));

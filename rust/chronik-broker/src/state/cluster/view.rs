@@ -3,15 +3,17 @@
 //! A peer is alive from its first heartbeat until nothing has been received from it for the peer timeout. A peer
 //! behind a cut link is not alive, but may be *reachable* by a detour (see `shard::cluster::detours`).
 //!
-//! Each node announces changes in the leadership and ISR of the partitions that it leads, and the
-//! announcement with the highest leader epoch wins. A node numbers its changes with a version, which its
-//! heartbeats carry too. For example, if a peer has received versions 1 to 3 and then sees version 5 in a
-//! heartbeat, it sends a `LeadershipRequest` and gets the complete list.
+//! Each node publishes one piece of state: the partitions that it leads, with their epochs and ISRs. The state has a
+//! version, which every heartbeat carries. A peer whose copy differs requests the complete list, which *replaces* all
+//! that it knows of that node. A lost message is thus corrected one round trip after the next heartbeat. Changes are
+//! also sent as they happen, but only to save that time.
+//!
+//! A node states nothing about other leaders. If two nodes claim a partition, the higher leader epoch wins.
 //!
 //! Leadership in the view is only a routing hint. The Raft group alone decides which replica may accept
 //! writes, and the read gate alone makes reads linearizable.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::LeaderChange;
@@ -29,6 +31,19 @@ pub struct Leadership {
     pub epoch: LeaderEpoch,
     /// The in-sync replicas, including the leader.
     pub isr: Vec<NodeId>,
+    /// The node that leads or led in `epoch`.
+    announced_by: NodeId,
+}
+
+impl Leadership {
+    /// Removes the leader if it is `node`, and returns whether it was.
+    fn withdraw(&mut self, node: NodeId) -> bool {
+        let was_leader = self.leader.take_if(|leader| *leader == node).is_some();
+        if was_leader {
+            self.isr.clear();
+        }
+        was_leader
+    }
 }
 
 /// The incarnation of a peer from which no heartbeat has been received.
@@ -39,8 +54,12 @@ struct PeerState {
     incarnation: u64,
     last_contact_ms: u64,
     alive: bool,
-    /// The version up to which the peer's announcements have been received without a gap.
+    /// The newest version of the peer's leaderships that has been applied.
     version: u64,
+    /// Whether changes before `version` may be missing.
+    has_gap: bool,
+    /// Whether the peer is sending its complete list in chunks, as releases before 0.7 do with long lists.
+    is_sending_chunks: bool,
     /// The levels in the peer's last heartbeat.
     levels: Option<LevelReport>,
     level_report_count: u64,
@@ -48,6 +67,16 @@ struct PeerState {
     is_stuck: bool,
     /// Whether the peer's last heartbeat reported that it needs a detour to some node.
     needs_detour: bool,
+}
+
+impl PeerState {
+    /// Compares the copy of the peer's leaderships with the version that the peer reports. Returns whether it differs.
+    fn check_version(&mut self, version: u64) -> bool {
+        // A version that is too high may come from a late message of an earlier incarnation.
+        self.has_gap |= version < self.version;
+        self.version = self.version.min(version);
+        self.has_gap || self.version < version
+    }
 }
 
 /// A route to a peer through another node.
@@ -76,8 +105,10 @@ pub struct ClusterView {
     detours: BTreeMap<NodeId, Detour>,
     leaders: HashMap<PartitionKey, Leadership>,
     /// The partitions that this node leads. `own_version` counts the changes to this map.
-    led_locally: BTreeMap<PartitionKey, Leadership>,
+    led_locally: BTreeMap<PartitionKey, LeaderChange>,
     own_version: u64,
+    /// The partitions whose leadership has changed since [`ClusterView::take_changed_partitions`].
+    changed: BTreeSet<PartitionKey>,
 }
 
 impl ClusterView {
@@ -95,6 +126,7 @@ impl ClusterView {
             leaders: HashMap::new(),
             led_locally: BTreeMap::new(),
             own_version: 0,
+            changed: BTreeSet::new(),
         }
     }
 
@@ -111,23 +143,21 @@ impl ClusterView {
         let entry = self.peers.entry(peer).or_default();
         let came_up = !std::mem::replace(&mut entry.alive, true) || restarted;
         entry.last_contact_ms = now_ms;
-        HeartbeatOutcome { came_up, stale: entry.version != version }
+        HeartbeatOutcome { came_up, stale: entry.check_version(version) }
     }
 
     /// Returns whether the incarnation is new.
     fn record_incarnation(&mut self, peer: NodeId, incarnation: u64) -> bool {
         let entry = self.peers.entry(peer).or_default();
-        let restarted = entry.incarnation != incarnation;
-        if restarted {
-            entry.version = 0;
+        let previous = std::mem::replace(&mut entry.incarnation, incarnation);
+        if previous != incarnation {
+            entry.has_gap |= std::mem::take(&mut entry.version) > 0;
+            entry.is_sending_chunks = false;
+            if previous != UNKNOWN_INCARNATION {
+                self.withdraw_unlisted(peer, &[]);
+            }
         }
-        if restarted && entry.incarnation != UNKNOWN_INCARNATION {
-            // A restarted peer has lost its leaderships. It announces any that it wins again.
-            let led = self.leaders.values_mut().filter(|known| known.leader == Some(peer));
-            led.for_each(|known| known.leader = None);
-        }
-        entry.incarnation = incarnation;
-        restarted
+        previous != incarnation
     }
 
     /// Records the condition in a heartbeat from `peer`. Returns whether it has become stuck since the last one.
@@ -181,7 +211,7 @@ impl ClusterView {
         // The heartbeats of a peer that is alive are more recent than a probe that took the longer way.
         let stale = !self.is_alive(peer) && {
             self.record_incarnation(peer, incarnation);
-            self.peers[&peer].version != version
+            self.peers.entry(peer).or_default().check_version(version)
         };
         HeartbeatOutcome { came_up: before.is_none_or(|detour| detour.via != via), stale }
     }
@@ -323,54 +353,53 @@ impl ClusterView {
         self.leaders.contains_key(&key)
     }
 
-    /// Applies a leadership change of a local replica, and returns the version under which to announce it.
-    pub fn on_local_leader_change(&mut self, change: &LeaderChange) -> u64 {
-        self.merge_leader_change(change);
+    /// Applies a leadership change of a local replica.
+    pub fn on_local_leader_change(&mut self, change: &LeaderChange) {
+        self.apply_leader_change(self.node, change);
         if change.leader == Some(self.node) {
-            let leadership =
-                Leadership { leader: change.leader, epoch: change.epoch, isr: change.isr.clone() };
-            self.led_locally.insert(change.key, leadership);
+            self.led_locally.insert(change.key, change.clone());
         } else {
             self.led_locally.remove(&change.key);
         }
         self.own_version += 1;
-        self.own_version
     }
 
-    /// Applies a peer's announcement, which covers the versions `from_version..=to_version`. The next
-    /// heartbeat reveals any gap before it. Returns true if the view has changed.
+    /// Applies the changes `from_version..=to_version` of a peer's leaderships, or its complete list if `from_version`
+    /// is 0. An announcement that is older than the copy is ignored.
     pub fn on_leadership_announcement(
         &mut self,
         peer: NodeId,
         from_version: u64,
         to_version: u64,
         changes: &[LeaderChange],
-    ) -> bool {
-        let mut changed = false;
-        for change in changes {
-            changed |= self.merge_leader_change(change);
-        }
+    ) {
         let entry = self.peers.entry(peer).or_default();
-        if from_version <= entry.version + 1 && to_version > entry.version {
+        if to_version == 0 && !changes.is_empty() {
+            entry.is_sending_chunks = true;
+        } else if to_version < entry.version {
+            return;
+        } else if from_version > 0 {
+            entry.has_gap |= from_version > entry.version + 1;
             entry.version = to_version;
-        } else if changed {
-            // A late announcement may have overwritten a newer ISR. Lower the version, so that the next
-            // heartbeat triggers a request for the current state.
-            entry.version = entry.version.min(to_version);
+        } else {
+            (entry.version, entry.has_gap) = (to_version, false);
+            // The loss of a chunk cannot be detected, so a list in chunks withdraws nothing.
+            if !std::mem::take(&mut entry.is_sending_chunks) {
+                self.withdraw_unlisted(peer, changes);
+            }
         }
-        changed
+        changes.iter().for_each(|change| self.apply_leader_change(peer, change));
+    }
+
+    /// Takes the partitions whose leader, epoch or ISR has changed since the last call.
+    pub(crate) fn take_changed_partitions(&mut self) -> BTreeSet<PartitionKey> {
+        std::mem::take(&mut self.changed)
     }
 
     /// Returns the current announcement version and all partitions that this node leads, for a peer that has
     /// missed announcements.
     pub fn own_leaderships(&self) -> (u64, Vec<LeaderChange>) {
-        let all = self.led_locally.iter().map(|(key, leadership)| LeaderChange {
-            key: *key,
-            leader: leadership.leader,
-            epoch: leadership.epoch,
-            isr: leadership.isr.clone(),
-        });
-        (self.own_version, all.collect())
+        (self.own_version, self.led_locally.values().cloned().collect())
     }
 
     /// Returns the version of this node's own announcements.
@@ -384,24 +413,32 @@ impl ClusterView {
         self.led_locally.remove(&key);
     }
 
-    fn merge_leader_change(&mut self, change: &LeaderChange) -> bool {
-        if !self.leaders.contains_key(&change.key) && self.leaders.len() >= limits::LEADER_TABLE_MAX {
-            return false;
+    fn withdraw_unlisted(&mut self, peer: NodeId, listed: &[LeaderChange]) {
+        let listed: BTreeSet<PartitionKey> = listed.iter().map(|change| change.key).collect();
+        for (key, known) in &mut self.leaders {
+            if !listed.contains(key) && known.withdraw(peer) {
+                self.changed.insert(*key);
+            }
         }
-        let incoming = Leadership { leader: change.leader, epoch: change.epoch, isr: change.isr.clone() };
-        match self.leaders.get_mut(&change.key) {
-            // The leader epoch of a partition never decreases while its topic id stays the same. Each epoch
-            // has one leader, so a later announcement in the same epoch (a new ISR, or a step-down) replaces
-            // the earlier one.
-            Some(known) if incoming.epoch < known.epoch || *known == incoming => false,
-            Some(known) => {
-                *known = incoming;
-                true
+    }
+
+    fn apply_leader_change(&mut self, from: NodeId, change: &LeaderChange) {
+        let LeaderChange { key, leader, epoch, ref isr } = *change;
+        if leader != Some(from) {
+            if self.leaders.get_mut(&key).is_some_and(|known| known.withdraw(from)) {
+                self.changed.insert(key);
             }
-            None => {
-                self.leaders.insert(change.key, incoming);
-                true
-            }
+            return;
+        }
+        let incoming = Leadership { leader, epoch, isr: isr.clone(), announced_by: from };
+        let is_new = match self.leaders.get(&key) {
+            // The epoch of one node decreases if its sole replica has lost unsynced terms.
+            Some(known) => (epoch >= known.epoch || from == known.announced_by) && *known != incoming,
+            None => self.leaders.len() < limits::LEADER_TABLE_MAX,
+        };
+        if is_new {
+            self.leaders.insert(key, incoming);
+            self.changed.insert(key);
         }
     }
 }
@@ -426,21 +463,30 @@ mod tests {
         let key = leader_change(None, 0).key;
         view.on_heartbeat(NodeId(2), 1, 0, 0);
         view.on_heartbeat(NodeId(3), 1, 0, 0);
-        assert!(view.on_leadership_announcement(NodeId(3), 1, 1, &[leader_change(Some(3), 5)]));
-        assert!(!view.on_leadership_announcement(NodeId(2), 1, 1, &[leader_change(Some(2), 4)]));
+        view.on_leadership_announcement(NodeId(3), 1, 1, &[leader_change(Some(3), 5)]);
+        view.on_leadership_announcement(NodeId(2), 1, 1, &[leader_change(Some(2), 4)]);
         assert_eq!(view.live_leader(key), Some((NodeId(3), LeaderEpoch(5))));
     }
 
     #[test]
-    fn a_late_announcement_that_changes_the_isr_makes_the_view_stale() {
+    fn a_complete_list_replaces_what_is_known_and_a_late_change_does_not() {
         let mut view = ClusterView::new(NodeId(1), [NodeId(2)]);
-        let shrunk = leader_change(Some(2), 1);
-        let complete = LeaderChange { isr: vec![NodeId(1), NodeId(2)], ..shrunk.clone() };
+        let key = leader_change(None, 0).key;
         view.on_heartbeat(NodeId(2), 1, 0, 0);
-        view.on_leadership_announcement(NodeId(2), 0, 2, &[complete]);
-        assert!(!view.on_heartbeat(NodeId(2), 1, 2, 1).stale);
-        view.on_leadership_announcement(NodeId(2), 1, 1, &[shrunk]);
-        assert!(view.on_heartbeat(NodeId(2), 1, 2, 2).stale);
+        view.on_leadership_announcement(NodeId(2), 1, 1, &[leader_change(Some(2), 1)]);
+        view.on_leadership_announcement(NodeId(2), 0, 2, &[]);
+        view.on_leadership_announcement(NodeId(2), 1, 1, &[leader_change(Some(2), 1)]);
+        assert_eq!(view.live_leader(key), None);
+        assert!(!view.is_in_isr(key, NodeId(2)));
+        assert!(!view.on_heartbeat(NodeId(2), 1, 2, 2).stale);
+    }
+
+    #[test]
+    fn a_step_down_names_no_successor() {
+        let mut view = ClusterView::new(NodeId(1), [NodeId(2)]);
+        view.on_leadership_announcement(NodeId(2), 1, 1, &[leader_change(Some(2), 1)]);
+        view.on_leadership_announcement(NodeId(2), 2, 2, &[leader_change(Some(1), 1)]);
+        assert_eq!(view.live_leader(leader_change(None, 0).key), None);
     }
 
     #[test]

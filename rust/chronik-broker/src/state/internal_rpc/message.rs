@@ -70,8 +70,8 @@ pub enum NodeMessage {
         /// The first version of the sender's announcements that these changes include, or 0 for the complete
         /// list.
         from_version: u64,
-        /// The last version of the sender's announcements that these changes include, or 0 if more chunks of
-        /// the complete list follow.
+        /// The last version of the sender's announcements that these changes include. Releases before 0.7 send 0
+        /// if more chunks of the complete list follow.
         to_version: u64,
         /// The new leadership of each affected partition.
         changes: Vec<LeaderChange>,

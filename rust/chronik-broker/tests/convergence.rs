@@ -1,0 +1,50 @@
+//! Tests that what nodes report converges to the state of the replicas, without client traffic and whichever messages
+//! were lost.
+
+use chronik_wire::messages::metadata::MetadataRequest;
+use chronik_wire::types::NodeId;
+
+use crate::harness::{Options, TestCluster};
+use crate::unclean_elections::{KEY, LONG_MS, create_topic};
+
+fn start(nodes: i32, replicas: &[i32]) -> TestCluster {
+    let mut cluster = TestCluster::start(nodes, &Options::default());
+    create_topic(&mut cluster, replicas);
+    cluster.advance_ms(LONG_MS);
+    cluster
+}
+
+fn leader_and_isr(cluster: &mut TestCluster, node: i32) -> (i32, Vec<i32>) {
+    let response =
+        cluster.call(NodeId(node), 12, &MetadataRequest { topics: None, ..MetadataRequest::default() });
+    let partition = &response.topics[0].partitions[0];
+    (partition.leader_id, partition.isr_nodes.clone())
+}
+
+#[test]
+fn a_missed_step_down_is_corrected() {
+    let mut cluster = start(5, &[3, 4, 5]);
+    cluster.isolate(NodeId(3));
+    cluster.kill(NodeId(4));
+    cluster.kill(NodeId(5));
+    cluster.advance_ms(LONG_MS);
+    cluster.heal_links();
+    cluster.advance_ms(LONG_MS);
+    for node in 1..=3 {
+        assert_eq!(leader_and_isr(&mut cluster, node), (-1, vec![]), "node {node}");
+    }
+}
+
+#[test]
+fn a_partition_whose_only_replica_is_closed_or_dead_is_offline() {
+    for is_closed in [true, false] {
+        let mut cluster = start(3, &[3]);
+        if is_closed {
+            cluster.node(NodeId(3)).host.borrow_mut().close_replica(KEY);
+        } else {
+            cluster.kill(NodeId(3));
+        }
+        cluster.advance_ms(LONG_MS);
+        assert_eq!(leader_and_isr(&mut cluster, 1), (-1, vec![]));
+    }
+}
