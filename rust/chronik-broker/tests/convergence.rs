@@ -48,3 +48,12 @@ fn a_partition_whose_only_replica_is_closed_or_dead_is_offline() {
         assert_eq!(leader_and_isr(&mut cluster, 1), (-1, vec![]));
     }
 }
+
+#[test]
+fn a_leader_that_started_after_the_death_of_a_follower_leaves_it_out_of_the_isr() {
+    let mut cluster = start(3, &[1, 2, 3]);
+    (1..=3).for_each(|node| cluster.kill(NodeId(node)));
+    (1..=2).for_each(|node| cluster.restart(NodeId(node)));
+    cluster.wait_for("a leader", |cluster| cluster.leader(KEY).is_some());
+    assert_eq!(leader_and_isr(&mut cluster, 1).1, [1, 2]);
+}

@@ -16,6 +16,7 @@ mod awake;
 mod batch;
 mod catch_up;
 mod checksum;
+mod cluster;
 mod compaction;
 mod config;
 mod counters;
@@ -52,6 +53,7 @@ mod waiter;
 pub use checksum::Checkpoint;
 pub use chronik_log::compaction::{CompactionRules, PrefixPosition};
 pub use chronik_log::{FoundBatch, Index, Term};
+pub use cluster::LiveNodes;
 pub use config::{
     Faults, GateMode, HostConfig, ReplicaSpec, StateMachine, StateMachineError, SyncMode, TopicSettings,
     VoteFloor, VoterStatus,

@@ -5,11 +5,12 @@
 //! node. They are also counted per [`Lane`], because a throttled member can hold its slot for hours. Such a member
 //! has only one small append in flight, so the additional lanes cost little memory.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::types::{NodeId, PartitionKey};
 
+use crate::cluster::LiveNodes;
 use crate::limits;
 
 /// The kind of a new member. It waits only for the slots of its own kind.
@@ -55,7 +56,7 @@ impl NewMemberSlots {
         key: PartitionKey,
         node: NodeId,
         member: NewMember,
-        down: &BTreeSet<NodeId>,
+        live: &LiveNodes,
     ) -> bool {
         if key == PartitionKey::META || self.slots.contains_key(&(key, node)) {
             return true;
@@ -63,7 +64,7 @@ impl NewMemberSlots {
         let lane = member.lane();
         let nodes = || self.slots.iter().filter(|(_, other)| other.lane() == lane).map(|((_, node), _)| node);
         let is_free = nodes().filter(|other| **other == node).count() < limits::NEW_MEMBERS_PER_NODE_MAX
-            && nodes().filter(|other| !down.contains(other)).count() < limits::NEW_MEMBERS_MAX;
+            && nodes().filter(|other| live.contains(**other)).count() < limits::NEW_MEMBERS_MAX;
         is_free && self.slots.insert((key, node), member).is_none()
     }
 

@@ -210,6 +210,7 @@ impl World {
     }
 
     fn start_node(&mut self, id: NodeId) {
+        let peers = self.node_ids();
         let node = self.nodes.get_mut(&id).unwrap();
         node.config.incarnation = node.config.incarnation.wrapping_mul(31).wrapping_add(id.0 as u64 + 7);
         let mut host = Host::new(
@@ -218,6 +219,9 @@ impl World {
             Arc::clone(&node.counters),
             Arc::new(|| {}),
         );
+        for peer in peers {
+            host.status_board().live_nodes().set(peer, true);
+        }
         host.on_tick(self.now_ms);
         host.set_voter_status(node.voter_status);
         host.set_level(self.level);
@@ -386,7 +390,7 @@ impl World {
     pub fn notify_peer_down(&mut self, node: i32, certain: bool) {
         for other in self.node_ids().into_iter().filter(|other| other.0 != node) {
             if let Some(host) = self.nodes.get_mut(&other).and_then(|node| node.host.as_mut()) {
-                host.on_peer_down(NodeId(node), certain);
+                mark_down(host, node, certain);
             }
         }
     }
@@ -394,7 +398,7 @@ impl World {
     pub fn notify_peer_up(&mut self, node: i32) {
         for other in self.node_ids().into_iter().filter(|other| other.0 != node) {
             if let Some(host) = self.nodes.get_mut(&other).and_then(|node| node.host.as_mut()) {
-                host.on_peer_up(NodeId(node));
+                mark_up(host, node);
             }
         }
     }
@@ -694,6 +698,17 @@ impl World {
 }
 
 pub type GateReceiver = tokio::sync::oneshot::Receiver<Result<GatePass, GateError>>;
+
+/// Makes one host consider a node down, as its broker would.
+pub fn mark_down(host: &mut Host, node: i32, certain: bool) {
+    host.status_board().live_nodes().set(NodeId(node), false);
+    host.on_peer_down(NodeId(node), certain);
+}
+
+pub fn mark_up(host: &mut Host, node: i32) {
+    host.status_board().live_nodes().set(NodeId(node), true);
+    host.on_peer_up(NodeId(node));
+}
 
 /// Closes the host's replica of [`KEY`] and deletes its directory. Returns `false` if there was no replica or
 /// the deletion failed.

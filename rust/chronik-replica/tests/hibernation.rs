@@ -172,11 +172,11 @@ fn the_node_timeout_counts_toward_the_election_timeout_of_a_hibernating_group() 
         let mut world = hibernating_world();
         let election_ticks = world.host(2).config().election_ticks;
         world.crash(1, UnsyncedPolicy::Keep);
-        world.host(2).on_peer_down(NodeId(1), false);
+        mark_down(world.host(2), 1, false);
         if !is_detected_together {
             ticks_until_a_campaign(&mut world);
         }
-        world.host(3).on_peer_down(NodeId(1), false);
+        mark_down(world.host(3), 1, false);
         let ticks = world.tick_until("another leader", |world| world.established_leader(KEY).is_some());
         assert!(ticks < election_ticks, "{ticks} ticks; detected together: {is_detected_together}");
     }
@@ -211,7 +211,7 @@ fn a_follower_that_has_heard_from_its_leader_since_hibernating_waits_for_a_whole
 fn followers_stay_awake_while_their_leader_counts_as_down() {
     let mut world = World::with_leader();
     for node in [2, 3] {
-        world.host(node).on_peer_down(NodeId(1), false);
+        mark_down(world.host(node), 1, false);
     }
     world.tick_until("the leader hibernates", |world| {
         !world.nodes[&NodeId(1)].host.as_ref().unwrap().needs_ticks()
@@ -247,8 +247,8 @@ fn a_leader_whose_followers_have_all_left_the_isr_steps_down_instead_of_hibernat
 #[test]
 fn a_briefly_unresponsive_follower_stays_in_the_isr_and_allows_hibernation() {
     let mut world = hibernating_world();
-    world.host(1).on_peer_down(NodeId(3), false);
-    world.host(1).on_peer_up(NodeId(3));
+    mark_down(world.host(1), 3, false);
+    mark_up(world.host(1), 3);
     world.tick_until("the group hibernates", are_all_hibernating);
     assert_eq!(world.view(1).in_sync.len(), 3);
 }

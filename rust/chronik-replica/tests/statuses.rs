@@ -138,8 +138,8 @@ fn a_replica_on_a_replaced_disk_does_not_complete_a_majority() {
     let mut world = World::with_leader();
     world.isolate(1);
     world.no_ticks.insert(NodeId(1));
-    world.host(2).on_peer_down(NodeId(1), true);
-    world.host(3).on_peer_down(NodeId(1), true);
+    mark_down(world.host(2), 1, true);
+    mark_down(world.host(3), 1, true);
     world.tick_until("node 2 leads", |world| world.established_leader(KEY) == Some(NodeId(2)));
     world.produce(2, batch(&["a"])).unwrap();
     // Node 3 forgets its vote for node 2, and follows the deposed leader again.
@@ -245,14 +245,14 @@ fn reader(incarnation: u64, voters: &[u64]) -> NodeStatuses {
 /// Starts a read, and returns its ticket and the leader's response.
 fn request(reader: &mut NodeStatuses, leader: &mut NodeStatuses) -> (Ticket, StatusResponse) {
     let ticket = reader.ticket();
-    assert_eq!(reader.decide(KEY, ticket), Decision::Pending);
+    assert_eq!(reader.decide(KEY, ticket, |_| true), Decision::Pending);
     let requests = reader.take_requests(0, 100);
     let (_, request) = requests.into_iter().find(|(node, _)| *node == LEADER).unwrap();
     (ticket, leader.respond(READER, request))
 }
 
 fn confirmed_index(reader: &mut NodeStatuses, ticket: Ticket) -> Option<u64> {
-    match reader.decide(KEY, ticket) {
+    match reader.decide(KEY, ticket, |_| true) {
         Decision::Confirmed(confirmation) => Some(confirmation.read_index.committed.0),
         Decision::Pending | Decision::Doubtful => None,
     }
@@ -281,7 +281,7 @@ fn a_withdrawn_status_confirms_no_read_even_after_its_entry_is_dropped() {
         let (ticket, response) = request(&mut reader, &mut leader);
         assert_eq!(response.since == 0, other_withdrawals > 0);
         assert_eq!(reader.on_response(LEADER, response), Some(vec![KEY]));
-        assert_eq!(reader.decide(KEY, ticket), Decision::Doubtful);
+        assert_eq!(reader.decide(KEY, ticket, |_| true), Decision::Doubtful);
     }
 }
 
@@ -306,13 +306,13 @@ fn a_stale_or_inconsistent_response_confirms_no_read() {
         [(LEADER, before_restart), (LEADER, unrequested), (LEADER, after_a_gap), (NodeId(3), valid.clone())]
     {
         assert_eq!(reader.on_response(from, response), None);
-        assert_eq!(reader.decide(KEY, ticket), Decision::Pending);
+        assert_eq!(reader.decide(KEY, ticket, |_| true), Decision::Pending);
     }
     assert!(reader.on_response(LEADER, valid.clone()).is_some());
     assert_eq!(confirmed_index(&mut reader, ticket), Some(5));
     let later = reader.ticket();
     assert_eq!(reader.on_response(LEADER, valid), None, "a duplicate");
-    assert_eq!(reader.decide(KEY, later), Decision::Pending);
+    assert_eq!(reader.decide(KEY, later, |_| true), Decision::Pending);
 }
 
 #[test]

@@ -77,8 +77,8 @@ fn deliver_a_vote_after_the_voter_is_wiped(voter_status: VoterStatus) -> (World,
     world.hold = Some(Box::new(|envelope| {
         envelope.to == NodeId(2) && raft_type(envelope) == Some(MessageType::MsgRequestVoteResponse)
     }));
-    world.host(3).on_peer_down(NodeId(1), true);
-    world.host(2).on_peer_down(NodeId(1), true);
+    mark_down(world.host(3), 1, true);
+    mark_down(world.host(2), 1, true);
     world.settle();
     let vote = world.held.pop().expect("node 2 campaigned and node 3 voted");
     world.hold = None;

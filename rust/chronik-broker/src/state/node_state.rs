@@ -111,7 +111,11 @@ impl NodeState {
             quotas: ClientQuotas::default(),
             rejected_batches: Arc::default(),
             replication_throttle: Arc::default(),
-            statuses: StatusBoard::with_peer_timeout(config.incarnation, config.peer_timeout_ms),
+            statuses: StatusBoard::with_peers(
+                config.incarnation,
+                view.with(|view| view.shared_live_nodes()),
+                config.peer_timeout_ms,
+            ),
             release: Release::from_config(&config.broker_config),
             resolved_settings: Mutex::default(),
             config,

@@ -15,12 +15,14 @@ use tokio::sync::Notify;
 
 use super::node_statuses::{Decision, NodeStatuses, Witnesses};
 use super::status::{ReplicaStatus, StatusRequest, StatusResponse, Ticket};
+use crate::cluster::LiveNodes;
 use crate::limits;
 use crate::waiter::{ParkedWaiters, Waiter};
 
 /// The statuses of one node, which all its hosts share.
 pub struct StatusBoard {
     state: Mutex<BoardState>,
+    live: Arc<LiveNodes>,
     /// Notified when a response has arrived or a peer has gone down.
     updated: Notify,
 }
@@ -64,11 +66,11 @@ impl UpdateSignal {
 impl StatusBoard {
     /// Creates the board of a node that has just started. `incarnation` must differ from that of earlier starts.
     pub fn new(incarnation: u64) -> Arc<StatusBoard> {
-        StatusBoard::with_peer_timeout(incarnation, 0)
+        StatusBoard::with_peers(incarnation, Arc::default(), 0)
     }
 
     /// Like [`new`](Self::new), for a node whose peers send at least three heartbeats per `peer_timeout_ms`.
-    pub fn with_peer_timeout(incarnation: u64, peer_timeout_ms: u64) -> Arc<StatusBoard> {
+    pub fn with_peers(incarnation: u64, live: Arc<LiveNodes>, peer_timeout_ms: u64) -> Arc<StatusBoard> {
         let state = BoardState {
             statuses: NodeStatuses::new(incarnation),
             parked: ParkedWaiters::default(),
@@ -76,7 +78,11 @@ impl StatusBoard {
             last_contact_ms: BTreeMap::new(),
             silence_ms: limits::PEER_SILENCE_MS.max(peer_timeout_ms * 2 / 5),
         };
-        Arc::new(StatusBoard { state: Mutex::new(state), updated: Notify::new() })
+        Arc::new(StatusBoard { state: Mutex::new(state), live, updated: Notify::new() })
+    }
+
+    pub fn live_nodes(&self) -> &LiveNodes {
+        &self.live
     }
 
     /// Returns the ticket for a request that has arrived. It is valid for all reads of that request.
@@ -100,7 +106,7 @@ impl StatusBoard {
     pub fn can_confirm(&self, witnesses: &Witnesses, ticket: Ticket, in_contact_at_ms: Option<u64>) -> bool {
         let state = self.state.lock();
         let may_respond = |node| {
-            !state.statuses.is_down(node)
+            self.live.contains(node)
                 && in_contact_at_ms.is_none_or(|now_ms| state.is_in_contact(node, now_ms))
         };
         witnesses.is_quorum(|node| state.statuses.is_fresh(node, ticket) || may_respond(node))
@@ -119,7 +125,7 @@ impl StatusBoard {
     /// Returns how many of the nodes are in contact.
     pub(crate) fn count_in_contact(&self, nodes: impl Iterator<Item = NodeId>, now_ms: u64) -> usize {
         let state = self.state.lock();
-        nodes.filter(|node| state.is_in_contact(*node, now_ms)).count()
+        nodes.filter(|node| self.live.contains(*node) && state.is_in_contact(*node, now_ms)).count()
     }
 
     pub(crate) fn publish(&self, key: PartitionKey, status: Option<ReplicaStatus>, members: &[NodeId]) {
@@ -131,7 +137,7 @@ impl StatusBoard {
     /// Decides on a read. If it is pending, `signal` is set after the next update.
     pub(crate) fn decide(&self, key: PartitionKey, ticket: Ticket, signal: &Arc<UpdateSignal>) -> Decision {
         let mut state = self.state.lock();
-        let decision = state.statuses.decide(key, ticket);
+        let decision = state.statuses.decide(key, ticket, |node| self.live.contains(node));
         if decision == Decision::Pending && !state.waiting_hosts.iter().any(|host| Arc::ptr_eq(host, signal))
         {
             state.waiting_hosts.push(Arc::clone(signal));
@@ -140,7 +146,7 @@ impl StatusBoard {
     }
 
     pub(crate) fn poll_witnesses(&self, witnesses: &Witnesses, ticket: Ticket) -> bool {
-        self.state.lock().statuses.poll_witnesses(witnesses, ticket)
+        self.state.lock().statuses.poll_witnesses(witnesses, ticket, |node| self.live.contains(node))
     }
 
     pub(crate) fn take_requests(&self, now_ms: u64, retry_ms: u64) -> Vec<(NodeId, StatusRequest)> {
@@ -165,10 +171,6 @@ impl StatusBoard {
             state.last_contact_ms.remove(&node);
             Some(state.statuses.on_peer_down(node))
         });
-    }
-
-    pub(crate) fn on_peer_up(&self, node: NodeId) {
-        self.state.lock().statuses.on_peer_up(node);
     }
 
     /// Wakes the watches of a partition whose readable state has changed.
@@ -205,7 +207,7 @@ impl BoardState {
 
     fn is_in_contact(&self, node: NodeId, now_ms: u64) -> bool {
         let is_recent = |last_ms: &u64| now_ms < last_ms + self.silence_ms;
-        !self.statuses.is_down(node) && self.last_contact_ms.get(&node).is_some_and(is_recent)
+        self.last_contact_ms.get(&node).is_some_and(is_recent)
     }
 }
 

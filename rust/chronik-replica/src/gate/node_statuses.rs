@@ -3,7 +3,7 @@
 //!
 //! This is a pure data structure, which the model checker runs as it is.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use chronik_log::Term;
 use chronik_mutants::{Mutant, is_injected};
@@ -65,7 +65,6 @@ pub struct NodeStatuses {
     ticket: Ticket,
     own: OwnStatuses,
     peers: BTreeMap<NodeId, PeerStatuses>,
-    down: BTreeSet<NodeId>,
 }
 
 impl NodeStatuses {
@@ -76,7 +75,6 @@ impl NodeStatuses {
             ticket: Ticket(1),
             own: OwnStatuses::new(incarnation),
             peers: BTreeMap::new(),
-            down: BTreeSet::new(),
         }
     }
 
@@ -93,14 +91,18 @@ impl NodeStatuses {
 
     /// Decides on a read at the local replica. If the result is `Pending`, the caller must send the requests
     /// that [`take_requests`](Self::take_requests) returns, and decide again after a response.
-    pub fn decide(&mut self, key: PartitionKey, ticket: Ticket) -> Decision {
+    pub fn decide(
+        &mut self,
+        key: PartitionKey,
+        ticket: Ticket,
+        is_alive: impl Fn(NodeId) -> bool,
+    ) -> Decision {
         let is_fresh = |node| self.is_fresh(node, ticket);
         // A peer can still become a witness until a fresh status shows otherwise.
-        let Some(witnesses) = self.find_witnesses(key, |node| !is_fresh(node) && !self.down.contains(&node))
-        else {
+        let Some(witnesses) = self.find_witnesses(key, |node| !is_fresh(node) && is_alive(node)) else {
             return Decision::Doubtful;
         };
-        if !self.poll_witnesses(&witnesses, ticket) {
+        if !self.poll_witnesses(&witnesses, ticket, is_alive) {
             return Decision::Pending;
         }
         let leader = match witnesses.leader {
@@ -126,10 +128,15 @@ impl NodeStatuses {
 
     /// Whether the statuses of enough witnesses are fresh for a read with this ticket. If not, requests to the
     /// others become due.
-    pub fn poll_witnesses(&mut self, witnesses: &Witnesses, ticket: Ticket) -> bool {
+    pub fn poll_witnesses(
+        &mut self,
+        witnesses: &Witnesses,
+        ticket: Ticket,
+        is_alive: impl Fn(NodeId) -> bool,
+    ) -> bool {
         let are_fresh = witnesses.is_quorum(|node| self.is_fresh(node, ticket));
         if !are_fresh {
-            for node in witnesses.nodes().filter(|node| !self.down.contains(node)) {
+            for node in witnesses.nodes().filter(|node| is_alive(*node)) {
                 self.peers.entry(node).or_default().need(ticket);
             }
         }
@@ -164,16 +171,7 @@ impl NodeStatuses {
 
     /// Stops waiting for a peer and drops the copy of its statuses. Returns the partitions that it had.
     pub fn on_peer_down(&mut self, node: NodeId) -> Vec<PartitionKey> {
-        self.down.insert(node);
         self.peers.remove(&node).map_or_else(Vec::new, |peer| peer.keys().collect())
-    }
-
-    pub fn on_peer_up(&mut self, node: NodeId) {
-        self.down.remove(&node);
-    }
-
-    pub(super) fn is_down(&self, node: NodeId) -> bool {
-        self.down.contains(&node)
     }
 
     pub(super) fn is_fresh(&self, node: NodeId, ticket: Ticket) -> bool {

@@ -118,22 +118,20 @@ impl Host {
         }
     }
 
-    /// Notifies the replicas that another node is down or unresponsive. `certain` means that the node is
+    /// Notifies the replicas that a node has left the [`LiveNodes`](crate::LiveNodes).
+    /// `certain` means that the node is
     /// known to have been killed or stopped, so the groups that it led start an election without waiting for
     /// their election timeouts.
     pub fn on_peer_down(&mut self, node: NodeId, certain: bool) {
         let shared = &mut self.replicas.shared;
-        shared.env.down.insert(node);
         shared.env.board.on_peer_down(node);
         shared.env.disk_monitor.on_peer_down(node);
         shared.queues.catch_up.forget_node(node);
         self.pending_peer_events.deliver_or_queue(node, PeerEvent::Down { certain }, &mut self.replicas);
     }
 
-    /// Notifies the replicas that another node is up, or up again.
+    /// Notifies the replicas that a node has entered the [`LiveNodes`](crate::LiveNodes) or has restarted.
     pub fn on_peer_up(&mut self, node: NodeId) {
-        self.replicas.shared.env.down.remove(&node);
-        self.replicas.shared.env.board.on_peer_up(node);
         self.pending_peer_events.deliver_or_queue(node, PeerEvent::Up, &mut self.replicas);
     }
 

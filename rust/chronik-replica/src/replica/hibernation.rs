@@ -59,7 +59,7 @@ impl Replica {
 
     /// Whether the replica is not in use and its leader is not known to be down.
     fn may_reduce_tick_rate(&self, env: &Environment) -> bool {
-        !self.is_in_use() && !self.member.leader().is_some_and(|leader| env.down.contains(&leader))
+        !self.is_in_use() && !self.member.leader().is_some_and(|leader| env.is_down(leader))
     }
 
     /// Whether a quiet group may hibernate before `hibernate_after_ticks`: no client has used it, and all ISR
@@ -154,7 +154,7 @@ impl Replica {
                     return progress
                         .is_none_or(|progress| !progress.recent_active || progress.matched == last.0);
                 }
-                if env.down.contains(&node) || !is_responsive(&node) {
+                if env.is_down(node) || !is_responsive(&node) {
                     // An unresponsive in-sync voter may only be partitioned from this node, and could win an
                     // election among hibernating followers. Stay awake until it is expelled or its allowed
                     // lag has passed.
@@ -201,7 +201,7 @@ impl Replica {
         let member = &self.member;
         let is_from_leader = member.leader() == Some(from) && !member.is_leader() && member.term() == term;
         // If the leader's node already counts as down, no notification would report that the leader has stopped.
-        let is_watched = !shared.env.down.contains(&from);
+        let is_watched = !shared.env.is_down(from);
         // Long polls do not keep a follower awake, because new records arrive in a message that wakes it.
         if is_from_leader
             && is_watched

@@ -58,7 +58,7 @@ impl Followers {
         *self = Followers::default();
         let others: Vec<NodeId> = member.other_voters().collect();
         self.isr.reset(others.into_iter(), member.last_index(), env.now_ms);
-        env.down.iter().for_each(|node| self.isr.expel(*node));
+        member.other_voters().filter(|node| env.is_down(*node)).for_each(|node| self.isr.expel(node));
     }
 
     pub(super) fn end_leadership(&mut self) {
@@ -91,7 +91,7 @@ impl Followers {
                 node,
                 matched,
                 lag_entries: last.0.saturating_sub(matched.0),
-                active: is_active && !env.down.contains(&node),
+                active: is_active && !env.is_down(node),
                 in_sync: self.isr.contains(node, lag_max_ms, now_ms),
                 can_serve_reads: self.isr.contains(node, limits::REDIRECT_LAG_MS_MAX, now_ms)
                     && (!self.read_failures.is_paused(node, now_ms)
@@ -195,7 +195,7 @@ impl Followers {
     /// Whether `node` can take over leadership: it is not known to be down, is not a learner, and its disk has
     /// not stalled.
     pub(super) fn is_eligible_leader(&self, node: NodeId, env: &Environment) -> bool {
-        !env.down.contains(&node)
+        !env.is_down(node)
             && !env.disk_stalls.stalled_peers.contains(&node)
             && self.learners.last_index_of(node).is_none()
     }

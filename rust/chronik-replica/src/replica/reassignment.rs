@@ -178,9 +178,9 @@ impl Reassignment {
 
         let waited_ms = now_ms - *self.progress.since_ms.get_or_insert(now_ms);
         let within_ms = waited_ms.checked_sub(1).map(|ms| ms.min(queues.unresponsive_timeout_ms(env)));
-        let (down, adding_members) = (&env.down, &mut queues.new_member_slots);
+        let adding_members = &mut queues.new_member_slots;
         let is_in_sync = |id: u64| {
-            let in_sync = |node| !down.contains(&node) && followers.isr.contains(node, lag_max_ms, now_ms);
+            let in_sync = |node| !env.is_down(node) && followers.isr.contains(node, lag_max_ms, now_ms);
             id == member.raft_id() || node_of(id).is_some_and(in_sync)
         };
         let is_live = |id: u64| {
@@ -192,13 +192,13 @@ impl Reassignment {
         members.next_step(&self.target, member.raft_id(), |change| match change {
             MemberChange::Add(new) => {
                 let kind = NewMember { is_throttled: is_throttled(new.node), is_repair };
-                adding_members.try_take(key, new.node, kind, down)
+                adding_members.try_take(key, new.node, kind, env.board.live_nodes())
             }
             // An additional live voter cannot cause the loss of a live majority, so a promotion relies on the
             // ISR and does not wait for new responses.
             MemberChange::Promote(new) => {
                 let promoted = raft_id(new);
-                !down.contains(&new.node)
+                !env.is_down(new.node)
                     && has_caught_up(promoted, member, followers)
                     // A voter in the ISR would receive the remaining entries unthrottled.
                     && !member.has_throttled_backlog(new.node)
@@ -220,7 +220,7 @@ impl Reassignment {
         for target in self.target.iter().filter(|target| target.id.node != member.node()) {
             let peer = target.id.node;
             // Raft's progress of a member that waits for its throttle looks like an unanswered probe.
-            let is_missing = env.down.contains(&peer)
+            let is_missing = env.is_down(peer)
                 || (is_overdue
                     && !member.has_throttled_backlog(peer)
                     && member.progress(raft_id(target.id)).is_some_and(is_unresponsive));

@@ -1,7 +1,6 @@
 //! What the replicas of a host can observe: configuration, time, the disk and the state of the other nodes.
 
 use std::cell::Cell;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use chronik_log::Disk;
@@ -46,8 +45,6 @@ pub(crate) struct Environment {
     /// Whether the replicas of topics must not campaign, because the node may have missed an unclean election.
     pub(crate) are_campaigns_paused: bool,
     pub(crate) ids: IdGenerator,
-    /// The nodes that are down or unresponsive.
-    pub(crate) down: BTreeSet<NodeId>,
     /// The nodes for which the I/O layer has a long queue of unsent messages.
     pub(crate) congested: Vec<NodeId>,
     /// Memory for snapshots that are being sent in chunks.
@@ -96,7 +93,6 @@ impl Environment {
             is_suspended: false,
             are_campaigns_paused: false,
             ids,
-            down: BTreeSet::new(),
             congested: Vec::new(),
             snapshots_out: TransferBudget::default(),
             snapshots_in: TransferBudget::default(),
@@ -111,6 +107,11 @@ impl Environment {
     /// Updates the current time. An earlier time is ignored, so the clock is monotonic.
     pub(crate) fn advance_clock(&mut self, now_ms: u64) {
         self.now_ms = self.now_ms.max(now_ms);
+    }
+
+    /// Whether another node is down or unresponsive.
+    pub(crate) fn is_down(&self, node: NodeId) -> bool {
+        node != self.config.node && !self.board.live_nodes().contains(node)
     }
 
     /// Whether the disk has space for `bytes` while leaving `reserve_bytes` free. While there is plenty of

@@ -210,7 +210,6 @@ impl State {
             }
             Action::PeerUp(node) => {
                 self.down = self.down.without(node);
-                self.update_local_statuses(|statuses| statuses.on_peer_up(node_id(node)));
             }
         }
         if !self.needs_statuses() {

@@ -83,6 +83,12 @@ impl State {
         self.statuses[usize::from(self.reader)].update(change)
     }
 
+    /// Returns a predicate for the nodes that the reader considers alive.
+    fn liveness(&self) -> impl Fn(NodeId) -> bool + use<> {
+        let down = self.down;
+        move |peer| !down.iter().any(|node| node_id(node) == peer)
+    }
+
     pub(crate) fn mark_session(&mut self, changed: &[PartitionKey]) {
         self.session.iter_mut().for_each(|session| session.is_changed |= changed.contains(&PARTITION));
     }
@@ -105,7 +111,8 @@ impl State {
         let mut after = Ticket::default();
         while let Some(ticket) = self.gate.next_ticket(after) {
             after = ticket;
-            match self.update_local_statuses(|statuses| statuses.decide(PARTITION, ticket)) {
+            let is_alive = self.liveness();
+            match self.update_local_statuses(|statuses| statuses.decide(PARTITION, ticket, is_alive)) {
                 Decision::Pending => {}
                 Decision::Doubtful => self.fall_back(ticket),
                 Decision::Confirmed(confirmation) => {
@@ -188,7 +195,10 @@ impl State {
         };
         match witnesses.as_ref().filter(|_| !is_changed) {
             Some(known) => {
-                if self.update_local_statuses(|statuses| statuses.poll_witnesses(known, read.ticket)) {
+                let is_alive = self.liveness();
+                if self
+                    .update_local_statuses(|statuses| statuses.poll_witnesses(known, read.ticket, is_alive))
+                {
                     self.session = Some(Session { witnesses, is_changed, waiting: None });
                     self.pass(read, Cause::Shortcut);
                 }

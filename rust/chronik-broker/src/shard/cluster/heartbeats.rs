@@ -32,11 +32,10 @@ impl Cluster {
 
     /// Marks a node as down without waiting for the timeout, because it is known to have crashed or stopped.
     pub(crate) fn on_peer_stopped(&self, node: NodeId) {
-        let now_ms = self.runtime.now_ms();
         if self.view.with(|view| view.end_detour(node)) {
             self.publish_detours();
         }
-        if self.view.with(|view| view.set_alive(node, false, now_ms)) {
+        if self.view.with(|view| view.set_down(node)) {
             self.on_peer_down(node, true);
         }
     }

@@ -14,9 +14,10 @@
 //! writes, and the read gate alone makes reads linearizable.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
 
 use chronik_mutants::{Mutant, is_injected};
-use chronik_replica::LeaderChange;
+use chronik_replica::{LeaderChange, LiveNodes};
 use chronik_wire::types::{LeaderEpoch, NodeId, PartitionKey};
 
 use crate::limits;
@@ -53,7 +54,6 @@ const UNKNOWN_INCARNATION: u64 = 0;
 struct PeerState {
     incarnation: u64,
     last_contact_ms: u64,
-    alive: bool,
     /// The newest version of the peer's leaderships that has been applied.
     version: u64,
     /// Whether changes before `version` may be missing.
@@ -101,6 +101,7 @@ pub struct HeartbeatOutcome {
 #[derive(Debug)]
 pub struct ClusterView {
     node: NodeId,
+    live: Arc<LiveNodes>,
     peers: BTreeMap<NodeId, PeerState>,
     detours: BTreeMap<NodeId, Detour>,
     leaders: HashMap<PartitionKey, Leadership>,
@@ -119,8 +120,11 @@ impl ClusterView {
             .filter(|peer| *peer != node)
             .map(|peer| (peer, PeerState::default()))
             .collect();
+        let live = Arc::new(LiveNodes::default());
+        live.set(node, true);
         ClusterView {
             node,
+            live,
             peers,
             detours: BTreeMap::new(),
             leaders: HashMap::new(),
@@ -128,6 +132,11 @@ impl ClusterView {
             own_version: 0,
             changed: BTreeSet::new(),
         }
+    }
+
+    /// Returns the set of live nodes that this view maintains, for the replicas and the read gate.
+    pub(crate) fn shared_live_nodes(&self) -> Arc<LiveNodes> {
+        Arc::clone(&self.live)
     }
 
     /// Marks `peer` as alive, and compares the announcement `version` in its heartbeat with the version
@@ -141,7 +150,7 @@ impl ClusterView {
     ) -> HeartbeatOutcome {
         let restarted = self.record_incarnation(peer, incarnation);
         let entry = self.peers.entry(peer).or_default();
-        let came_up = !std::mem::replace(&mut entry.alive, true) || restarted;
+        let came_up = self.live.set(peer, true) || restarted;
         entry.last_contact_ms = now_ms;
         HeartbeatOutcome { came_up, stale: entry.check_version(version) }
     }
@@ -169,12 +178,12 @@ impl ClusterView {
 
     /// Whether `peer` is alive and can apply new metadata, which takes a working disk and messages from other nodes.
     pub(crate) fn is_following_metadata(&self, peer: NodeId) -> bool {
-        self.peers.get(&peer).is_some_and(|peer| peer.alive && !peer.is_stuck)
+        self.is_alive(peer) && self.peers.get(&peer).is_some_and(|peer| !peer.is_stuck)
     }
 
     /// Whether no peer is alive.
     pub(crate) fn is_isolated(&self) -> bool {
-        !self.peers.values().any(|peer| peer.alive)
+        !self.peers.keys().any(|peer| self.is_alive(*peer))
     }
 
     /// Returns the node through which to probe `peer`, if that peer is down or has been silent for `silence_ms`. Without
@@ -187,12 +196,14 @@ impl ClusterView {
         silence_ms: u64,
     ) -> Option<NodeId> {
         let is_recent = |at_ms: u64| now_ms.saturating_sub(at_ms) <= silence_ms;
-        let is_in_contact = |state: &PeerState| state.alive && is_recent(state.last_contact_ms);
-        if self.peers.get(&peer).is_some_and(is_in_contact) {
+        let is_in_contact = |node: &NodeId| {
+            self.is_alive(*node) && self.peers.get(node).is_some_and(|state| is_recent(state.last_contact_ms))
+        };
+        if is_in_contact(&peer) {
             return None;
         }
         let working = self.detours.get(&peer).filter(|detour| is_recent(detour.last_probe_ms));
-        let relays = || self.peers.iter().filter(|(_, state)| is_in_contact(state)).map(|(relay, _)| *relay);
+        let relays = || self.peers.keys().copied().filter(is_in_contact);
         working.map(|detour| detour.via).or_else(|| relays().nth(attempt.checked_rem(relays().count())?))
     }
 
@@ -241,7 +252,9 @@ impl ClusterView {
     pub(crate) fn well_connected_relay(&self, since_ms: u64) -> Option<NodeId> {
         let mut relays =
             self.detours.values().filter(|detour| detour.since_ms <= since_ms).map(|detour| detour.via);
-        relays.find(|relay| self.peers.get(relay).is_some_and(|state| state.alive && !state.needs_detour))
+        relays.find(|relay| {
+            self.is_alive(*relay) && self.peers.get(relay).is_some_and(|state| !state.needs_detour)
+        })
     }
 
     /// Records the levels in a heartbeat from `peer`.
@@ -265,18 +278,14 @@ impl ClusterView {
     /// Restarts the timeout of a live peer. Any message counts, because a busy peer may send its heartbeats
     /// late.
     pub fn record_contact(&mut self, peer: NodeId, now_ms: u64) {
-        if let Some(entry) = self.peers.get_mut(&peer).filter(|entry| entry.alive) {
+        if let Some(entry) = self.peers.get_mut(&peer) {
             entry.last_contact_ms = now_ms;
         }
     }
 
-    /// Marks `peer` as alive or down. Returns true if its state has changed.
-    pub fn set_alive(&mut self, peer: NodeId, alive: bool, now_ms: u64) -> bool {
-        let entry = self.peers.entry(peer).or_default();
-        let changed = entry.alive != alive;
-        entry.alive = alive;
-        entry.last_contact_ms = now_ms;
-        changed
+    /// Marks `peer` as down. Returns true if it was alive.
+    pub fn set_down(&mut self, peer: NodeId) -> bool {
+        peer != self.node && self.live.set(peer, false)
     }
 
     /// Marks live peers as down if nothing has been received from them for more than `timeout_ms`, and
@@ -286,9 +295,8 @@ impl ClusterView {
         if is_injected(Mutant::UnresponsivePeerAlive) {
             return expired;
         }
-        for (id, peer) in &mut self.peers {
-            if peer.alive && now_ms.saturating_sub(peer.last_contact_ms) > timeout_ms {
-                peer.alive = false;
+        for (id, peer) in &self.peers {
+            if now_ms.saturating_sub(peer.last_contact_ms) > timeout_ms && self.live.set(*id, false) {
                 expired.push(*id);
             }
         }
@@ -298,14 +306,14 @@ impl ClusterView {
     /// Restarts the timeouts of all live peers. Call this after this node itself was paused, because it could
     /// not receive their messages during the pause.
     pub fn reset_contact_times(&mut self, now_ms: u64) {
-        for peer in self.peers.values_mut().filter(|peer| peer.alive) {
+        for peer in self.peers.values_mut() {
             peer.last_contact_ms = now_ms;
         }
     }
 
     /// Whether `node` is considered alive. This node always is.
     pub fn is_alive(&self, node: NodeId) -> bool {
-        node == self.node || self.peers.get(&node).is_some_and(|peer| peer.alive)
+        self.live.contains(node)
     }
 
     /// Whether `node` is alive or can be reached by a detour, so that clients should use it.
@@ -320,10 +328,7 @@ impl ClusterView {
 
     /// Returns all live nodes, including this one, sorted by id.
     pub fn live_nodes(&self) -> Vec<NodeId> {
-        let mut live: Vec<_> = self.peers.iter().filter(|(_, peer)| peer.alive).map(|(id, _)| *id).collect();
-        live.push(self.node);
-        live.sort_unstable();
-        live
+        self.live.to_vec()
     }
 
     /// Returns the live nodes other than this one.

@@ -268,7 +268,7 @@ impl RaftMember {
     pub(super) fn count_silence_during_hibernation(&mut self, env: &Environment) {
         if self.accepts_input()
             && self.hibernation.is_election_timer_behind()
-            && self.remote_leader().is_some_and(|leader| env.down.contains(&leader))
+            && self.remote_leader().is_some_and(|leader| env.is_down(leader))
         {
             self.hibernation.mark_election_timer_current();
             let silent_ticks = (env.config.peer_timeout_ms / env.config.tick_ms) as usize;
@@ -337,7 +337,7 @@ impl RaftMember {
 
     /// Returns this member's node and those of the other live voters, in an order that spreads the leaders of a topic.
     fn campaign_order(&self, env: &Environment) -> Vec<NodeId> {
-        let mut live: Vec<NodeId> = self.other_voters().filter(|other| !env.down.contains(other)).collect();
+        let mut live: Vec<NodeId> = self.other_voters().filter(|other| !env.is_down(*other)).collect();
         live.push(self.node);
         live.sort_unstable();
         let rotation = self.key.partition.0.unsigned_abs() as usize % live.len();

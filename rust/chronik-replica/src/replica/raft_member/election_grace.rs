@@ -71,7 +71,7 @@ impl RaftMember {
     fn have_live_voters_responded(&self, env: &Environment) -> bool {
         let (granted, rejected, _) = self.raw.raft.prs().tally_votes();
         self.raw.raft.state == StateRole::Candidate
-            && granted + rejected > self.other_voters().filter(|node| !env.down.contains(node)).count()
+            && granted + rejected > self.other_voters().filter(|node| !env.is_down(*node)).count()
     }
 }
 

@@ -36,7 +36,7 @@ impl RaftMember {
 
     /// Releases the cached entries that are applied here and, on a leader, that every live follower has.
     pub(crate) fn release_unused_tail(&mut self, env: &Environment) {
-        let followers = self.other_members().filter(|node| self.is_leader() && !env.down.contains(node));
+        let followers = self.other_members().filter(|node| self.is_leader() && !env.is_down(*node));
         let unneeded = followers.map(|node| self.matched_index(node)).fold(self.applied, Index::min);
         self.log_mut().release_unused_tail(unneeded.next());
     }
