@@ -196,8 +196,7 @@ pub const REPAIRS_PER_COMMAND_MAX: usize = 1_000;
 /// Maximum partitions in one survey of replicas, and in the command that records their unclean elections.
 pub const UNCLEAN_ELECTIONS_PER_COMMAND_MAX: usize = 1_000;
 /// Time for which a corrupt replica's partition must have had the same leader on another node before the
-/// replica is replaced, as a multiple of the peer timeout. A leader that has lost its majority steps down
-/// well before that, even if thousands of groups process the loss one after the other.
+/// replica is replaced, as a multiple of the peer timeout. It keeps the copying away from a group that is still failing over.
 pub const REPAIR_DELAY_PEER_TIMEOUTS: u64 = 20;
 /// Maximum interval between checks of whether a corrupt replica's partition works without it.
 pub const REPAIR_POLL_MS: u64 = 1_000;

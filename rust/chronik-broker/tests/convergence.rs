@@ -57,3 +57,16 @@ fn a_leader_that_started_after_the_death_of_a_follower_leaves_it_out_of_the_isr(
     cluster.wait_for("a leader", |cluster| cluster.leader(KEY).is_some());
     assert_eq!(leader_and_isr(&mut cluster, 1).1, [1, 2]);
 }
+
+#[test]
+fn a_corrupt_replica_is_not_replaced_until_its_leader_proves_a_majority() {
+    let mut cluster = start(3, &[1, 2, 3]);
+    // The leader hibernates and stays announced, because it does not learn that both followers have stopped.
+    cluster.cut_raft_group(KEY);
+    for node in [2, 3] {
+        cluster.node(NodeId(node)).host.borrow_mut().stop_corrupt_replica(KEY, "injected");
+    }
+    cluster.advance_ms(20_000);
+    let image = cluster.node(NodeId(1)).broker.node().image();
+    assert!(image.assignment(KEY).unwrap().target_members().all(|member| member.generation == 0));
+}

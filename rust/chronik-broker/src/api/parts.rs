@@ -134,7 +134,8 @@ impl BrokerParts {
         ));
         let own_coordinators =
             Rc::new(Coordinators::new(context.clone(), Rc::clone(&controller), Rc::clone(&peers)));
-        let corrupt_replicas = CorruptReplicas::new(context.clone(), Rc::clone(&controller));
+        let corrupt_replicas =
+            CorruptReplicas::new(context.clone(), Rc::clone(&controller), Rc::clone(&peers));
         let schemas = RegistryClient::new(context.clone(), Rc::clone(&controller), Rc::clone(&coordinators));
         BrokerParts {
             lookup: TopicLookup::new(Arc::clone(&node.metadata), Rc::clone(&controller)),

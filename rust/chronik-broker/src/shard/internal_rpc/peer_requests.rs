@@ -13,8 +13,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use chronik_wire::api::Request;
 use chronik_wire::codec::Writer;
+use chronik_wire::error_code::ErrorCode;
 use chronik_wire::header::{RequestHeader, decode_response};
-use chronik_wire::types::NodeId;
+use chronik_wire::messages::describe_producers::{DescribeProducersRequest, TopicRequest};
+use chronik_wire::types::{NodeId, PartitionKey};
 use tokio::sync::oneshot;
 
 use crate::limits;
@@ -170,6 +172,23 @@ impl PeerRequests {
             .call_node_with_frame(node, None, encode_request_frame(version, None, request)?, deadline_ms)
             .await?;
         decode_call_response::<Q>(CallResponse::Bytes(response), version)
+    }
+
+    /// Whether the replica on `node` is running and up to date, and its leader has a majority. The ISR does not show
+    /// that, because a stopped replica stays in it for `replica.lag.time.max.ms`. DescribeProducers passes the read
+    /// gate of any replica.
+    pub(crate) async fn passes_read_gate(
+        &self,
+        node: NodeId,
+        topic: &str,
+        key: PartitionKey,
+        timeout_ms: u64,
+    ) -> bool {
+        let topics = vec![TopicRequest { name: topic.to_owned(), partition_indexes: vec![key.partition.0] }];
+        let deadline_ms = self.runtime.now_ms() + timeout_ms;
+        let response = self.call_node(node, 0, &DescribeProducersRequest { topics }, deadline_ms).await;
+        response.and_then(|response| Some(response.topics.first()?.partitions.first()?.error_code))
+            == Some(ErrorCode::NONE)
     }
 
     /// Works like [`PeerRequests::call_node`] for a request that is already encoded. The ACLs of `client`

@@ -5,9 +5,8 @@
 //! never rejoins as the same Raft member. Instead:
 //!
 //! 1. The replica stops, or fails to open.
-//! 2. This node waits until another node has led the partition in one epoch for much longer than a leader
-//!    lasts without a quorum. That shows that the other replicas form a majority, which has all acknowledged
-//!    records.
+//! 2. This node waits until the partition has a stable leader on another node, and that leader passes the read gate.
+//!    The gate proves that the other replicas form a majority, which has all acknowledged records.
 //! 3. This node sends `ReplaceReplicas` to the controller, which assigns it a new generation of the replica.
 //! 4. The new replica starts empty on the same disk and catches up from the leader. The corrupt files are
 //!    set aside until it votes (see `unused_data`).
@@ -23,10 +22,12 @@ use std::sync::Arc;
 use chronik_metadata::{Action, DamagedReplica, MetaImage};
 use chronik_replica::LogTaskReport;
 use chronik_wire::types::{LeaderEpoch, PartitionKey};
+use futures_util::{StreamExt, stream};
 
 use crate::limits;
 use crate::shard::context::ShardContext;
 use crate::shard::internal_rpc::controller::ControllerClient;
+use crate::shard::internal_rpc::peer_requests::PeerRequests;
 use crate::shard::single_task::SingleTask;
 use crate::state::cluster::node_membership::NodeMembership;
 use crate::state::cluster::shared_view::SharedView;
@@ -59,12 +60,17 @@ pub(crate) struct CorruptReplicas {
     hosts: Hosts,
     runtime: Rc<dyn Runtime>,
     controller: Rc<ControllerClient>,
+    peers: Rc<PeerRequests>,
     pending: RefCell<BTreeMap<PartitionKey, PendingReplacement>>,
     task: SingleTask,
 }
 
 impl CorruptReplicas {
-    pub(crate) fn new(context: ShardContext, controller: Rc<ControllerClient>) -> Rc<CorruptReplicas> {
+    pub(crate) fn new(
+        context: ShardContext,
+        controller: Rc<ControllerClient>,
+        peers: Rc<PeerRequests>,
+    ) -> Rc<CorruptReplicas> {
         let ShardContext { node, hosts, runtime } = context;
         let (pending, task) = (RefCell::default(), SingleTask::default());
         Rc::new(CorruptReplicas {
@@ -76,6 +82,7 @@ impl CorruptReplicas {
             hosts,
             runtime,
             controller,
+            peers,
             pending,
             task,
         })
@@ -148,7 +155,13 @@ impl CorruptReplicas {
             if self.pending.borrow().is_empty() {
                 return;
             }
-            let replicas = self.find_replaceable(&image);
+            let checks = stream::iter(self.find_replaceable(&image))
+                .map(|replica| self.confirm_majority(replica, &image));
+            let replicas: Vec<_> = checks
+                .buffered(limits::REPLICAS_RECOVERING_MAX)
+                .filter_map(std::future::ready)
+                .collect()
+                .await;
             if !replicas.is_empty() {
                 let replaced = replicas.len();
                 let deadline_ms = self.runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS;
@@ -166,6 +179,17 @@ impl CorruptReplicas {
             let pause_ms = self.runtime.now_ms() + limits::REPAIR_POLL_MS;
             timeout_at(&*self.runtime, pause_ms, view_changes.changed()).await;
         }
+    }
+
+    /// Returns `replica` if its partition proves that it has a majority without it.
+    async fn confirm_majority(&self, replica: DamagedReplica, image: &MetaImage) -> Option<DamagedReplica> {
+        let key = PartitionKey::new(replica.topic, replica.partition);
+        let (leader, _) = self.view.with(|view| view.live_leader(key))?;
+        let topic = &image.topic_by_id(key.topic)?.name;
+        self.peers
+            .passes_read_gate(leader, topic, key, limits::INTERNAL_CALL_TIMEOUT_MS)
+            .await
+            .then_some(replica)
     }
 
     /// Whether `image` still assigns this generation of the replica to this node's disk.

@@ -19,9 +19,7 @@ use std::rc::Rc;
 
 use chronik_log::{LogError, ScrubFile, ScrubJob};
 use chronik_replica::{Host, MemberId, Replica};
-use chronik_wire::error_code::ErrorCode;
 use chronik_wire::level::Level;
-use chronik_wire::messages::describe_producers::{DescribeProducersRequest, TopicRequest};
 use chronik_wire::types::{NodeId, PartitionKey};
 
 use super::repair::{RepairOutcome, Repairer};
@@ -242,7 +240,13 @@ impl Findings {
             // While a voter is being replaced, its node responds for the successor, which has no vote yet.
             let is_assigned =
                 assignment.member(voter.node).is_some_and(|member| member.generation == voter.generation);
-            healthy += usize::from(is_assigned && self.passes_read_gate(voter.node, &topic.name, key).await);
+            healthy += usize::from(
+                is_assigned
+                    && self
+                        .peers
+                        .passes_read_gate(voter.node, &topic.name, key, limits::SCRUB_PROBE_TIMEOUT_MS)
+                        .await,
+            );
         }
         2 * healthy > voters.len() && self.has_intact_leader(key).await && current_slot() == slot
     }
@@ -253,15 +257,5 @@ impl Findings {
         let Some((leader, _)) = node.view.with(|view| view.live_leader(key)) else { return false };
         node.membership.active_level() < Level::V6
             || matches!(self.repairer.controller.request_standing(leader, key).await, Ok(Some(own)) if own.is_intact)
-    }
-
-    /// Whether the replica on `node` is running and up to date. The ISR does not show that, because a stopped
-    /// replica stays in it for `replica.lag.time.max.ms`. DescribeProducers passes the read gate of any replica.
-    async fn passes_read_gate(&self, node: NodeId, topic: &str, key: PartitionKey) -> bool {
-        let topics = vec![TopicRequest { name: topic.to_owned(), partition_indexes: vec![key.partition.0] }];
-        let deadline_ms = self.context.runtime.now_ms() + limits::SCRUB_PROBE_TIMEOUT_MS;
-        let response = self.peers.call_node(node, 0, &DescribeProducersRequest { topics }, deadline_ms).await;
-        response.and_then(|response| Some(response.topics.first()?.partitions.first()?.error_code))
-            == Some(ErrorCode::NONE)
     }
 }
