@@ -38,6 +38,12 @@ pub enum ReplicaError {
         "node {node} cannot lead partition {key:?} because its disk has stalled; retry when it has recovered"
     )]
     DiskStalled { key: PartitionKey, node: NodeId },
+    /// The target of a leadership transfer is not in sync or does not respond, or the leader cannot start one now.
+    #[error(
+        "node {node} cannot lead partition {key:?} now: it is not in sync, it does not respond, or another transfer \
+         was just attempted; retry later"
+    )]
+    TransferUnavailable { key: PartitionKey, node: NodeId },
     /// The requested log start offset is above the high watermark.
     #[error(
         "cannot move the log start offset of partition {key:?} to {to}; the high watermark is \

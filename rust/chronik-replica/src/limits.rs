@@ -212,9 +212,9 @@ pub const RESERVE_RELEASE_OVERHEAD_BYTES: u64 = 32 << 10;
 
 /// Number of election timeouts without a leader for which a member with a full or stalled disk does not campaign.
 pub const DISK_CAMPAIGN_DELAY_TIMEOUTS: usize = 2;
-/// Number of election timeouts between two attempts of a leader with a full or stalled disk to transfer its
-/// leadership. A transfer blocks proposals for up to one timeout.
-pub const DISK_TRANSFER_INTERVAL_TIMEOUTS: u64 = 4;
+/// Number of election timeouts for which a leader accepts writes after a failed leadership transfer. A transfer
+/// blocks them for up to one timeout.
+pub const TRANSFER_PAUSE_TIMEOUTS: u64 = 3;
 
 /// Default time after which a disk operation that has not returned counts as a stall, in milliseconds.
 pub const DISK_STALL_TIMEOUT_MS: u64 = 3_000;

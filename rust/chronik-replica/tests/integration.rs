@@ -32,4 +32,5 @@ mod storage;
 mod throttles;
 mod transaction_chaos;
 mod transactions;
+mod transfers;
 mod wiped_disk;

@@ -319,15 +319,15 @@ impl Host {
     /// the transfer completes or is aborted.
     ///
     /// # Errors
-    /// The replica is not hosted here, has stopped or is not the leader, or `to` is not a voter or its disk
-    /// is full while the leader's has more space.
+    /// The replica is not hosted here, has stopped or is not the leader, or `to` cannot take over now (see
+    /// `replica/transfer`).
     pub fn transfer_leader(&mut self, key: PartitionKey, to: NodeId) -> Result<(), ReplicaError> {
         self.run_on_replica(key, |replica, shared| {
             replica.transfer_leader(to, &shared.env, &mut shared.queues)
         })
     }
 
-    /// Starts a leadership transfer to the live voter that is closest to the log end, preferring voters with
+    /// Starts a leadership transfer to the in-sync voter that is closest to the log end, preferring voters with
     /// free disk space. Does nothing if no other voter can lead.
     ///
     /// # Errors

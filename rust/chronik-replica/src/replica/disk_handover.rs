@@ -10,9 +10,7 @@ use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::types::NodeId;
 
 use super::Replica;
-use super::leader::best_successor;
 use crate::disk_space::DiskSpace;
-use crate::limits;
 use crate::shared::{Environment, Shared, WorkQueues};
 
 impl Replica {
@@ -46,42 +44,15 @@ impl Replica {
         env: &Environment,
         queues: &WorkQueues,
     ) -> Option<NodeId> {
-        let Replica { member, followers, reassignment, settings, .. } = self;
-        let is_better = |node: &NodeId| {
-            has_better_disk(*node)
-                && followers.is_eligible_leader(*node, env)
-                // A new leader assumes that all followers are in sync, but knows that only of those that have
-                // responded.
-                && member.matched_index(*node).0 > 0
-                && followers.isr.has_responded_within(*node, queues.unresponsive_timeout_ms(env), env.now_ms)
-        };
+        let member = &self.member;
+        let is_better = |node: &NodeId| has_better_disk(*node) && self.is_responsive(*node, env, queues);
         // A voter behind a cut link cannot be the successor, but can form a majority with it.
         let can_help = |node: &NodeId| is_better(node) || env.disk_stalls.detoured_peers.contains(node);
         if 2 * member.other_voters().filter(can_help).count() <= member.members().voters().len() {
             return None;
         }
-        let is_eligible = |node: &NodeId| {
-            followers.isr.contains(*node, settings.replica_lag_max_ms, env.now_ms)
-                && reassignment.is_target_voter(member.raft_id_of(*node))
-        };
-        best_successor(member.other_voters().filter(is_better).filter(is_eligible), member)
-    }
-
-    /// Starts a transfer to a voter with a better disk, if there is one and the last attempt is long enough ago.
-    /// Called on every tick of a leader.
-    pub(super) fn transfer_leadership_to_better_disk(&mut self, env: &Environment, queues: &mut WorkQueues) {
-        if self.member.transferee().is_some() || env.now_ms < self.followers.next_transfer_ms {
-            return;
-        }
-        let Some(successor) = self.successor_with_better_disk(env, queues) else { return };
-        let interval_ms = limits::DISK_TRANSFER_INTERVAL_TIMEOUTS * env.config.election_timeout_ms();
-        self.followers.next_transfer_ms = env.now_ms + interval_ms;
-        if env.disk_stalls.is_stalled {
-            env.counters.disk_stall_transfers.increment();
-        } else {
-            env.counters.disk_full_transfers.increment();
-        }
-        self.member.transfer_leader(successor, env, queues);
+        let is_target = |node| self.reassignment.is_target_voter(member.raft_id_of(node));
+        self.choose_successor(|node| has_better_disk(node) && is_target(node), env, queues)
     }
 
     /// Wakes a hibernating leader that should transfer leadership because of its disk.

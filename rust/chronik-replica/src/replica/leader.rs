@@ -1,7 +1,4 @@
-//! The duties of a leader: announcing its leadership to the cluster, maintaining the ISR, and transferring
-//! leadership.
-
-use std::cmp::Reverse;
+//! The duties of a leader: announcing its leadership to the cluster, and maintaining the ISR.
 
 use chronik_log::Index;
 use chronik_mutants::{Mutant, is_injected};
@@ -10,7 +7,7 @@ use raft::eraftpb::Message;
 
 use super::learners::Learners;
 use super::raft_member::RaftMember;
-use crate::error::ReplicaError;
+use super::transfer::LastTransfer;
 use crate::ids::epoch_of;
 use crate::isr::IsrTracker;
 use crate::limits;
@@ -47,8 +44,7 @@ pub(super) struct Followers {
     pub(super) read_failures: ReadFailures,
     /// The ISR that was last announced. `None` until the leader has applied an entry of its own term.
     announced_isr: Option<Vec<NodeId>>,
-    /// The earliest time for the next attempt to transfer leadership because of a full or stalled disk.
-    pub(super) next_transfer_ms: u64,
+    pub(super) last_transfer: LastTransfer,
 }
 
 impl Followers {
@@ -191,60 +187,6 @@ impl Followers {
             member.step(message, env, queues);
         }
     }
-
-    /// Whether `node` can take over leadership: it is not known to be down, is not a learner, and its disk has
-    /// not stalled.
-    pub(super) fn is_eligible_leader(&self, node: NodeId, env: &Environment) -> bool {
-        !env.is_down(node)
-            && !env.disk_stalls.stalled_peers.contains(&node)
-            && self.learners.last_index_of(node).is_none()
-    }
-
-    /// Starts a leadership transfer to another voter and returns immediately. Appends are rejected until the
-    /// transfer completes or is aborted.
-    pub(super) fn transfer_leader(
-        &self,
-        to: NodeId,
-        member: &mut RaftMember,
-        env: &Environment,
-        queues: &mut WorkQueues,
-    ) -> Result<(), ReplicaError> {
-        member.require_leader()?;
-        if !member.is_voter(to) || self.learners.last_index_of(to).is_some() {
-            return Err(ReplicaError::NotVoter { key: member.key(), node: to });
-        }
-        if to == member.node() {
-            return Ok(());
-        }
-        if env.disk_stalls.stalled_peers.contains(&to) {
-            return Err(ReplicaError::DiskStalled { key: member.key(), node: to });
-        }
-        if member.reported_space_of(to) < member.disk_budget.effective_space(env) {
-            // The member's latest space report may have been lost. Waking the group sends a heartbeat, whose
-            // response updates the report before the caller retries.
-            member.wake_up(env, queues);
-            return Err(ReplicaError::DiskFull { key: member.key(), node: to });
-        }
-        member.transfer_leader(to, env, queues);
-        Ok(())
-    }
-
-    /// Starts a leadership transfer to the voter that [`best_successor`] chooses among those that can take
-    /// over. Does nothing if there is none.
-    pub(super) fn step_down(
-        &self,
-        member: &mut RaftMember,
-        env: &Environment,
-        queues: &mut WorkQueues,
-    ) -> Result<(), ReplicaError> {
-        member.require_leader()?;
-        let live = member.other_voters().filter(|node| self.is_eligible_leader(*node, env));
-        // Even a successor with a full disk is better than none, because it can serve reads.
-        if let Some(successor) = best_successor(live, member) {
-            member.transfer_leader(successor, env, queues);
-        }
-        Ok(())
-    }
 }
 
 /// Reports the partition's current leader and ISR to the broker.
@@ -259,10 +201,4 @@ pub(super) fn report_leader_change(
     // The broker collects leader changes after a turn.
     queues.mark_dirty(key);
     outbox.record_leader_change(LeaderChange { key, leader, epoch, isr });
-}
-
-/// Returns the node with the most disk space. Ties go to the node with the most entries, and then to the
-/// lowest node id.
-pub(super) fn best_successor(nodes: impl Iterator<Item = NodeId>, member: &RaftMember) -> Option<NodeId> {
-    nodes.max_by_key(|node| (member.reported_space_of(*node), member.matched_index(*node), Reverse(*node)))
 }

@@ -7,6 +7,7 @@
 //! - [`appends`]: record batches from the append request to its result.
 //! - [`read_index`] and [`status`]: the read gate, the ReadIndex exchange and the published status.
 //! - [`leader`] and [`learners`]: a leader's view of its followers, including the ISR.
+//! - [`transfer`]: the choice of a successor, and the attempts to make it the leader.
 //! - [`members`] and [`reassignment`]: membership changes.
 //! - [`throttling`]: which lagging followers the replication throttles apply to.
 //! - [`maintenance`] and [`controls`]: the control entries for retention, compaction and producer expiry.
@@ -58,6 +59,7 @@ mod stop;
 mod suspension;
 mod throttling;
 mod transactions;
+mod transfer;
 mod turn;
 
 use std::cmp::Reverse;
@@ -69,7 +71,6 @@ use chronik_wire::types::{LeaderEpoch, NodeId, Offset, PartitionKey};
 use tokio::sync::oneshot;
 
 use crate::config::{TopicSettings, VoterStatus};
-use crate::error::ReplicaError;
 use crate::fence::Rebuild;
 use crate::gate::{GateDeadline, GateError, GatePass, LogPosition, Ticket};
 use crate::ids::{MemberId, epoch_of};
@@ -337,26 +338,6 @@ impl Replica {
 
     pub(crate) fn has_waiting_reads(&self) -> bool {
         !self.read_index.is_gate_idle()
-    }
-
-    /// Starts a leadership transfer to another voter.
-    pub(crate) fn transfer_leader(
-        &mut self,
-        to: NodeId,
-        env: &Environment,
-        queues: &mut WorkQueues,
-    ) -> Result<(), ReplicaError> {
-        self.followers.transfer_leader(to, &mut self.member, env, queues)
-    }
-
-    /// Starts a leadership transfer to the live voter with the most disk space and, among those, the most
-    /// entries.
-    pub(crate) fn step_down(
-        &mut self,
-        env: &Environment,
-        queues: &mut WorkQueues,
-    ) -> Result<(), ReplicaError> {
-        self.followers.step_down(&mut self.member, env, queues)
     }
 
     pub(crate) fn set_topic_settings(&mut self, settings: TopicSettings, shared: &mut Shared) {

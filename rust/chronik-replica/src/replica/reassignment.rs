@@ -7,10 +7,9 @@
 
 use chronik_log::Index;
 use chronik_mutants::{Mutant, is_injected};
-use chronik_wire::types::NodeId;
 use raft::ProgressState;
 
-use super::leader::{Followers, best_successor};
+use super::leader::Followers;
 use super::raft_member::RaftMember;
 use crate::ids::{node_of, raft_id};
 use crate::limits;
@@ -36,9 +35,8 @@ struct ReassignmentProgress {
     is_changing: bool,
     /// Whether the host has been notified that the group has reached its target.
     is_completion_reported: bool,
-    /// Whether a tick has passed since the last membership change, which gives the next leader time to apply
-    /// it.
-    may_transfer_leadership: bool,
+    /// Whether the next step is a leadership transfer, because this leader is to be removed.
+    is_leader_leaving: bool,
     /// Whether the group was found to match its target, with no change since.
     has_reached_target: bool,
     /// When this leader began to wait for the next step. Only later responses prove that a voter is live,
@@ -60,7 +58,7 @@ impl Reassignment {
         }
         self.target = target;
         (self.progress.has_reached_target, self.progress.is_completion_reported) = (false, false);
-        self.progress.since_ms = None;
+        (self.progress.since_ms, self.progress.is_leader_leaving) = (None, false);
         if member.is_leader() {
             member.wake_up(env, queues);
             member.mark_dirty(queues);
@@ -123,7 +121,6 @@ impl Reassignment {
             member.mark_dirty(queues);
         }
         if self.is_in_progress() {
-            self.progress.may_transfer_leadership = true;
             member.mark_dirty(queues);
         }
     }
@@ -131,6 +128,10 @@ impl Reassignment {
     /// Whether a membership change is in flight, or the group has not yet been found to match its target.
     pub(super) fn is_in_progress(&self) -> bool {
         self.progress.is_changing || (!self.target.is_empty() && !self.progress.has_reached_target)
+    }
+
+    pub(super) fn is_leader_leaving(&self) -> bool {
+        self.progress.is_leader_leaving
     }
 
     /// Whether a later tick still has to report the completion, so that the group must not hibernate yet.
@@ -239,7 +240,7 @@ impl Reassignment {
     /// Returns the membership change to propose, if that is the step.
     pub(super) fn take_next_step(
         &mut self,
-        member: &mut RaftMember,
+        member: &RaftMember,
         followers: &Followers,
         lag_max_ms: u64,
         env: &Environment,
@@ -253,7 +254,9 @@ impl Reassignment {
         {
             return None;
         }
-        match self.choose_next_step(member, followers, lag_max_ms, env, queues) {
+        let step = self.choose_next_step(member, followers, lag_max_ms, env, queues);
+        self.progress.is_leader_leaving = matches!(step, MembershipStep::TransferLeadership);
+        match step {
             MembershipStep::TargetReached => {
                 self.progress.has_reached_target = true;
                 queues.new_member_slots.release(member.key());
@@ -263,35 +266,12 @@ impl Reassignment {
                 self.log_awaited_members(member, env, queues);
                 None
             }
-            // Wait for a tick, because a successor that has not applied the last change would not campaign.
-            MembershipStep::TransferLeadership if !self.progress.may_transfer_leadership => None,
-            MembershipStep::TransferLeadership => {
-                self.transfer_leadership_to_target(member, followers, env, queues);
-                None
-            }
+            // The next tick starts it, because a successor that has not applied the last change would not campaign.
+            MembershipStep::TransferLeadership => None,
             MembershipStep::Propose(change) => {
                 self.progress.is_changing = true;
                 Some(change)
             }
-        }
-    }
-
-    /// Transfers leadership to the best live voter of the target, because this leader is to be removed.
-    fn transfer_leadership_to_target(
-        &self,
-        member: &mut RaftMember,
-        followers: &Followers,
-        env: &Environment,
-        queues: &mut WorkQueues,
-    ) {
-        let is_target = |node: NodeId| {
-            let id = member.raft_id_of(node);
-            self.target.iter().any(|target| target.is_voter && raft_id(target.id) == id)
-        };
-        let may_lead = |node: &NodeId| is_target(*node) && followers.is_eligible_leader(*node, env);
-        if let Some(successor) = best_successor(member.other_voters().filter(may_lead), member) {
-            env.counters.leaders_leaving.increment();
-            member.transfer_leader(successor, env, queues);
         }
     }
 }

@@ -89,7 +89,7 @@ impl Replica {
             self.announce_isr(shared);
             self.member.report_lost_snapshots(&shared.env);
             self.reassignment.tick(&self.member, &mut shared.outbox, &mut shared.queues);
-            self.transfer_leadership_to_better_disk(&shared.env, &mut shared.queues);
+            self.tick_transfer(&shared.env, &mut shared.queues);
             self.tick_throttle(shared);
         }
     }
@@ -169,7 +169,7 @@ impl Replica {
     fn propose_pending_entries(&mut self, shared: &mut Shared) {
         let lag_max_ms = self.settings.replica_lag_max_ms;
         let change = self.reassignment.take_next_step(
-            &mut self.member,
+            &self.member,
             &self.followers,
             lag_max_ms,
             &shared.env,

@@ -321,9 +321,10 @@ async fn wait_for_new_leader(context: &Context, transfer: LeaderTransfer, deadli
 
 fn to_error_code(error: &ReplicaError) -> ErrorCode {
     match error {
-        ReplicaError::NotVoter { .. } | ReplicaError::DiskFull { .. } | ReplicaError::DiskStalled { .. } => {
-            ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE
-        }
+        ReplicaError::NotVoter { .. }
+        | ReplicaError::DiskFull { .. }
+        | ReplicaError::DiskStalled { .. }
+        | ReplicaError::TransferUnavailable { .. } => ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE,
         ReplicaError::Stopped { .. } => ErrorCode::KAFKA_STORAGE_ERROR,
         _ => ErrorCode::NOT_LEADER_OR_FOLLOWER,
     }

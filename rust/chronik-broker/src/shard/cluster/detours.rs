@@ -108,21 +108,15 @@ impl Cluster {
 
     fn move_controller_off_cut_link(&self, now_ms: u64) {
         let delay_ms = limits::CONTROLLER_DETOUR_PEER_TIMEOUTS * self.config.peer_timeout_ms;
-        let successor = self.view.with(|view| {
-            let is_controller = view.live_leader(PartitionKey::META)?.0 == self.config.node;
-            let relay = view.well_connected_relay(now_ms.checked_sub(delay_ms)?)?;
-            (is_controller && view.is_in_isr(PartitionKey::META, relay)).then_some(relay)
-        });
-        // A transfer that fails blocks metadata changes for an election timeout, so it is not repeated at once.
-        if let Some(successor) = successor.filter(|_| now_ms >= self.next_controller_move_ms.get()) {
-            self.next_controller_move_ms.set(now_ms + delay_ms);
-            if self.hosts.own_host().borrow_mut().transfer_leader(PartitionKey::META, successor).is_ok() {
-                tracing::warn!(
-                    node = self.config.node.0,
-                    "transferring the controller role to node {successor}, because a link of this node is cut; check \
-                     the network between the nodes"
-                );
-            }
+        if let Some(successor) =
+            self.view.with(|view| view.well_connected_relay(now_ms.checked_sub(delay_ms)?))
+            && self.hosts.own_host().borrow_mut().transfer_leader(PartitionKey::META, successor).is_ok()
+        {
+            tracing::warn!(
+                node = self.config.node.0,
+                "transferring the controller role to node {successor}, because a link of this node is cut; check \
+                 the network between the nodes"
+            );
         }
     }
 }

@@ -51,8 +51,6 @@ pub(crate) struct Cluster {
     replied_unknown_peers: RefCell<BTreeSet<NodeId>>,
     /// Selects the peer through which the silent peers are probed next.
     detour_attempts: Cell<usize>,
-    /// The earliest time for the next transfer of the controller role because of a cut link.
-    next_controller_move_ms: Cell<u64>,
     /// Whether the task that recovers from a disk rollback is running.
     is_recovery_running: Cell<bool>,
     /// Whether this node has logged that the cluster level can be raised.
@@ -78,7 +76,6 @@ impl Cluster {
             runtime,
             replied_unknown_peers: RefCell::default(),
             detour_attempts: Cell::new(0),
-            next_controller_move_ms: Cell::new(0),
             is_recovery_running: Cell::new(false),
             has_logged_raisable_level: Cell::new(false),
             has_logged_level_store_error: Cell::new(false),

@@ -150,9 +150,6 @@ impl RaftMember {
         env: &Environment,
         queues: &mut WorkQueues,
     ) {
-        if !self.accepts_input() {
-            return;
-        }
         self.wake_up(env, queues);
         env.counters.leader_transfers.increment();
         let id = self.raft_id_of(to);

@@ -1,0 +1,56 @@
+//! Tests the choice of a successor, and that failed leadership transfers leave time for writes.
+
+use chronik_replica::testing::*;
+use chronik_replica::*;
+use chronik_wire::types::NodeId;
+use raft::eraftpb::MessageType;
+
+fn four_voters() -> World {
+    let mut world = World::new(4);
+    world.create_on_all_nodes(KEY, TopicSettings::default());
+    world.produce(1, batch(&["a"])).unwrap();
+    world
+}
+
+/// Makes the transfers to some nodes fail, although these nodes respond.
+fn block_transfers_to(world: &mut World, nodes: &'static [i32]) {
+    world.hold = Some(Box::new(|envelope| {
+        nodes.contains(&envelope.to.0)
+            && matches!(&envelope.message, ReplicaMessage::Raft(message) if message.msg_type == MessageType::MsgTimeoutNow)
+    }));
+}
+
+#[test]
+fn a_silent_voter_is_not_chosen() {
+    let mut world = four_voters();
+    world.cut_link_one_way(1, 2);
+    world.run_ticks(40);
+    let rejected = world.host(1).transfer_leader(KEY, NodeId(2));
+    assert!(matches!(rejected, Err(ReplicaError::TransferUnavailable { .. })), "{rejected:?}");
+    world.set_target_voters(&[(2, 0), (3, 0), (4, 0)]);
+    world.tick_until("node 1 has left", World::has_reached_target);
+    assert_eq!(world.counters(1).leader_transfers.get(), 1);
+}
+
+#[test]
+fn another_successor_follows_a_failed_attempt() {
+    let mut world = four_voters();
+    block_transfers_to(&mut world, &[2]);
+    world.set_target_voters(&[(2, 0), (3, 0), (4, 0)]);
+    world.tick_until("node 1 has left", World::has_reached_target);
+    assert_eq!(world.counters(1).leader_transfers.get(), 2);
+}
+
+#[test]
+fn most_writes_succeed_while_all_transfers_fail() {
+    let mut world = four_voters();
+    block_transfers_to(&mut world, &[2, 3, 4]);
+    world.set_target_voters(&[(2, 0), (3, 0), (4, 0)]);
+    let mut accepted = 0;
+    for _ in 0..300 {
+        world.tick();
+        accepted += usize::from(world.produce(1, batch(&["b"])).is_ok());
+    }
+    assert!(world.counters(1).leader_transfers.get() > 3);
+    assert!(accepted > 200, "{accepted} of 300");
+}
