@@ -5,9 +5,10 @@
 //! Raft's `MsgReadIndex`, because Raft drops that message silently when it cannot serve it.
 //!
 //! [`codec`] encodes messages for the network; within one process they are passed unencoded. In both cases,
-//! [`split`] first splits oversized appends.
+//! [`split`] first splits oversized appends, and [`levels`] adapts messages to lower cluster levels.
 
 mod codec;
+mod levels;
 mod raft_format;
 mod split;
 
@@ -17,7 +18,6 @@ pub(crate) use split::{is_oversized, split_append};
 use bytes::Bytes;
 use chronik_log::compaction::PrefixPosition;
 use chronik_log::{Index, Term};
-use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 use raft::eraftpb::{Message, MessageType};
 
@@ -164,47 +164,6 @@ pub enum DurableResponse {
 }
 
 impl ReplicaMessage {
-    /// Returns the lowest cluster level (the cluster-wide format version) at which this message may be sent.
-    pub fn required_level(&self) -> Level {
-        match self {
-            ReplicaMessage::ReadIndexResponse { outcome: ReadIndexOutcome::Ok { index, .. }, .. }
-                if index.acknowledged.is_some() =>
-            {
-                Level::V7
-            }
-            ReplicaMessage::StatusResponse(response)
-                if response
-                    .statuses()
-                    .any(|status| status.read_index.is_some_and(|index| index.acknowledged.is_some())) =>
-            {
-                Level::V7
-            }
-            ReplicaMessage::Checksum { .. }
-            | ReplicaMessage::ChecksumReply { .. }
-            | ReplicaMessage::Diverged { .. }
-            | ReplicaMessage::Hibernate { checksum: Some(_), .. }
-            | ReplicaMessage::ReadIndexResponse {
-                outcome: ReadIndexOutcome::Ok { checkpoint: Some(_), .. },
-                ..
-            } => Level::V2,
-            ReplicaMessage::Raft(_)
-            | ReplicaMessage::LearnerResponse(_)
-            | ReplicaMessage::ReadIndexRequest { .. }
-            | ReplicaMessage::ReadIndexResponse { .. }
-            | ReplicaMessage::PrefixRequest { .. }
-            | ReplicaMessage::PrefixChunk { .. }
-            | ReplicaMessage::Hibernate { .. } => Level::V1,
-            // Allowed at level 1: this request only follows a `SnapshotOffer`, so its receiver understands
-            // it, and the follower may need the offered snapshot to learn that the level was raised.
-            ReplicaMessage::SnapshotRequest { .. } => Level::V1,
-            ReplicaMessage::SnapshotOffer { .. } | ReplicaMessage::SnapshotChunk { .. } => Level::V2,
-            ReplicaMessage::StatusRequest(_) | ReplicaMessage::ReadsFailed => Level::V6,
-            // The receiver sent a `StatusRequest`, so it understands the response. It may have activated level 6
-            // before this node, and its reads should not wait for that.
-            ReplicaMessage::StatusResponse(_) => Level::V1,
-        }
-    }
-
     /// Whether this is the response to a Raft append.
     pub fn is_append_response(&self) -> bool {
         matches!(self, ReplicaMessage::Raft(message) | ReplicaMessage::LearnerResponse(message)

@@ -205,7 +205,7 @@ impl Replica {
         env: &Environment,
         outbox: &mut Outbox,
     ) {
-        if let Some(to) = node_of(leader.id).filter(|_| env.level >= Level::V2) {
+        if let Some(to) = node_of(leader.id) {
             let (term, member) = (leader.term, self.member.raft_id());
             outbox.send(
                 to,
@@ -265,7 +265,7 @@ impl Replica {
             if wants_reply { config.heartbeat_ticks } else { config.election_ticks };
         // Unless a conflict is undecided, wait until more than one entry is applied. The first entry is
         // always the same no-op, and thousands of new groups may elect a leader at the same time.
-        let is_useful = env.level >= Level::V2 && (wants_reply || self.applied_index() > Index(1));
+        let is_useful = wants_reply || self.applied_index() > Index(1);
         let Some(checkpoint) = self.member.checksum.checkpoint(self.applied_index()).filter(|_| is_useful)
         else {
             return;

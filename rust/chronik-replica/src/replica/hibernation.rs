@@ -23,7 +23,6 @@
 //! nodes exchange on behalf of their replicas, which wakes none of them (see `gate`).
 
 use chronik_log::{Index, Term};
-use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 
 use super::Replica;
@@ -85,7 +84,7 @@ impl Replica {
         let Replica { member, followers, settings, .. } = self;
         let (lag_max_ms, now_ms) = (settings.replica_lag_max_ms, shared.env.now_ms);
         followers.isr.pause_lag_timers(lag_max_ms, now_ms);
-        let checksum = member.checksum.current().filter(|_| shared.env.level >= Level::V2);
+        let checksum = member.checksum.current();
         let message =
             ReplicaMessage::Hibernate { term: member.term(), index: member.applied_index(), checksum };
         // A voter outside the ISR stays awake. If its responses were lost, its pre-vote wakes this leader again.

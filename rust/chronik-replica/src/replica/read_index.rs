@@ -352,8 +352,7 @@ impl ReadIndexExchange {
                 }
                 ReadIndexOrigin::Remote(node) => {
                     env.counters.barriers_served.increment();
-                    let checkpoint =
-                        member.checksum.checkpoint(index.committed).filter(|_| env.level >= Level::V2);
+                    let checkpoint = member.checksum.checkpoint(index.committed);
                     let outcome = ReadIndexOutcome::Ok { index, term, checkpoint };
                     let response =
                         ReplicaMessage::ReadIndexResponse { request_id: request.request_id, outcome };

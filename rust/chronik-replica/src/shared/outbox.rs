@@ -64,12 +64,13 @@ impl Outbox {
         }
     }
 
-    /// Queues a message for the output of the current or next turn. A message that requires a higher cluster
-    /// level than this node's is dropped: it can only be a response to a peer that stored the new level
-    /// slightly earlier, and that peer retries.
+    /// Queues a message for the output of the current or next turn. A message that has no equivalent at this
+    /// node's cluster level is dropped. If it is a response to a peer that stored a new level slightly earlier, that
+    /// peer retries.
     // Inlined because a message is large, and a call copies it twice.
     #[inline]
-    pub(crate) fn send(&mut self, to: NodeId, key: PartitionKey, message: ReplicaMessage, level: Level) {
+    pub(crate) fn send(&mut self, to: NodeId, key: PartitionKey, mut message: ReplicaMessage, level: Level) {
+        message.downgrade(level);
         if message.required_level() > level {
             tracing::debug!(?key, peer = to.0, "dropping a message above this node's cluster level");
             return;

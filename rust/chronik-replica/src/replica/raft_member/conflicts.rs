@@ -7,7 +7,6 @@
 //! message.
 
 use chronik_log::{Index, Term};
-use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 use raft::ProgressState;
 use raft::eraftpb::{Entry, Message, MessageType};
@@ -52,7 +51,6 @@ impl RaftMember {
         let is_probe = message.get_msg_type() == MessageType::MsgAppend
             && self.progress(message.to).is_some_and(|progress| progress.state == ProgressState::Probe);
         if is_probe
-            && env.level >= Level::V2
             && let Some(checkpoint) = self.checksum.checkpoint(Index(message.index))
             && checkpoint.index > Index::ZERO
         {
