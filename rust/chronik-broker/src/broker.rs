@@ -60,6 +60,7 @@ impl Broker {
         hosts.own_host().borrow_mut().set_level(node.membership.active_level());
         hosts.own_host().borrow_mut().set_throttle(Arc::clone(&node.replication_throttle));
         hosts.own_host().borrow_mut().set_status_board(Arc::clone(&node.statuses));
+        hosts.own_host().borrow_mut().set_announcements(node.view.clone());
         hosts.own_host().borrow_mut().set_disk_monitor(Arc::clone(&node.disk));
         if shard == 0 {
             let NodeState { config, membership, metadata, undecodable, replicas, .. } = &*node;

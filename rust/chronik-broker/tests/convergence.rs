@@ -2,7 +2,7 @@
 //! were lost.
 
 use chronik_wire::messages::metadata::MetadataRequest;
-use chronik_wire::types::NodeId;
+use chronik_wire::types::{NodeId, PartitionKey};
 
 use crate::harness::{Options, TestCluster};
 use crate::unclean_elections::{KEY, LONG_MS, create_topic};
@@ -33,6 +33,21 @@ fn a_missed_step_down_is_corrected() {
     for node in 1..=3 {
         assert_eq!(leader_and_isr(&mut cluster, node), (-1, vec![]), "node {node}");
     }
+}
+
+#[test]
+fn a_node_without_a_vote_receives_the_metadata_that_it_has_missed() {
+    let mut cluster = TestCluster::start(7, &Options::default());
+    let eighth = NodeId(8);
+    cluster.add_node(eighth);
+    cluster.advance_ms(LONG_MS);
+    assert!(!cluster.node(eighth).host.borrow().is_voting(PartitionKey::META));
+    cluster.isolate(eighth);
+    cluster.advance_ms(LONG_MS);
+    cluster.create_topic("t", 1, &[]);
+    cluster.advance_ms(LONG_MS);
+    cluster.heal_links();
+    cluster.wait_for("the topic", |cluster| cluster.node(eighth).broker.node().image().topic("t").is_some());
 }
 
 #[test]

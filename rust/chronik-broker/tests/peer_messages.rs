@@ -131,6 +131,7 @@ fn replica_messages() -> Vec<ReplicaMessage> {
             since: 300,
             changes: vec![(KEY, Some(acknowledging))],
         }),
+        HeartbeatRequest,
     ]
 }
 

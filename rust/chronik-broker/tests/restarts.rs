@@ -35,13 +35,6 @@ fn read_index_response_for_an_earlier_incarnation_does_not_open_the_read_gate() 
     // Hold a heartbeat in flight, followed by the response to the first ReadIndex request of the follower's
     // first incarnation.
     cluster.hold_link(leader, follower);
-    cluster.wait_for("a heartbeat", |cluster| {
-        cluster.count_held_messages(
-            leader,
-            follower,
-            |message| matches!(message, PeerMessage::Replica(message_key, _) if *message_key == key),
-        ) > 0
-    });
     let lost = cluster.start_request(follower, false, FETCH_VERSION, &fetch_request("t", 1, 0));
     let mut lost = [Box::pin(lost)];
     let mut poll = move || {

@@ -82,6 +82,7 @@ fn with_idle_consumers(consistency: &str, test: impl Fn(&mut TestCluster, &mut C
             cluster.advance_ms(100);
             assert!(cluster.now_ms() < 10_000, "the groups do not hibernate while they are polled");
         }
+        assert_eq!(consumer.poll(&mut cluster), BTreeMap::new());
         test(&mut cluster, &mut consumer);
     }
 }

@@ -322,9 +322,9 @@ mutants! {
     EmptyMarkerServed = "empty-marker-served",
 
     // Liveness.
-    /// A voter outside the ISR hibernates with its group. Caught by: an idle partition that stays
-    /// under-replicated.
-    MissingVoterHibernates = "missing-voter-hibernates",
+    /// A leader hibernates although a live member outside the ISR has not confirmed its log. Caught by: a leader
+/// that stops contacting that member.
+MissingVoterHibernates = "missing-voter-hibernates",
     /// A leader whose disk is full keeps its leadership. Caught by: rejected writes while a majority has space.
     FullDiskKeepsLeadership = "full-disk-keeps-leadership",
     /// A leader whose disk has stalled keeps its leadership. Caught by: a probe of the simulator's liveness mode.

@@ -161,7 +161,7 @@ impl NodeSetup {
                 heartbeat_ticks: self.profile.heartbeat_ticks,
                 peer_timeout_ms: self.profile.peer_timeout_ms,
                 gate_cap_ms: self.gate_cap_ms,
-                hibernate_after_ticks: self.profile.hibernate_after_ticks,
+                hibernates: self.profile.hibernates,
                 sync: self.sync,
                 disk_reserve_bytes: chronik_replica::limits::DISK_RESERVE_BYTES,
                 tail_bytes_max: self.memory.tail_bytes / shards.len(),

@@ -137,13 +137,8 @@ fn already_unregistered_node_can_still_be_removed() {
 #[test]
 fn clients_are_served_when_ticks_overrun_their_interval() {
     // No group hibernates, and a tick is due every millisecond although processing one takes several.
-    let profile = Profile {
-        tick_ms: 1,
-        election_ticks: 400,
-        heartbeat_ticks: 1,
-        hibernate_after_ticks: 0,
-        ..Profile::TEST
-    };
+    let profile =
+        Profile { tick_ms: 1, election_ticks: 400, heartbeat_ticks: 1, hibernates: false, ..Profile::TEST };
     let cluster = crate::support::start_cluster(|options| options.profile = profile);
     cluster.create_topic("t", Some(400), Some(3), &Default::default()).unwrap();
     let node = cluster.node_ids()[0];

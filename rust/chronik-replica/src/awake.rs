@@ -1,6 +1,6 @@
 //! Tracks which replicas of a host are awake (not hibernating), and which of them receive the next tick.
 //!
-//! When a node goes down or comes back, all groups that it belongs to wake up. The heartbeats and elections
+//! When a node goes down or comes back, many groups that it belongs to wake up. The heartbeats and elections
 //! of thousands of unused groups would take CPU time from the few groups that clients are waiting for. Idle
 //! replicas therefore skip ticks while many replicas are awake, which slows down their Raft timers.
 

@@ -97,8 +97,8 @@ pub struct HostConfig {
     pub peer_timeout_ms: u64,
     /// Maximum time that a request waits at the read gate, in milliseconds.
     pub gate_cap_ms: u64,
-    /// Number of ticks without activity after which a group hibernates; 0 disables hibernation.
-    pub hibernate_after_ticks: usize,
+    /// Whether quiet replicas stop ticking. Only tests turn this off.
+    pub hibernates: bool,
     pub sync: SyncMode,
     /// Free disk space below which produce requests are rejected, in bytes. The remainder is reserved for
     /// Raft's own writes and for the metadata and coordinator partitions.
@@ -126,7 +126,7 @@ impl HostConfig {
             heartbeat_ticks: 3,
             peer_timeout_ms: 160,
             gate_cap_ms: 5_000,
-            hibernate_after_ticks: 45,
+            hibernates: true,
             sync: SyncMode::Inline,
             disk_reserve_bytes: limits::DISK_RESERVE_BYTES,
             tail_bytes_max: limits::TAIL_BYTES_MAX,

@@ -67,9 +67,9 @@ impl IdGenerator {
         IdGenerator(Cell::new(incarnation))
     }
 
-    /// Returns an id that this generator has not returned before.
+    /// Returns an id that this generator has not returned before, and that is not 0.
     pub(crate) fn next(&self) -> u64 {
-        let mut id = self.0.get().wrapping_add(1);
+        let mut id = self.0.get().wrapping_add(1).max(1);
         if is_injected(Mutant::RoundIdsRepeat) {
             id %= 4;
         }

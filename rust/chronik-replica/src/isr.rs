@@ -117,11 +117,11 @@ impl IsrTracker {
         self.paused = true;
     }
 
-    /// Resumes measuring lag after hibernation. Followers that were not expelled count as caught up at
+    /// Resumes measuring lag after hibernation. The followers in the ISR count as caught up at
     /// `now_ms`.
     pub(crate) fn resume_lag_timers(&mut self, now_ms: u64) {
         if std::mem::take(&mut self.paused) {
-            for member in self.members.iter_mut().filter(|member| !member.expelled) {
+            for member in self.members.iter_mut().filter(|member| !member.expelled && !member.suspected) {
                 member.mark = member.mark.map(|(mark, _)| (mark, now_ms));
                 (member.caught_up_ms, member.last_contact_ms) = (now_ms, now_ms);
             }
@@ -138,7 +138,8 @@ impl IsrTracker {
     pub(crate) fn is_in_sync_or_suspected(&self, node: NodeId, lag_max_ms: u64, now_ms: u64) -> bool {
         let member = self.members.iter().find(|member| member.node == node);
         member.is_some_and(|member| {
-            !member.expelled && (self.paused || is_within_lag(member, lag_max_ms, now_ms))
+            !member.expelled
+                && ((self.paused && !member.suspected) || is_within_lag(member, lag_max_ms, now_ms))
         })
     }
 

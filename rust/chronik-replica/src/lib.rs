@@ -53,7 +53,7 @@ mod waiter;
 pub use checksum::Checkpoint;
 pub use chronik_log::compaction::{CompactionRules, PrefixPosition};
 pub use chronik_log::{FoundBatch, Index, Term};
-pub use cluster::LiveNodes;
+pub use cluster::{AnnouncedLeader, Announcements, LiveNodes};
 pub use config::{
     Faults, GateMode, HostConfig, ReplicaSpec, StateMachine, StateMachineError, SyncMode, TopicSettings,
     VoteFloor, VoterStatus,

@@ -38,7 +38,7 @@ pub const REPLICAS_PER_TURN_MAX: usize = 256;
 /// this number they receive every third tick, and so on, as far as the election timeout allows.
 pub const IDLE_REPLICAS_PER_TICK_MAX: usize = 128;
 /// Maximum number of idle logs in one sync job; further ones wait for the next job. A topic partition's log
-/// is idle if no client has used it since its group last hibernated.
+/// is idle if no client has used it within [`IN_USE_TIMEOUTS`].
 pub const IDLE_LOGS_PER_SYNC_MAX: usize = 64;
 /// Maximum number of Raft `Ready`s that one replica processes per turn. If more are pending, the replica
 /// stays dirty.
@@ -186,11 +186,10 @@ const _: () = {
 /// bytes.
 pub const MESSAGE_CONTEXT_BYTES_MAX: usize = 64;
 
-/// Maximum number of hibernating groups per shard that are notified in one batch that a node went down or
-/// came back, or that the disk space changed. One batch is delivered when the event occurs, and one per tick.
-pub const PEER_EVENTS_PER_TICK_MAX: usize = 64;
-/// Number of periodic checks at which a stopped replica wakes the other members of its group again.
-pub const STOP_NOTICES_MAX: u8 = 3;
+/// Maximum number of unused groups per shard that wake in one tick because the state of a node or disk has changed.
+pub const IDLE_WAKES_PER_TICK_MAX: usize = 64;
+/// How long a group has priority over unused ones after a write or a ReadIndex round, in election timeouts.
+pub const IN_USE_TIMEOUTS: u64 = 10;
 /// Number of times a replica campaigns ahead of its election timeout after the leader's node is known to be
 /// down.
 pub const CAMPAIGN_TRIES_MAX: u8 = 4;

@@ -16,6 +16,7 @@ use chronik_log::{LogConfig, MemDisk, UnsyncedPolicy};
 use chronik_wire::batch::{BatchBuilder, BatchHeader, EndTransaction};
 use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset, PartitionIndex, PartitionKey, TopicId};
+use parking_lot::Mutex;
 
 use crate::*;
 
@@ -53,6 +54,8 @@ pub struct Node {
     /// While set, short log tasks (snapshots and segment removals) do not run.
     pub hold_snapshots: bool,
     log_tasks: BTreeMap<LogTaskKind, LogTask>,
+    /// The leader changes that the host has reported, latest per partition.
+    leader_changes: BTreeMap<PartitionKey, LeaderChange>,
 }
 
 /// A message in transit, with its sender, recipient and partition.
@@ -100,6 +103,8 @@ pub struct World {
     /// Random drops are not recorded.
     pub journal: Option<Vec<(Delivery, Envelope)>>,
     random_state: u64,
+    /// The announced leaders. Announcements reach all nodes immediately, even across cut links.
+    announced: Arc<Mutex<BTreeMap<PartitionKey, LeaderChange>>>,
     /// The messages in transit.
     pub queue: VecDeque<Envelope>,
 }
@@ -131,6 +136,7 @@ impl World {
                     hold_compactions: false,
                     hold_snapshots: false,
                     log_tasks: BTreeMap::new(),
+                    leader_changes: BTreeMap::new(),
                 },
             );
         }
@@ -151,6 +157,7 @@ impl World {
             delivered: 0,
             journal: None,
             random_state: 0x1234_5678,
+            announced: Arc::default(),
             queue: VecDeque::new(),
         };
         for node in world.node_ids() {
@@ -210,7 +217,14 @@ impl World {
     }
 
     fn start_node(&mut self, id: NodeId) {
-        let peers = self.node_ids();
+        let lost = self
+            .announced
+            .lock()
+            .values()
+            .map(|known| LeaderChange { leader: None, ..known.clone() })
+            .collect();
+        self.announce(id, lost);
+        let (peers, announced) = (self.node_ids(), Arc::clone(&self.announced));
         let node = self.nodes.get_mut(&id).unwrap();
         node.config.incarnation = node.config.incarnation.wrapping_mul(31).wrapping_add(id.0 as u64 + 7);
         let mut host = Host::new(
@@ -222,6 +236,10 @@ impl World {
         for peer in peers {
             host.status_board().live_nodes().set(peer, true);
         }
+        host.set_announcements(Arc::new(move |key| {
+            let LeaderChange { leader, epoch, isr, .. } = announced.lock().get(&key)?.clone();
+            Some(AnnouncedLeader { leader: leader?, epoch, has_local_node_in_isr: isr.contains(&id) })
+        }));
         host.on_tick(self.now_ms);
         host.set_voter_status(node.voter_status);
         host.set_level(self.level);
@@ -349,6 +367,15 @@ impl World {
         }
     }
 
+    /// Isolates a node for longer than the node timeout, so that it and its peers consider each other down.
+    pub fn isolate_and_notify(&mut self, node: i32) {
+        self.isolate(node);
+        self.notify_peer_down(node, false);
+        for other in self.node_ids().into_iter().filter(|other| other.0 != node) {
+            mark_down(self.host(node), other.0, false);
+        }
+    }
+
     /// Restores all links that `cut_link_one_way` or `isolate` has cut.
     pub fn heal_network(&mut self) {
         self.cuts.clear();
@@ -419,13 +446,36 @@ impl World {
             read.run();
             host.on_cold_read_done(read.key());
         }
+        let changes = host.take_leader_changes();
+        node.leader_changes.extend(changes.iter().map(|change| (change.key, change.clone())));
         if let Some(job) = output.sync {
             node.sync_job = Some(job);
         }
+        self.announce(id, changes);
         for (to, key, message) in output.messages {
             self.enqueue(Envelope { from: id, to, key, message });
         }
         true
+    }
+
+    fn announce(&mut self, from: NodeId, changes: Vec<LeaderChange>) {
+        for mut change in changes {
+            change.leader.take_if(|leader| *leader != from);
+            let replaces = |known: &LeaderChange| {
+                known.leader == Some(from) || (change.leader.is_some() && change.epoch >= known.epoch)
+            };
+            let key = change.key;
+            if self.announced.lock().get(&key).is_none_or(replaces) {
+                self.announced.lock().insert(key, change);
+                let hosts = self.nodes.values_mut().filter_map(|node| node.host.as_mut());
+                hosts.for_each(|host| host.on_announcements_changed([key]));
+            }
+        }
+    }
+
+    /// Takes the leader changes that the turns of `node` have reported since the last call.
+    pub fn take_leader_changes(&mut self, node: i32) -> Vec<LeaderChange> {
+        std::mem::take(&mut self.node(node).leader_changes).into_values().collect()
     }
 
     fn enqueue(&mut self, envelope: Envelope) {
@@ -585,6 +635,16 @@ impl World {
     pub fn run_ticks(&mut self, count: usize) {
         for _ in 0..count {
             self.tick();
+        }
+    }
+
+    /// Runs the periodic release of cached entries twice, which frees all that are unused.
+    pub fn release_unused_tails(&mut self) {
+        for _ in 0..2 {
+            self.now_ms += limits::TAIL_RELEASE_INTERVAL_MS;
+            for host in self.nodes.values_mut().filter_map(|node| node.host.as_mut()) {
+                host.release_unused_tails(self.now_ms);
+            }
         }
     }
 

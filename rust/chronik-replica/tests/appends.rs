@@ -88,8 +88,8 @@ fn not_enough_replicas_after_append_is_reported_at_the_deadline() {
 #[test]
 fn isr_below_min_insync_rejects_the_batch_before_appending() {
     let mut world = world_with_settings(with_min_isr(2));
-    world.produce(1, batch(&["a"])).unwrap();
     world.isolate(3);
+    world.produce(1, batch(&["a"])).unwrap();
     world.run_ticks(60);
     assert_eq!(world.view(1).in_sync, [NodeId(1), NodeId(2)]);
     assert_eq!(world.produce(1, batch(&["b"])), appended_at(1), "two are enough");
@@ -102,13 +102,13 @@ fn isr_below_min_insync_rejects_the_batch_before_appending() {
         appended_at(2),
         "nothing was appended in between, and acks=1 ignores min.insync.replicas"
     );
-    let change = world.host(1).take_leader_changes().pop().unwrap();
+    let change = world.take_leader_changes(1).pop().unwrap();
     assert_eq!(change.isr, [NodeId(1), NodeId(2)], "the smaller ISR was announced");
     world.heal_network();
     world.tick_until("node 3 is back in sync", |world| world.view(1).in_sync.len() == 3);
     assert_eq!(world.produce(1, batch(&["d"])), appended_at(3));
     world.tick();
-    assert_eq!(world.host(1).take_leader_changes().pop().unwrap().isr.len(), 3);
+    assert_eq!(world.take_leader_changes(1).pop().unwrap().isr.len(), 3);
 }
 
 #[test]
@@ -354,7 +354,7 @@ fn an_unknown_producer_may_start_at_any_sequence_but_not_skip_a_rejected_batch()
     let mut world = world_with_settings(with_min_isr(1));
     assert_eq!(world.produce(1, idempotent_batch(8, 0, 7, "of an older topic")), appended_at(0));
     world.host(1).set_topic_settings(KEY, with_min_isr(3));
-    world.isolate(3);
+    world.isolate_and_notify(3);
     world.tick_until("too few in sync", |world| world.view(1).in_sync.len() == 2);
     let rejected = world.produce(1, idempotent_batch(9, 0, 5, "5"));
     assert_eq!(rejected, Err(AppendError::NotEnoughReplicas { in_sync: 2, required: 3 }));

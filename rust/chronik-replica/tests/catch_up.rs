@@ -35,6 +35,7 @@ fn hibernating_world() -> World {
     world.tick_until("all groups hibernate", |world| {
         world.nodes.values().all(|node| !node.host.as_ref().unwrap().needs_ticks())
     });
+    world.release_unused_tails();
     world
 }
 
@@ -61,20 +62,9 @@ fn wiped_followers_catch_up_a_few_at_a_time() {
         let catching_up: BTreeSet<PartitionKey> = from_leader.map(|envelope| envelope.key).collect();
         assert!((1..=limits::CATCH_UP_FOLLOWERS_MAX).contains(&catching_up.len()), "{catching_up:?}");
     }
-    let hibernating_count = |world: &World, node| {
-        let host = world.nodes[&NodeId(node)].host.as_ref().unwrap();
-        host.partition_keys().filter(|key| host.replica(*key).unwrap().is_hibernating()).count()
-    };
-    world.tick_until("the waiting followers hibernate", |world| {
-        hibernating_count(world, 3) > PARTITIONS as usize / 2
-    });
-    assert!(hibernating_count(&world, 1) + hibernating_count(&world, 2) >= PARTITIONS as usize);
     // A read at a waiting follower gives that follower the next free catch-up slot.
-    let last = (0..PARTITIONS)
-        .map(key)
-        .filter(|key| world.host(3).replica(*key).unwrap().is_hibernating())
-        .last()
-        .unwrap();
+    let is_waiting = |key: &PartitionKey| world.held.iter().all(|envelope| envelope.key != *key);
+    let last = (0..PARTITIONS).map(key).rfind(is_waiting).unwrap();
     let mut gate = world.host(3).enter_gate(last, NO_DEADLINE);
     let since_ms = world.now_ms;
     world.release_held_messages();

@@ -6,7 +6,7 @@ use chronik_replica::*;
 use chronik_wire::types::NodeId;
 
 fn world_without_hibernation(settings: TopicSettings) -> World {
-    let mut world = World::with_config(3, |config| HostConfig { hibernate_after_ticks: 0, ..config });
+    let mut world = World::with_config(3, |config| HostConfig { hibernates: false, ..config });
     world.create_on_all_nodes(KEY, settings);
     world.tick_until("node 1 leads", |world| world.established_leader(KEY) == Some(NodeId(1)));
     world

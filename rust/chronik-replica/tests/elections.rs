@@ -23,7 +23,7 @@ fn leader_after_crossing_pre_votes(world: &mut World, key: PartitionKey) -> Opti
 }
 
 fn world_of_five(key: PartitionKey) -> World {
-    let mut world = World::with_config(5, |config| HostConfig { hibernate_after_ticks: 0, ..config });
+    let mut world = World::with_config(5, |config| HostConfig { hibernates: false, ..config });
     world.create_on_all_nodes(key, TopicSettings::default());
     world
 }

@@ -29,7 +29,8 @@ fn set_free_disk_bytes(world: &mut World, node: i32, free_bytes: Option<u64>) {
     world.now_ms += limits::FREE_SPACE_CACHE_MS;
     let now_ms = world.now_ms;
     world.host(node).check_disk(now_ms);
-    world.settle();
+    // A hibernating follower reports the change after its first tick.
+    if world.established_leader(KEY) == Some(NodeId(node)) { world.settle() } else { world.tick() }
 }
 
 /// Fills the node's disk until slightly less than the disk reserve is free, so that it rejects produce

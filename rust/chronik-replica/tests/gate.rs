@@ -175,7 +175,7 @@ fn readers_of_all_nodes_in_one_turn_share_one_context_at_the_leader() {
 fn without_a_leader_a_read_is_rejected_at_its_deadline() {
     let mut world = world_with_rounds();
     for node in 1..=3 {
-        world.isolate(node);
+        world.isolate_and_notify(node);
     }
     world.tick_until("no node knows a leader", |world| (1..=3).all(|node| world.view(node).leader.is_none()));
     let deadline_ms = world.now_ms + 300;

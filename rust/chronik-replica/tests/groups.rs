@@ -16,7 +16,7 @@ fn the_designated_voter_leads_without_waiting() {
         assert_eq!(view.leader_epoch, LeaderEpoch(1));
         assert_eq!((view.high_watermark, view.applied), (Offset(0), Index(1)));
     }
-    let changes = world.host(1).take_leader_changes();
+    let changes = world.take_leader_changes(1);
     let isr = vec![NodeId(1), NodeId(2), NodeId(3)];
     let expected = LeaderChange { key: KEY, leader: Some(NodeId(1)), epoch: LeaderEpoch(1), isr };
     assert_eq!(changes, vec![expected]);
@@ -131,7 +131,7 @@ fn leadership_moves_when_the_leader_is_isolated_and_on_request() {
     world.settle();
     assert_eq!(world.established_leader(KEY), Some(target), "a transfer takes no tick");
     assert_eq!(world.produce(target.0, batch(&["c"])), appended_at(2));
-    let lost = world.host(leader.0).take_leader_changes().pop().unwrap();
+    let lost = world.take_leader_changes(leader.0).pop().unwrap();
     assert_eq!((lost.leader.is_some_and(|node| node == leader), lost.isr), (false, vec![]));
     world.host(target.0).step_down(KEY).unwrap();
     world.settle();
@@ -292,8 +292,7 @@ fn a_watch_reports_every_advance_of_the_high_watermark() {
 fn elections_are_deterministic_and_split_votes_resolve() {
     let run = |seed: u64| {
         // Hibernation is disabled, because this test does not notify the followers that their leader is down.
-        let mut world =
-            World::with_config(5, |config| HostConfig { seed, hibernate_after_ticks: 0, ..config });
+        let mut world = World::with_config(5, |config| HostConfig { seed, hibernates: false, ..config });
         world.create_on_all_nodes(KEY, TopicSettings::default());
         let mut trace = Vec::new();
         for _ in 0..6 {

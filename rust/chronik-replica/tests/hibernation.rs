@@ -43,21 +43,59 @@ fn an_idle_group_hibernates_and_sends_no_messages() {
 }
 
 #[test]
-fn a_group_that_no_client_has_used_hibernates_after_a_heartbeat() {
-    let mut world = World::with_leader();
-    let unused = world.tick_until("the new group hibernates", are_all_hibernating);
-    world.produce(1, batch(&["a"])).unwrap();
-    let used = world.tick_until("the used group hibernates", are_all_hibernating);
-    let config = world.host(1).config().clone();
-    assert!(unused <= 3 * config.heartbeat_ticks, "{unused} ticks");
-    assert!(used >= config.hibernate_after_ticks, "{used} ticks");
+fn an_occasional_record_costs_no_heartbeats() {
+    let mut world = hibernating_world();
+    world.delivered = 0;
+    for _ in 0..20 {
+        world.produce(1, batch(&["b"])).unwrap();
+        world.run_ticks(20);
+    }
+    assert_eq!(
+        world.delivered,
+        20 * 8,
+        "per follower: append, acknowledgement, commit update and `Hibernate`"
+    );
+}
+
+#[test]
+fn a_member_without_a_vote_finds_its_hibernating_leader() {
+    for level in [Level::V1, Level::LATEST] {
+        let mut world = hibernating_world().at_level(level);
+        // The leader is not notified, and the first requests are lost.
+        world.isolate(3);
+        world.restart_wiped(3, VoterStatus::Learner);
+        world.run_ticks(100);
+        world.heal_network();
+        world.tick_until("the group hibernates", are_all_hibernating);
+        assert_eq!(world.record_values(3), ["a"]);
+        assert_eq!(world.view(1).in_sync, [NodeId(1), NodeId(2)]);
+    }
+}
+
+#[test]
+fn the_group_converges_whichever_messages_are_lost() {
+    for seed in 0..50 {
+        let mut world = hibernating_world();
+        world.seed(seed);
+        world.drop_percent = 40;
+        world.host(3).suspend_votes();
+        let _response = world.append(1, batch(&["b"]));
+        world.run_ticks(seed as usize);
+        world.host(3).end_suspension(KEY);
+        world.run_ticks(10);
+        world.drop_percent = 0;
+        world.tick_until("the group hibernates", are_all_hibernating);
+        let leader = world.view(world.established_leader(KEY).unwrap().0);
+        assert_eq!(leader.in_sync.len(), 3, "seed {seed}");
+        assert!((1..=3).all(|node| world.view(node).applied == leader.applied), "seed {seed}");
+    }
 }
 
 #[test]
 fn an_isolated_new_leader_does_not_hibernate() {
     let mut world = World::with_leader();
     for node in 1..=3 {
-        world.isolate(node);
+        world.isolate_and_notify(node);
     }
     world.tick_until("no node knows a leader", |world| (1..=3).all(|node| world.view(node).leader.is_none()));
     assert_eq!(world.sum_counter(|counters| &counters.group_sleeps), 0);
@@ -70,7 +108,7 @@ fn a_group_hibernates_on_a_host_whose_ticks_are_late() {
     let config = world.host(1).config().clone();
     // Each tick arrives a whole election timeout late, so heartbeats are farther apart than the nominal
     // timeout.
-    for _ in 0..2 * config.hibernate_after_ticks {
+    for _ in 0..2 * config.heartbeat_ticks {
         world.now_ms += config.tick_ms * config.election_ticks as u64;
         world.tick();
     }
@@ -224,8 +262,9 @@ fn followers_stay_awake_while_their_leader_counts_as_down() {
 #[test]
 fn a_hibernating_leader_that_loses_its_majority_steps_down() {
     let mut world = hibernating_world();
-    // Node 3 is not reported as down, but its replica no longer responds.
-    world.isolate(3);
+    // Node 3 is not reported as down, but has restarted without its replica.
+    world.drop_replica(3);
+    world.notify_peer_up(3);
     world.crash(2, UnsyncedPolicy::Keep);
     world.notify_peer_down(2, false);
     world.tick_until("the leader stepped down", |world| world.established_leader(KEY).is_none());
@@ -287,7 +326,7 @@ fn a_hibernating_group_replaces_a_leader_that_returns_with_a_wiped_disk() {
 /// wait for them.
 #[test]
 fn an_active_group_fails_over_before_the_hibernating_groups() {
-    let groups = 3 * (2 * limits::PEER_EVENTS_PER_TICK_MAX as i32);
+    let groups = 3 * (2 * limits::IDLE_WAKES_PER_TICK_MAX as i32);
     let mut world = World::new(3);
     for partition in 1..=groups {
         world.create_on_all_nodes(key(partition), TopicSettings::default());
@@ -302,7 +341,7 @@ fn an_active_group_fails_over_before_the_hibernating_groups() {
     };
     world.crash(1, UnsyncedPolicy::Keep);
     world.notify_peer_down(1, true);
-    assert_eq!(awake(&world), 1 + limits::PEER_EVENTS_PER_TICK_MAX);
+    assert_eq!(awake(&world), 1 + limits::IDLE_WAKES_PER_TICK_MAX);
     world.tick_until("the group in use has a leader", |world| world.established_leader(KEY).is_some());
     let leaderless =
         |world: &World| (1..=groups).any(|partition| world.established_leader(key(partition)).is_none());
@@ -364,7 +403,7 @@ fn a_lost_hibernate_message_or_a_follower_restart_keeps_the_leader() {
 
 #[test]
 fn hibernation_can_be_switched_off() {
-    let mut world = World::with_config(3, |config| HostConfig { hibernate_after_ticks: 0, ..config });
+    let mut world = World::with_config(3, |config| HostConfig { hibernates: false, ..config });
     world.create_on_all_nodes(KEY, TopicSettings::default());
     world.run_ticks(500);
     assert!(!are_all_hibernating(&world));

@@ -12,7 +12,7 @@ const ELECTION_TICKS: usize = 15;
 
 /// Returns a cluster of three nodes with `groups` groups that never hibernate.
 fn world_without_hibernation(groups: i32) -> World {
-    let mut world = World::with_config(3, |config| HostConfig { hibernate_after_ticks: 0, ..config });
+    let mut world = World::with_config(3, |config| HostConfig { hibernates: false, ..config });
     (0..groups).for_each(|partition| world.create_on_all_nodes(key(partition), TopicSettings::default()));
     world
 }
@@ -32,7 +32,7 @@ fn many_idle_groups_send_a_quarter_of_the_heartbeats() {
 
 #[test]
 fn followers_at_the_full_tick_rate_do_not_depose_a_leader_at_a_reduced_rate() {
-    let mut world = World::with_config(3, |config| HostConfig { hibernate_after_ticks: 0, ..config });
+    let mut world = World::with_config(3, |config| HostConfig { hibernates: false, ..config });
     world.create_on_all_nodes(KEY, TopicSettings::default());
     (1..GROUPS).for_each(|partition| world.open_replica(NodeId(1), key(partition), TopicSettings::default()));
     world.run_ticks(10 * ELECTION_TICKS);

@@ -19,11 +19,10 @@ fn wait_for_hibernation(world: &mut World) {
 
 /// Returns the size of the ISR that node 1 announced last, if it has announced one since the previous call.
 fn take_announced_isr_size(world: &mut World) -> Option<usize> {
-    world.host(1).take_leader_changes().pop().map(|change| change.isr.len())
+    world.take_leader_changes(1).pop().map(|change| change.isr.len())
 }
 
-/// Returns a cluster in which node 3 has restarted and all its responses are held. The leader has gone back
-/// to hibernation.
+/// Returns a cluster in which node 3 has restarted and all its responses are held.
 fn world_with_a_slow_restarted_follower() -> World {
     let mut world = World::with_leader();
     world.produce(1, batch(&["a"])).unwrap();
@@ -35,7 +34,8 @@ fn world_with_a_slow_restarted_follower() -> World {
     world.hold = Some(Box::new(|envelope| envelope.from == NodeId(3)));
     world.restart(3);
     world.notify_peer_up(3);
-    world.tick_until("the leader hibernates again", |world| is_hibernating(world, 1));
+    world.run_ticks(100);
+    assert!(!is_hibernating(&world, 1), "a member on a live node has not confirmed the log");
     assert!(!world.held.is_empty());
     world
 }
@@ -60,6 +60,19 @@ fn a_voter_whose_responses_are_lost_is_announced_as_in_sync() {
 }
 
 #[test]
+fn a_late_response_from_a_suspension_does_not_leave_a_voter_out_of_the_isr() {
+    let mut world = World::with_leader();
+    world.host(3).suspend_votes();
+    world.hold = Some(Box::new(|envelope| matches!(envelope.message, ReplicaMessage::LearnerResponse(_))));
+    world.tick_until("a learner's response", |world| !world.held.is_empty());
+    world.host(3).end_suspension(KEY);
+    wait_for_hibernation(&mut world);
+    world.release_held_messages();
+    wait_for_hibernation(&mut world);
+    assert_eq!(world.view(1).in_sync.len(), 3);
+}
+
+#[test]
 fn an_isr_that_changes_between_turns_requests_a_turn() {
     let mut world = World::with_leader();
     world.isolate(3);
@@ -70,6 +83,7 @@ fn an_isr_that_changes_between_turns_requests_a_turn() {
         .host(1)
         .set_topic_settings(KEY, TopicSettings { replica_lag_max_ms: 50, ..TopicSettings::default() });
     assert!(world.host(1).needs_turn(), "the I/O layer collects changes only after a turn");
+    world.turn(NodeId(1));
     assert_eq!(take_announced_isr_size(&mut world), Some(2));
 }
 
@@ -148,7 +162,7 @@ fn a_follower_that_stops_in_hibernation_leaves_the_isr() {
     for is_notice_lost in [false, true] {
         let mut world = world_with_a_stop_in_hibernation(3, is_notice_lost);
         world.settle();
-        world.tick_until("the leader hibernates again", |world| is_hibernating(world, 1));
+        world.tick_until("the ISR shrinks", |world| world.view(1).in_sync.len() == 2);
         assert_eq!(take_announced_isr_size(&mut world), Some(2));
     }
 }

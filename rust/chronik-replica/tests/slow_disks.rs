@@ -117,7 +117,7 @@ fn hibernating_followers_replace_a_blocked_leader_whose_node_reports_a_stall() {
 fn a_leader_sends_few_appends_at_a_time_over_a_congested_link() {
     let (mut world, _) = world_with_deferred_syncs();
     world.host(1).set_congested_peers(vec![NodeId(3)]);
-    world.run_ticks(3);
+    world.produce(1, batch(&["a"])).unwrap();
     world.hold = Some(Box::new(|envelope| {
         envelope.to == NodeId(3) && envelope.message.is_append() && !envelope.message.is_empty_append()
     }));

@@ -935,6 +935,7 @@ fn the_logs_of_a_host_share_one_budget_for_recent_entries() {
     world.tick_until("all groups hibernate", |world| {
         world.nodes.values().all(|node| !node.host.as_ref().unwrap().needs_ticks())
     });
+    world.release_unused_tails();
     assert_eq!(cached_bytes(&mut world), 0, "hibernating partitions release their cached entries");
 }
 

@@ -339,8 +339,7 @@ impl Readers {
 }
 
 fn run(seed: u64, sync: SyncMode) -> (u64, u64) {
-    let mut world =
-        World::with_config(3, |config| HostConfig { sync, seed, hibernate_after_ticks: 12, ..config });
+    let mut world = World::with_config(3, |config| HostConfig { sync, seed, ..config });
     world.log_config = Arc::new(LogConfig { segment_bytes: 2 * 1024, ..LogConfig::default() });
     world.create_on_all_nodes(KEY, TopicSettings { replica_lag_max_ms: 200, ..TopicSettings::default() });
     world.seed(seed);

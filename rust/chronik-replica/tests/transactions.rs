@@ -369,7 +369,7 @@ fn a_batch_rejected_twice_must_still_be_retried_before_later_batches() {
         KEY,
         TopicSettings { min_insync_replicas: 3, replica_lag_max_ms: 500, ..Default::default() },
     );
-    world.isolate(3);
+    world.isolate_and_notify(3);
     world.tick_until("too few in sync", |world| world.view(1).in_sync.len() == 2);
     let append = |world: &mut World, sequence, guard| {
         let record = transactional_batch(7, 0, sequence, "a");

@@ -621,8 +621,7 @@ fn try_start_node(
         host_config.faults.gate = GateMode::Off;
     }
     if options.server_timeouts {
-        (host_config.election_ticks, host_config.heartbeat_ticks, host_config.hibernate_after_ticks) =
-            (50, 10, 150);
+        (host_config.election_ticks, host_config.heartbeat_ticks) = (50, 10);
         host_config.peer_timeout_ms = 600;
     }
     if options.never_syncs {

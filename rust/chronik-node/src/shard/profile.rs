@@ -21,8 +21,8 @@ pub struct Profile {
     pub election_ticks: usize,
     /// The number of ticks between the Raft heartbeats of a group that is not hibernating.
     pub heartbeat_ticks: usize,
-    /// The number of idle ticks after which a group hibernates.
-    pub hibernate_after_ticks: usize,
+    /// Whether quiet groups hibernate. Only tests turn this off.
+    pub hibernates: bool,
     /// The interval between the node-level heartbeats sent to each peer.
     pub peer_heartbeat_ms: u64,
     /// The time without contact after which a peer is considered dead.
@@ -39,7 +39,7 @@ impl Profile {
         tick_ms: 10,
         election_ticks: 15,
         heartbeat_ticks: 3,
-        hibernate_after_ticks: 45,
+        hibernates: true,
         peer_heartbeat_ms: 40,
         peer_timeout_ms: 160,
         disk_stall_timeout_ms: DISK_STALL_TIMEOUT_MS,
@@ -51,7 +51,7 @@ impl Profile {
         tick_ms: 50,
         election_ticks: 10,
         heartbeat_ticks: 2,
-        hibernate_after_ticks: 30,
+        hibernates: true,
         peer_heartbeat_ms: 150,
         peer_timeout_ms: 600,
         disk_stall_timeout_ms: DISK_STALL_TIMEOUT_MS,
@@ -76,7 +76,7 @@ impl Profile {
             tick_ms,
             election_ticks,
             heartbeat_ticks: (heartbeat_ms / tick_ms) as usize,
-            hibernate_after_ticks: self.hibernate_after_ticks * election_ticks / self.election_ticks,
+            hibernates: self.hibernates,
             peer_heartbeat_ms: setting("chronik.node.heartbeat.interval.ms", self.peer_heartbeat_ms),
             peer_timeout_ms: setting("chronik.node.timeout.ms", self.peer_timeout_ms),
             disk_stall_timeout_ms: setting("chronik.disk.stall.timeout.ms", self.disk_stall_timeout_ms),
@@ -179,10 +179,7 @@ mod tests {
         assert_eq!(server_with(&[]), Ok(Profile::SERVER));
         assert_eq!(Profile::TEST.with_config(&BTreeMap::new()), Ok(Profile::TEST));
         let distant = server_with(&[("raft.election.timeout", 2_000), ("node.timeout", 3_000)]).unwrap();
-        assert_eq!(
-            (distant.election_ticks, distant.hibernate_after_ticks, distant.peer_timeout_ms),
-            (40, 120, 3_000)
-        );
+        assert_eq!((distant.election_ticks, distant.peer_timeout_ms), (40, 3_000));
         let fast = server_with(&[("raft.election.timeout", 100), ("raft.heartbeat.interval", 20)]).unwrap();
         assert_eq!((fast.tick_ms, fast.election_ticks, fast.heartbeat_ticks), (10, 10, 2));
         let too_short = server_with(&[("raft.election.timeout", 299)]);

@@ -5,7 +5,6 @@ use chronik_wire::types::{NodeId, PartitionKey};
 
 use super::Host;
 use super::log_tasks::{LogTask, LogTaskKind, LogTaskReport};
-use super::peer_events::PeerEvent;
 use super::sync::SyncReport;
 use crate::config::VoterStatus;
 use crate::disk_space::DiskSpace;
@@ -32,7 +31,7 @@ impl Host {
             return;
         }
         shared.queues.record_tick(&shared.env);
-        self.pending_peer_events.deliver_next_batch(&mut self.replicas);
+        self.review_next_batch();
         self.grant_catch_up_slots();
         for key in self.replicas.shared.queues.awake.advance_tick() {
             self.replicas.with_replica(key, |replica, shared| replica.tick(shared));
@@ -48,17 +47,13 @@ impl Host {
         env.advance_clock(now_ms);
         env.disk_space.measure_if_due(&*env.disk, env.config.disk_reserve_bytes, env.now_ms);
         env.disk_monitor.sample(env.now_ms);
-        let (node, space) = (env.config.node, env.disk_space.space());
+        let space = env.disk_space.space();
         let before = std::mem::replace(&mut env.disk_stalls, env.disk_monitor.stalls());
         let stalls = &env.disk_stalls;
-        let has_stall_changed = *stalls != before && (stalls.is_stalled || before.is_stalled);
-        let newly_stalled: Vec<NodeId> =
-            stalls.stalled_peers.difference(&before.stalled_peers).copied().collect();
+        let has_stall_changed = *stalls != before
+            && (stalls.is_stalled || before.is_stalled || stalls.stalled_peers != before.stalled_peers);
         if std::mem::replace(&mut self.published_space, space) != space || has_stall_changed {
-            self.pending_peer_events.deliver_or_queue(node, PeerEvent::DiskChanged, &mut self.replicas);
-        }
-        for peer in newly_stalled {
-            self.pending_peer_events.deliver_or_queue(peer, PeerEvent::Stalled, &mut self.replicas);
+            self.review(self.partition_keys().collect::<Vec<_>>());
         }
     }
 
@@ -104,7 +99,10 @@ impl Host {
         if !self.replicas.contains(key) {
             return self.early.push(key, from, message, &self.replicas.shared.env.counters);
         }
-        self.replicas.with_replica(key, |replica, shared| replica.on_message(from, message, shared));
+        self.replicas.with_replica(key, |replica, shared| {
+            replica.on_message(from, message, shared);
+            replica.review_hibernation(&shared.env, &mut shared.queues);
+        });
     }
 
     /// Sets whether the votes and acknowledgements of this node count. The default is `Voter`, so a node that
@@ -127,12 +125,12 @@ impl Host {
         shared.env.board.on_peer_down(node);
         shared.env.disk_monitor.on_peer_down(node);
         shared.queues.catch_up.forget_node(node);
-        self.pending_peer_events.deliver_or_queue(node, PeerEvent::Down { certain }, &mut self.replicas);
+        self.review_dependents(node, |replica| replica.on_peer_down(node, certain));
     }
 
     /// Notifies the replicas that a node has entered the [`LiveNodes`](crate::LiveNodes) or has restarted.
     pub fn on_peer_up(&mut self, node: NodeId) {
-        self.pending_peer_events.deliver_or_queue(node, PeerEvent::Up, &mut self.replicas);
+        self.review_dependents(node, |replica| replica.on_peer_up(node));
     }
 
     /// Delivers the result of a sync job. The report is ignored unless that job is in flight.

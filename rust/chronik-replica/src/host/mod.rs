@@ -11,10 +11,10 @@ mod early_messages;
 mod held_messages;
 mod inputs;
 mod log_tasks;
-mod peer_events;
 mod recovery;
 mod replicas;
 mod requests;
+mod reviews;
 mod rollback;
 mod scrub;
 mod statuses;
@@ -32,6 +32,7 @@ use chronik_log::{Disk, DiskError, LogConfig};
 use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, PartitionKey};
 
+use crate::cluster::Announcements;
 use crate::config::{HostConfig, ReplicaSpec};
 use crate::counters::ReplicaCounters;
 use crate::disk_space::DiskSpace;
@@ -74,7 +75,8 @@ pub struct Host {
     sync: sync::SyncState,
     log_tasks: log_tasks::LogTaskScheduler,
     tails: tails::TailBudget,
-    pending_peer_events: peer_events::PendingPeerEvents,
+    /// The hibernating replicas that have yet to check whether they are still quiet (see `reviews`).
+    pending_reviews: BTreeSet<PartitionKey>,
     /// The status requests that the next turn responds to.
     status_requests: BTreeMap<NodeId, StatusRequest>,
     /// The disk space state that the replicas were last notified of.
@@ -99,7 +101,7 @@ impl Host {
             sync: sync::SyncState::default(),
             log_tasks: log_tasks::LogTaskScheduler::default(),
             tails: tails::TailBudget::default(),
-            pending_peer_events: peer_events::PendingPeerEvents::default(),
+            pending_reviews: BTreeSet::new(),
             status_requests: BTreeMap::new(),
             published_space: DiskSpace::default(),
             is_stopping: false,
@@ -195,6 +197,11 @@ impl Host {
         self.replicas.shared.env.throttle = throttle;
     }
 
+    /// Sets the source of the announced leaders. Without one, no replica hibernates.
+    pub fn set_announcements(&mut self, announcements: Arc<dyn Announcements>) {
+        self.replicas.shared.env.announcements = announcements;
+    }
+
     /// Sets the disk monitor, which all hosts of a node share.
     pub fn set_disk_monitor(&mut self, monitor: Arc<DiskMonitor>) {
         self.replicas.shared.env.disk_monitor = monitor;
@@ -260,7 +267,7 @@ impl Host {
         !self.replicas.shared.queues.awake.is_empty()
             || !self.replicas.shared.queues.reading.is_empty()
             || !self.early.is_empty()
-            || !self.pending_peer_events.is_empty()
+            || !self.pending_reviews.is_empty()
             || self.replicas.shared.queues.catch_up.has_waiting_followers()
     }
 

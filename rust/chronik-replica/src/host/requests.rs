@@ -399,18 +399,16 @@ impl Host {
     /// Sets the target membership of a group; unknown partitions are ignored. The leader moves the group
     /// there one change at a time, and [`Replica::has_reached_target`] reports when it is done.
     pub fn set_target_members(&mut self, key: PartitionKey, target: Vec<TargetMember>) {
-        self.replicas.with_replica(key, |replica, shared| {
-            replica.set_target_members(target, &shared.env, &mut shared.queues)
-        });
+        self.replicas
+            .with_replica(key, |replica, shared| replica.set_target_members(target, &mut shared.queues));
     }
 
     /// Makes the leader report again through [`Host::take_completed_reassignments`] once its group has
     /// reached its target membership. Setting an unchanged target triggers no report, and a new reassignment
     /// looks unchanged if this node never saw the target in between.
     pub fn request_completion_report(&mut self, key: PartitionKey) {
-        self.replicas.with_replica(key, |replica, shared| {
-            replica.request_completion_report(&shared.env, &mut shared.queues)
-        });
+        self.replicas
+            .with_replica(key, |replica, shared| replica.request_completion_report(&mut shared.queues));
     }
 
     /// Replaces the topic settings of a replica; unknown partitions are ignored.

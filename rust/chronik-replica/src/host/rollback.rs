@@ -54,13 +54,6 @@ impl Host {
         });
     }
 
-    /// Wakes the leader of a partition, so that it contacts the replica on this host.
-    pub fn wake_leader(&mut self, key: PartitionKey, leader: NodeId) {
-        self.replicas.with_replica(key, |replica, shared| {
-            replica.wake_leader(Some(leader), &shared.env, &mut shared.outbox)
-        });
-    }
-
     /// Stops suspending newly opened replicas (see [`Host::suspend_votes`]), unless a replica is still
     /// suspended. Returns true if none is.
     pub fn try_finish_rollback_recovery(&mut self) -> bool {

@@ -14,7 +14,6 @@ use super::replicas::{Replicas, panic_text};
 use crate::config::SyncMode;
 use crate::disk_stalls::{DiskWait, DiskWork};
 use crate::limits;
-use crate::replica::Replica;
 use crate::shared::WorkQueues;
 
 /// Identifies one sync job of a host.
@@ -202,7 +201,10 @@ impl SyncState {
 fn take_unsynced(replicas: &mut Replicas) -> BTreeSet<PartitionKey> {
     let mut keys = std::mem::take(&mut replicas.shared.queues.unsynced);
     if keys.len() > limits::IDLE_LOGS_PER_SYNC_MAX {
-        let idle = keys.iter().copied().filter(|key| !replicas.get(*key).is_some_and(Replica::is_in_use));
+        let idle = keys
+            .iter()
+            .copied()
+            .filter(|key| !replicas.get(*key).is_some_and(|replica| replica.is_in_use(&replicas.shared.env)));
         let postponed: BTreeSet<PartitionKey> = idle.skip(limits::IDLE_LOGS_PER_SYNC_MAX).collect();
         keys.retain(|key| !postponed.contains(key));
         replicas.shared.queues.unsynced = postponed;

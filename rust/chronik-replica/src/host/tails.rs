@@ -31,8 +31,7 @@ impl TailBudget {
         self.bytes
     }
 
-    /// Releases the unused entries of all tails, once per `TAIL_RELEASE_INTERVAL_MS`. Hibernation empties a tail too,
-    /// but a group with a polling consumer or an occasional write never hibernates.
+    /// Releases the unused entries of all tails, once per `TAIL_RELEASE_INTERVAL_MS`.
     pub(super) fn release_unused_if_due(&mut self, replicas: &mut Replicas) {
         let now_ms = replicas.shared.env.now_ms;
         if now_ms < self.next_release_ms {

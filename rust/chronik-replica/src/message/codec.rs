@@ -40,6 +40,7 @@ coded_enum!(ReplicaMessage, "replica message" {
     15 => StatusRequest(request),
     16 => StatusResponse(response),
     17 => ReadsFailed,
+    18 => HeartbeatRequest,
 });
 
 coded_enum!(ReadIndexOutcome, "ReadIndex outcome" {

@@ -5,7 +5,17 @@ use chronik_wire::level::Level;
 
 use super::{ReadIndexOutcome, ReplicaMessage};
 
+/// The equivalent of `HeartbeatRequest` below level 7. It wakes a replica of any release, and no round has its id.
+const WAKING_REQUEST: ReplicaMessage = ReplicaMessage::ReadIndexRequest { request_id: 0, wait_ms: 0 };
+
 impl ReplicaMessage {
+    /// Restores the message that a sender at a lower level has replaced.
+    pub(crate) fn upgrade(&mut self) {
+        if *self == WAKING_REQUEST {
+            *self = ReplicaMessage::HeartbeatRequest;
+        }
+    }
+
     /// Replaces the message with its equivalent at `level`, if it has one.
     pub(crate) fn downgrade(&mut self, level: Level) {
         match self {
@@ -13,6 +23,7 @@ impl ReplicaMessage {
             ReplicaMessage::ReadIndexResponse {
                 outcome: ReadIndexOutcome::Ok { checkpoint, .. }, ..
             } if level < Level::V2 => *checkpoint = None,
+            ReplicaMessage::HeartbeatRequest if level < Level::V7 => *self = WAKING_REQUEST,
             _ => {}
         }
     }
@@ -32,6 +43,7 @@ impl ReplicaMessage {
             {
                 Level::V7
             }
+            ReplicaMessage::HeartbeatRequest => Level::V7,
             ReplicaMessage::Checksum { .. }
             | ReplicaMessage::ChecksumReply { .. }
             | ReplicaMessage::Diverged { .. }

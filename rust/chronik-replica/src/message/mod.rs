@@ -141,8 +141,10 @@ pub enum ReplicaMessage {
         /// The Raft id of the diverged member.
         member: u64,
     },
-    /// The leader's notice that the group is idle. A follower that has applied `index` stops ticking until it
-    /// is woken.
+    /// Reports that the sender does not agree with the leader's state, and receives no heartbeats (see
+    /// `replica/hibernation`).
+    HeartbeatRequest,
+    /// The state of a quiet leader. A follower gets no ticks while it agrees with it.
     Hibernate {
         /// The leader's term.
         term: Term,
@@ -207,6 +209,7 @@ impl ReplicaMessage {
             | ReplicaMessage::StatusRequest(_)
             | ReplicaMessage::StatusResponse(_)
             | ReplicaMessage::ReadsFailed
+            | ReplicaMessage::HeartbeatRequest
             | ReplicaMessage::ReadIndexResponse { .. } => true,
             ReplicaMessage::PrefixRequest { .. }
             | ReplicaMessage::SnapshotOffer { .. }

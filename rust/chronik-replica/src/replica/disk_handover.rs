@@ -11,7 +11,7 @@ use chronik_wire::types::NodeId;
 
 use super::Replica;
 use crate::disk_space::DiskSpace;
-use crate::shared::{Environment, Shared, WorkQueues};
+use crate::shared::{Environment, WorkQueues};
 
 impl Replica {
     /// Returns the voter that should replace this leader because it has a better disk.
@@ -53,26 +53,5 @@ impl Replica {
         }
         let is_target = |node| self.reassignment.is_target_voter(member.raft_id_of(node));
         self.choose_successor(|node| has_better_disk(node) && is_target(node), env, queues)
-    }
-
-    /// Wakes a hibernating leader that should transfer leadership because of its disk.
-    pub(super) fn wake_for_disk_transfer(&mut self, env: &Environment, queues: &mut WorkQueues) {
-        if self.is_hibernating() && self.successor_with_better_disk(env, queues).is_some() {
-            self.member.wake_up(env, queues);
-        }
-    }
-
-    /// Handles this node's disk becoming full or stalled, or recovering. Only hibernating groups need this call; the
-    /// others notice the change on their next tick or response.
-    pub(crate) fn on_disk_changed(&mut self, shared: &mut Shared) {
-        self.wake_for_disk_transfer(&shared.env, &mut shared.queues);
-        self.member.report_changed_space(&shared.env, &mut shared.outbox);
-    }
-
-    /// Wakes a follower whose leader's disk has stalled, so that it notices if the leader sends no heartbeats.
-    pub(crate) fn on_peer_stalled(&mut self, node: NodeId, env: &Environment, queues: &mut WorkQueues) {
-        if self.member.remote_leader() == Some(node) {
-            self.member.wake_up(env, queues);
-        }
     }
 }

@@ -78,6 +78,11 @@ impl Divergence {
         (self.tally, self.ticks_until_check) = (ChecksumTally::default(), 0);
     }
 
+    /// Restarts the interval of a leader's checkpoints, because another message has carried one.
+    pub(super) fn postpone_periodic_check(&mut self, env: &Environment) {
+        self.ticks_until_check = env.config.election_ticks;
+    }
+
     /// Whether this replica must reject reads.
     pub(super) fn is_in_conflict(&self) -> bool {
         self.conflict.is_some()
@@ -249,7 +254,7 @@ impl Replica {
             return;
         }
         if self.member.checksum.current().is_none() && self.member.other_members().next().is_some() {
-            self.request_checksum_restart(self.applied_index(), &shared.env, &mut shared.queues);
+            self.request_checksum_restart(self.applied_index(), &mut shared.queues);
         }
         let ticks_left = &mut self.divergence.ticks_until_check;
         *ticks_left = ticks_left.saturating_sub(1);
@@ -278,10 +283,9 @@ impl Replica {
 
     /// Proposes an entry at which all replicas restart their checksums, because one of them does not know its
     /// checksum at `index`.
-    fn request_checksum_restart(&mut self, index: Index, env: &Environment, queues: &mut WorkQueues) {
+    fn request_checksum_restart(&mut self, index: Index, queues: &mut WorkQueues) {
         if !self.controls.is_checksum_restart_pending(index) {
             self.controls.enqueue(Control::RestartChecksum);
-            self.member.wake_up(env, queues);
             self.member.mark_dirty(queues);
         }
     }
@@ -304,9 +308,7 @@ impl Replica {
                 self.resolve_conflicts(shared);
             }
             ChecksumComparison::Mismatch => self.record_mismatch(member, index, shared),
-            ChecksumComparison::Unknown => {
-                self.request_checksum_restart(index, &shared.env, &mut shared.queues)
-            }
+            ChecksumComparison::Unknown => self.request_checksum_restart(index, &mut shared.queues),
         }
     }
 
@@ -322,7 +324,6 @@ impl Replica {
                 "the committed log of a follower differs from this leader's, probably because a disk was restored \
                  from a copy; a majority decides which log to keep, so start all nodes of the partition"
             );
-            self.member.wake_up(&shared.env, &mut shared.queues);
             self.send_checksums(&shared.env, &mut shared.outbox);
             self.resolve_conflicts(shared);
         }

@@ -1,275 +1,274 @@
-//! Hibernation: an idle Raft group gets no ticks, so it sends no heartbeats and holds no elections. This lets
-//! a node host thousands of idle partitions at almost no CPU cost.
+//! Hibernation: a replica gets no ticks while it agrees with its leader's state. A group whose followers are up to
+//! date therefore sends no heartbeats, and the nodes' own heartbeats detect failures for all groups together.
 //!
-//! A group is *quiet* when its leader has a majority and no pending work, and its live followers have the whole log
-//! (`is_quiet` has the exact rule). A group hibernates as follows:
+//! No other module wakes a replica. Every turn evaluates [`Replica::is_quiet`], which depends only on state:
 //!
-//! 1. The leader counts consecutive quiet ticks up to `hibernate_after_ticks`. A group that no client has
-//!    used since it last hibernated waits only for one round of heartbeats.
-//! 2. At the end of its next turn, the leader checks again that the group is quiet and pauses the ISR's lag
-//!    timers. It sends `Hibernate` with its term and last index to all followers except voters outside the
-//!    ISR, and hibernates.
-//! 3. A follower hibernates if the message is from its current leader, whose node is not down, and it has applied
-//!    exactly that index; a learner may also lag. Otherwise, or if the message is lost, a voter stays awake until
-//!    its election timeout expires, and its pre-vote request wakes the leader.
+//! - A *leader* is quiet if it has a majority and no pending work, and every member on a live node has confirmed the
+//!   whole log. Instead of its next heartbeat, it then sends `Hibernate` with its term and last index.
+//! - A *follower*, whether or not it votes, is quiet if it has applied exactly that index, the leader's node is alive,
+//!   and that node still announces the leadership, with an ISR that is correct about this follower.
 //!
-//! A replica wakes for an append or other work for its leader, a read that needs a ReadIndex round, any Raft
-//! message but a heartbeat response, or a notification that a relevant node went down or came back. Without
-//! heartbeats, hibernating followers depend on that notification to replace a failed leader. The silence that
-//! led to the notification counts toward their election timeout. A follower that is down keeps the group
-//! awake only until it is expelled from the ISR or its allowed lag has passed.
+//! A leader that is not quiet sends heartbeats. A follower that is not quiet and receives none sends
+//! `HeartbeatRequest` until it does. Whichever message is lost, one side thus disagrees and repeats its part. The
+//! announcements are corrected in the same way, by the broker.
+//!
+//! The election timer of a hibernating follower does not run. If the leader's node is reported as down, its silence
+//! counts toward the election timeout, so a failover takes no longer than in a group that is awake.
 //!
 //! Reads never rely on hibernation as proof that nothing has changed. They are confirmed by the statuses that the
 //! nodes exchange on behalf of their replicas, which wakes none of them (see `gate`).
 
-use chronik_log::{Index, Term};
+use chronik_log::Index;
+use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::types::NodeId;
 
 use super::Replica;
-use crate::config::VoterStatus;
+use crate::gate::LogPosition;
+use crate::ids::epoch_of;
 use crate::message::ReplicaMessage;
 use crate::shared::{Environment, Shared, WorkQueues};
 
+/// The hibernation state of one replica.
+#[derive(Debug, Default)]
+pub(super) struct Hibernation {
+    pub(super) is_hibernating: bool,
+    /// The end of the leader's log when the leader was last known to be quiet.
+    quiet_at: LogPosition,
+    /// On a leader, the quiet ticks at that position. On a follower, the ticks since the last message from the leader
+    /// or request to it.
+    ticks: u32,
+    timer: ElectionTimer,
+}
+
+/// How a follower's election timer relates to the real silence of its leader.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum ElectionTimer {
+    #[default]
+    Current,
+    /// It has missed the ticks of a hibernation.
+    Behind,
+    /// It is irrelevant, because the leader's node is known to have stopped.
+    Expired,
+}
+
 impl Replica {
-    /// Reduces the tick rate of a replica that no client uses, if many are awake. On a leader, counts the
-    /// quiet ticks and schedules hibernation when it is due.
-    pub(super) fn tick_hibernation(&mut self, env: &Environment, queues: &mut WorkQueues) {
-        if self.may_reduce_tick_rate(env) {
-            queues.awake.reduce_tick_rate(self.key(), &env.config);
-        }
-        if env.config.hibernate_after_ticks == 0 || !self.member.is_leader() {
+    /// Wakes the replica unless it is quiet, and starts the election that it has missed while hibernating.
+    pub(crate) fn review_hibernation(&mut self, env: &Environment, queues: &mut WorkQueues) {
+        self.wake_unless_quiet(env, queues);
+        if self.hibernation.timer == ElectionTimer::Current
+            || self.is_hibernating()
+            || !self.member.accepts_input()
+        {
             return;
         }
-        if !self.is_quiet(env, queues) {
-            return self.member.hibernation.reset_quiet_ticks();
+        if let Some(leader) = self.member.remote_leader() {
+            if self.hibernation.timer == ElectionTimer::Expired
+                || env.announcements.leader_of(self.key()).is_none()
+            {
+                self.member.start_staggered_election(env, queues);
+            } else if env.is_down(leader) {
+                self.member.count_node_timeout(env, queues);
+            } else {
+                return;
+            }
         }
-        let quiet_ticks = self.member.hibernation.record_quiet_tick(env.now_ms);
-        if quiet_ticks >= env.config.hibernate_after_ticks || self.may_hibernate_early(env) {
-            self.member.hibernation.set_due();
-            self.member.mark_dirty(queues);
-        }
+        self.hibernation.timer = ElectionTimer::Current;
     }
 
-    /// Whether a client has used the group since it last hibernated. Metadata and coordinator partitions are
-    /// always in use.
-    pub(crate) fn is_in_use(&self) -> bool {
-        self.member.hibernation.is_in_use() || self.state.state_machine.is_some()
-    }
-
-    /// Whether the replica is not in use and its leader is not known to be down.
-    fn may_reduce_tick_rate(&self, env: &Environment) -> bool {
-        !self.is_in_use() && !self.member.leader().is_some_and(|leader| env.is_down(leader))
-    }
-
-    /// Whether a quiet group may hibernate before `hibernate_after_ticks`: no client has used it, and all ISR
-    /// members have responded since it became quiet. Thousands of groups may wake together for an election or
-    /// a reassignment, and ticking them all for the full period would saturate the host.
-    fn may_hibernate_early(&self, env: &Environment) -> bool {
-        let (hibernation, isr) = (&self.member.hibernation, &self.followers.isr);
-        let quiet_ms = hibernation.quiet_ms(env.now_ms);
-        !hibernation.is_in_use()
-            && hibernation.quiet_ticks() > env.config.heartbeat_ticks
-            && isr
-                .in_sync_followers(self.settings.replica_lag_max_ms, env.now_ms)
-                .all(|node| isr.has_responded_within(node, quiet_ms, env.now_ms))
-    }
-
-    /// Hibernates the group if that is due and it is still quiet. Must run at the end of a turn, because a
-    /// message sent after `Hibernate` would wake the follower again.
-    pub(super) fn hibernate_if_due(&mut self, shared: &mut Shared) {
-        let due = self.member.hibernation.take_due();
-        if !due || !self.member.is_leader() || !self.is_quiet(&shared.env, &shared.queues) {
-            return;
-        }
-        let Replica { member, followers, settings, .. } = self;
-        let (lag_max_ms, now_ms) = (settings.replica_lag_max_ms, shared.env.now_ms);
-        followers.isr.pause_lag_timers(lag_max_ms, now_ms);
-        let checksum = member.checksum.current();
-        let message =
-            ReplicaMessage::Hibernate { term: member.term(), index: member.applied_index(), checksum };
-        // A voter outside the ISR stays awake. If its responses were lost, its pre-vote wakes this leader again.
-        for node in member
-            .other_members()
-            .filter(|node| !followers.is_out_of_sync_voter(*node, lag_max_ms, member, now_ms))
-        {
-            shared.outbox.send(node, member.key(), message.clone(), shared.env.level);
-        }
-        self.hibernate(&shared.env, &mut shared.queues);
-    }
-
-    /// Wakes a hibernating leader for a message from a voter outside the ISR, so that the voter can rejoin
-    /// the ISR.
-    pub(super) fn wake_for_out_of_sync_voter(
-        &mut self,
-        from: NodeId,
-        env: &Environment,
-        queues: &mut WorkQueues,
-    ) {
-        let Replica { member, followers, settings, .. } = self;
-        if member.hibernation.is_hibernating()
-            && member.is_leader()
-            && followers.is_out_of_sync_voter(from, settings.replica_lag_max_ms, member, env.now_ms)
-        {
-            member.wake_up(env, queues);
+    fn wake_unless_quiet(&mut self, env: &Environment, queues: &mut WorkQueues) {
+        if self.is_hibernating() && !self.member.is_stopped() && !self.is_quiet(env, queues) {
+            self.hibernation.is_hibernating = false;
+            env.counters.group_wakes.increment();
+            queues.start_ticking(self.key());
         }
     }
 
-    /// Whether this leader has no pending work and no follower needs it to stay awake. In general, that means
-    /// that a majority responds, every live follower has the whole log and no in-sync voter is unresponsive.
-    fn is_quiet(&self, env: &Environment, queues: &WorkQueues) -> bool {
-        let Replica { member, followers, .. } = self;
-        let last = member.last_index();
-        let (lag_max_ms, contact_timeout_ms) =
-            (self.settings.replica_lag_max_ms, queues.unresponsive_timeout_ms(env));
-        let has_pending_work = !self.controls.is_queue_empty()
-            || self.reassignment.is_in_progress()
-            || self.reassignment.is_completion_unreported()
-            || member.is_sending_snapshots()
-            || self.successor_with_better_disk(env, queues).is_some();
-        let is_responsive =
-            |node: &NodeId| followers.isr.has_responded_within(*node, contact_timeout_ms, env.now_ms);
-        // A leader without a majority must stay awake until Raft's quorum check deposes it.
-        let has_majority =
-            member.other_voters().filter(is_responsive).count() >= member.members().voters().len() / 2;
-        self.is_drained_at(last)
-            && member.is_established_leader()
-            && has_majority
-            && member.transferee().is_none()
-            && !has_pending_work
-            && member.other_members().all(|node| {
-                if let Some(has_responded) =
-                    followers.learners.has_responded_within(node, contact_timeout_ms, env.now_ms)
-                {
-                    // A learner that waits for a catch-up slot does not keep the group awake: getting the
-                    // slot wakes the leader.
-                    let waits_for_slot = queues.catch_up.is_waiting(member.key(), node);
-                    return !has_responded
-                        || waits_for_slot
-                        || followers.learners.last_index_of(node) == Some(last);
-                }
-                if !member.is_voter(node) {
-                    // A joining member that responds but lags needs heartbeats to catch up.
-                    let progress = member.progress(member.raft_id_of(node));
-                    return progress
-                        .is_none_or(|progress| !progress.recent_active || progress.matched == last.0);
-                }
-                if env.is_down(node) || !is_responsive(&node) {
-                    // An unresponsive in-sync voter may only be partitioned from this node, and could win an
-                    // election among hibernating followers. Stay awake until it is expelled or its allowed
-                    // lag has passed.
-                    !followers.isr.is_in_sync_or_suspected(node, lag_max_ms, env.now_ms)
-                } else {
-                    member.matched_index(node) == last
-                }
-            })
-    }
-
-    /// Whether the log ends at `last`, all entries are committed and applied, and no sync, read, append or
-    /// log conflict is pending.
-    fn is_drained_at(&self, last: Index) -> bool {
+    /// Whether the replica needs no ticks; see the module documentation.
+    pub(super) fn is_quiet(&self, env: &Environment, queues: &WorkQueues) -> bool {
         let member = &self.member;
-        member.last_index() == last
-            && member.commit_index() == last
-            && member.applied_index() == last
-            && self.readies.is_idle()
+        let is_announced = |leader| {
+            env.announcements.leader_of(self.key()).is_some_and(|announced| {
+                (announced.leader, announced.epoch) == (leader, epoch_of(member.term()))
+                    && announced.has_local_node_in_isr == self.is_voting(env)
+            })
+        };
+        env.config.hibernates
+            && self.is_drained()
+            && if member.is_leader() {
+                self.is_leader_quiet(env, queues)
+            } else {
+                self.is_follower_quiet(env)
+            }
+            && member.leader().is_some_and(is_announced)
+    }
+
+    /// Whether all entries are applied, and no sync, read, append, download or log conflict is pending.
+    fn is_drained(&self) -> bool {
+        self.member.applied_index() == self.member.last_index()
             && self.member.accepts_input()
-            && !self.read_index.needs_group()
             && self.appends.is_idle()
+            && self.readies.is_idle()
+            && !self.read_index.needs_group()
+            && self.incoming_snapshot.is_idle()
+            && self.prefix_transfer.is_idle()
             && !self.divergence.is_undecided()
     }
 
-    /// Whether this replica is a learner that lags behind `index` and has no pending sync or read. It may
-    /// hibernate, because the leader's next append wakes it.
-    fn is_idle_lagging_learner(&self, index: Index, env: &Environment) -> bool {
-        self.member.voter_status(env) == VoterStatus::Learner
-            && self.member.last_index() < index
-            && self.readies.is_idle()
-            && self.member.accepts_input()
-            && !self.read_index.needs_group()
+    fn is_leader_quiet(&self, env: &Environment, queues: &WorkQueues) -> bool {
+        let Replica { member, followers, settings, .. } = self;
+        let is_in_isr =
+            |node: &NodeId| followers.isr.contains(*node, settings.replica_lag_max_ms, env.now_ms);
+        let is_settled = |node: NodeId| {
+            let is_reachable =
+                !env.is_down(node) && (is_in_isr(&node) || !is_injected(Mutant::MissingVoterHibernates));
+            // Only the lag timer would remove a follower from the ISR that has responded although its node is down.
+            if is_reachable { followers.has_confirmed_log(node, member) } else { !is_in_isr(&node) }
+        };
+        member.is_established_leader()
+            && member.other_members().all(is_settled)
+            // A leader without a majority must stay awake until Raft's quorum check deposes it.
+            && member.other_voters().filter(is_in_isr).count() >= member.members().voters().len() / 2
+            && member.transferee().is_none()
+            && !member.is_sending_snapshots()
+            && self.controls.is_queue_empty()
+            && !self.reassignment.is_in_progress()
+            && !self.reassignment.is_completion_unreported()
+            && self.successor_with_better_disk(env, queues).is_none()
     }
 
-    /// Handles the leader's `Hibernate` message. The follower hibernates only if it has no pending work and
-    /// has applied exactly `index`, or is an idle learner that lags.
-    pub(super) fn on_hibernate_message(
-        &mut self,
-        from: NodeId,
-        term: Term,
-        index: Index,
-        shared: &mut Shared,
-    ) {
-        let member = &self.member;
-        let is_from_leader = member.leader() == Some(from) && !member.is_leader() && member.term() == term;
-        // If the leader's node already counts as down, no notification would report that the leader has stopped.
-        let is_watched = !shared.env.is_down(from);
-        // Long polls do not keep a follower awake, because new records arrive in a message that wakes it.
-        if is_from_leader
-            && is_watched
-            && (self.is_drained_at(index) || self.is_idle_lagging_learner(index, &shared.env))
-        {
-            self.hibernate(&shared.env, &mut shared.queues);
-            self.member.report_changed_space(&shared.env, &mut shared.outbox);
+    fn is_follower_quiet(&self, env: &Environment) -> bool {
+        // A node with a stalled disk may send heartbeats although the leader's shard is blocked.
+        let is_working = |leader| !env.is_down(leader) && !env.disk_stalls.stalled_peers.contains(&leader);
+        self.hibernation.quiet_at == self.log_end_in_term()
+            && self.member.leader().is_some_and(is_working)
+            && self.member.disk_budget.is_space_reported(env)
+    }
+
+    fn log_end_in_term(&self) -> LogPosition {
+        LogPosition { term: self.term(), index: self.member.last_index() }
+    }
+
+    /// Hibernates a quiet replica, or repeats a follower's request for a heartbeat.
+    pub(super) fn tick_hibernation(&mut self, shared: &mut Shared) {
+        let Shared { env, outbox, queues } = shared;
+        if !self.is_in_use(env) && !self.member.leader().is_some_and(|leader| env.is_down(leader)) {
+            queues.awake.reduce_tick_rate(self.key(), &env.config);
+        }
+        match (self.member.is_leader(), self.is_quiet(env, queues)) {
+            (true, true) => self.tick_quiet_leader(shared),
+            (true, false) => {}
+            (false, true) => self.hibernate(shared),
+            (false, false) => {
+                self.hibernation.ticks = self.hibernation.ticks.saturating_add(1);
+                if self.hibernation.ticks as usize > 2 * env.config.heartbeat_ticks {
+                    let announced =
+                        || env.announcements.leader_of(self.key()).map(|announced| announced.leader);
+                    if let Some(leader) =
+                        self.member.leader().or_else(announced).filter(|leader| *leader != env.config.node)
+                    {
+                        self.hibernation.ticks = 0;
+                        outbox.send(leader, self.key(), ReplicaMessage::HeartbeatRequest, env.level);
+                    }
+                }
+            }
         }
     }
 
-    fn hibernate(&mut self, env: &Environment, queues: &mut WorkQueues) {
-        let member = &mut self.member;
-        if !member.hibernation.is_hibernating() {
-            member.hibernation.hibernate();
-            member.free_buffers();
-            self.readies.free_buffers();
-            self.appends.free_buffers();
-            queues.stop_ticking(member.key());
-            env.counters.group_sleeps.increment();
-        }
-    }
-
-    /// Whether this replica is hibernating and would wake if `node` went down or came back: `node` is a
-    /// voter, and either it or this replica is the leader.
-    pub(crate) fn would_wake_for(&self, node: NodeId) -> bool {
-        let member = &self.member;
-        member.hibernation.is_hibernating()
-            && member.is_voter(node)
-            && (member.is_leader() || member.leader() == Some(node))
-    }
-
-    /// Handles a voter's node going down. A leader removes it from the ISR. If the node was the leader and is
-    /// known to have stopped (`certain`), a follower starts an election without waiting for the timeout.
-    pub(crate) fn on_peer_down(
-        &mut self,
-        node: NodeId,
-        certain: bool,
-        env: &Environment,
-        queues: &mut WorkQueues,
-    ) {
-        let member = &mut self.member;
-        if member.is_stopped() || !member.is_voter(node) {
+    /// Sends `Hibernate` when the next heartbeat would be due, so that a busy group does not send it after every write.
+    fn tick_quiet_leader(&mut self, shared: &mut Shared) {
+        let (env, end) = (&shared.env, self.log_end_in_term());
+        let is_unchanged = std::mem::replace(&mut self.hibernation.quiet_at, end) == end;
+        self.hibernation.ticks = if is_unchanged { self.hibernation.ticks.saturating_add(1) } else { 1 };
+        if self.is_in_use(env) && (self.hibernation.ticks as usize) < env.config.heartbeat_ticks {
             return;
         }
-        if member.is_leader() {
-            if certain {
-                self.followers.isr.expel(node);
-            } else {
-                self.followers.isr.suspect(node);
-            }
-            // The leader may have lost its majority, which it would not notice while hibernating.
-            return member.wake_up(env, queues);
+        self.hibernation.ticks = 0;
+        self.followers.isr.pause_lag_timers(self.settings.replica_lag_max_ms, env.now_ms);
+        self.divergence.postpone_periodic_check(env);
+        let message =
+            ReplicaMessage::Hibernate { term: end.term, index: end.index, checksum: self.checksum() };
+        for node in self.member.other_members() {
+            shared.outbox.send(node, self.key(), message.clone(), env.level);
         }
-        if member.leader() == Some(node) {
-            member.wake_up(env, queues);
-            if certain && !self.readies.is_stalled(member) {
-                member.start_staggered_election(env, queues);
+        self.hibernate(shared);
+    }
+
+    /// Records the state in a leader's `Hibernate` message.
+    pub(super) fn on_hibernate_message(&mut self, from: NodeId, end: LogPosition, shared: &mut Shared) {
+        if self.member.remote_leader() == Some(from) && self.term() == end.term {
+            self.hibernation.quiet_at = self.hibernation.quiet_at.max(end);
+            if !self.is_hibernating() && self.is_quiet(&shared.env, &shared.queues) {
+                self.hibernate(shared);
             }
         }
     }
 
-    /// Wakes the replica when a voter's node comes back. A leader must bring that follower up to date. A
-    /// follower must check on a returning leader, which may have lost its leadership or even its membership
-    /// in the restart.
-    pub(crate) fn on_peer_up(&mut self, node: NodeId, env: &Environment, queues: &mut WorkQueues) {
-        let member = &mut self.member;
-        let is_affected = member.is_leader() || member.leader() == Some(node);
-        if !member.is_stopped() && member.is_voter(node) && is_affected {
-            member.wake_up(env, queues);
+    fn hibernate(&mut self, shared: &mut Shared) {
+        self.hibernation.is_hibernating = true;
+        if !self.member.is_leader() {
+            // After waking, the first tick requests a heartbeat.
+            (self.hibernation.timer, self.hibernation.ticks) = (ElectionTimer::Behind, u32::MAX);
+            self.member.restart_election_timer();
         }
+        if !self.is_in_use(&shared.env) {
+            self.member.log_mut().clear_tail_cache();
+        }
+        self.member.free_buffers();
+        self.readies.free_buffers();
+        self.appends.free_buffers();
+        shared.queues.stop_ticking(self.key());
+        shared.env.counters.group_sleeps.increment();
+        self.store_commit_index(shared);
+    }
+
+    /// Records that Raft has processed an append or a heartbeat from the leader, which has restarted its timer.
+    pub(super) fn on_leader_contact(&mut self, env: &Environment, queues: &mut WorkQueues) {
+        self.wake_unless_quiet(env, queues);
+        if !self.is_hibernating() {
+            (self.hibernation.timer, self.hibernation.ticks) = (ElectionTimer::Current, 0);
+        }
+    }
+
+    /// Handles a sign that the member on `from` lacks the leader's state: a `HeartbeatRequest` or a pre-vote request.
+    /// A leader contacts that member. A follower checks whether the leader still responds.
+    pub(super) fn on_member_in_doubt(&mut self, from: NodeId, env: &Environment, queues: &mut WorkQueues) {
+        if self.member.raft_id_of(from) == raft::INVALID_ID {
+            return;
+        }
+        if !self.member.is_leader() {
+            self.hibernation.quiet_at.index = Index::ZERO;
+        } else if self.followers.await_confirmation(from) || self.is_hibernating() {
+            self.member.send_heartbeats(queues);
+        }
+        self.review_hibernation(env, queues);
+    }
+
+    /// Whether a client has recently used the group. Metadata and coordinator partitions are always in use.
+    pub(crate) fn is_in_use(&self, env: &Environment) -> bool {
+        self.member.is_in_use(env) || self.state.state_machine.is_some()
+    }
+
+    /// Records that a node has gone down, which is `certain` if it is known to have stopped.
+    pub(crate) fn on_peer_down(&mut self, node: NodeId, certain: bool) {
+        if !certain {
+            return self.followers.isr.suspect(node);
+        }
+        self.followers.isr.expel(node);
+        if self.member.remote_leader() == Some(node) {
+            self.hibernation.timer = ElectionTimer::Expired;
+        }
+    }
+
+    /// Records that a node has come back or restarted. Its replica may have lost anything, even its disk.
+    pub(crate) fn on_peer_up(&mut self, node: NodeId) {
+        if self.member.is_leader() {
+            self.followers.await_confirmation(node);
+        }
+    }
+
+    /// Whether the state of `node` affects this replica: it has the leader, or a follower of this leader.
+    pub(crate) fn depends_on(&self, node: NodeId) -> bool {
+        let member = &self.member;
+        member.leader() == Some(node) || (member.is_leader() && member.raft_id_of(node) != raft::INVALID_ID)
     }
 }

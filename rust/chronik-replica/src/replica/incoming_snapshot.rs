@@ -53,6 +53,10 @@ impl IncomingSnapshot {
         self.0 = None;
     }
 
+    pub(super) fn is_idle(&self) -> bool {
+        self.0.is_none()
+    }
+
     /// Starts or continues a transfer. If this replica does not need the snapshot, returns an empty append to
     /// pass to Raft, whose response shows the leader that the snapshot is unnecessary.
     pub(super) fn on_offer(

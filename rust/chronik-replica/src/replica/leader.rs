@@ -41,6 +41,8 @@ pub(super) struct Followers {
     pub(super) isr: IsrTracker,
     /// The followers whose responses count toward no quorum.
     pub(super) learners: Learners,
+    /// The members whose state is in doubt until their next response.
+    unconfirmed: Vec<NodeId>,
     pub(super) read_failures: ReadFailures,
     /// The ISR that was last announced. `None` until the leader has applied an entry of its own term.
     announced_isr: Option<Vec<NodeId>>,
@@ -138,19 +140,17 @@ impl Followers {
         }
     }
 
-    /// Whether `node` is a voter outside the ISR, and not a learner. Such a voter does not hibernate with its
-    /// group.
-    pub(super) fn is_out_of_sync_voter(
-        &self,
-        node: NodeId,
-        lag_max_ms: u64,
-        member: &RaftMember,
-        now_ms: u64,
-    ) -> bool {
-        member.is_voter(node)
-            && self.learners.last_index_of(node).is_none()
-            && !self.isr.contains(node, lag_max_ms, now_ms)
-            && !is_injected(Mutant::MissingVoterHibernates)
+    /// Requires a new response from `node` before the leader is quiet. Returns false if one is already required.
+    pub(super) fn await_confirmation(&mut self, node: NodeId) -> bool {
+        let is_new = !self.unconfirmed.contains(&node);
+        self.unconfirmed.extend(is_new.then_some(node));
+        is_new
+    }
+
+    /// Whether the member on `node` has acknowledged the whole log, and has responded since that was last in doubt.
+    pub(super) fn has_confirmed_log(&self, node: NodeId, member: &RaftMember) -> bool {
+        let last_index = self.learners.last_index_of(node).unwrap_or_else(|| member.matched_index(node));
+        last_index == member.last_index() && !self.unconfirmed.contains(&node)
     }
 
     /// Updates the ISR and the catch-up queue after Raft has processed a follower's append or heartbeat
@@ -163,6 +163,7 @@ impl Followers {
         queues: &mut WorkQueues,
     ) {
         if member.is_leader() {
+            self.unconfirmed.retain(|node| *node != from);
             let matched = member.matched_index(from);
             self.isr.on_progress(from, matched, member.last_index(), env.now_ms);
         }
@@ -179,7 +180,10 @@ impl Followers {
         queues: &mut WorkQueues,
     ) {
         if member.is_leader() && message.term == member.term().0 {
+            self.unconfirmed.retain(|node| *node != from);
             self.isr.expel(from);
+            // The turn announces the ISR, even if the leader hibernates.
+            member.mark_dirty(queues);
             self.learners.on_response(from, message, member, env, queues);
         } else if message.term > member.term().0 {
             // A higher term ends this leadership even if a learner reports it. Responses from older terms are

@@ -121,7 +121,7 @@ impl Replica {
     /// leader, also proposes a compaction if one is due.
     pub(crate) fn run_compaction(&mut self, now_wall_ms: i64, shared: &mut Shared) {
         if self.member.is_stopped() {
-            return self.repeat_stop_notice(&shared.env, &mut shared.outbox);
+            return self.report_stop(&shared.env, &mut shared.outbox);
         }
         if let Err(error) = self.write_log_start(&shared.env, &mut shared.queues) {
             return self.stop_on_log_error("cannot move the log start offset", &error, shared);
@@ -254,7 +254,6 @@ impl Replica {
             let _ = self.apply_control(control.encode(), env, queues);
             return;
         }
-        self.member.wake_up(env, queues);
         self.controls.enqueue(control);
         self.member.mark_dirty(queues);
     }

@@ -34,7 +34,7 @@ use super::persist::{persist_commit_index, sync_or_schedule};
 use crate::entry;
 use crate::ids::{member_of, raft_id};
 use crate::members::{MemberChange, TargetMember};
-use crate::shared::{Environment, Shared, WorkQueues};
+use crate::shared::{Shared, WorkQueues};
 
 /// Returns the Raft entry that encodes a membership change.
 pub(super) fn change_to_entry(change: MemberChange) -> Entry {
@@ -45,18 +45,13 @@ pub(super) fn change_to_entry(change: MemberChange) -> Entry {
 
 impl Replica {
     /// Sets the target members of the group.
-    pub(crate) fn set_target_members(
-        &mut self,
-        target: Vec<TargetMember>,
-        env: &Environment,
-        queues: &mut WorkQueues,
-    ) {
-        self.reassignment.set_target(target, &mut self.member, env, queues);
+    pub(crate) fn set_target_members(&mut self, target: Vec<TargetMember>, queues: &mut WorkQueues) {
+        self.reassignment.set_target(target, &self.member, queues);
     }
 
     /// Makes a leader report again that the group has reached its target.
-    pub(crate) fn request_completion_report(&mut self, env: &Environment, queues: &mut WorkQueues) {
-        self.reassignment.request_completion_report(&mut self.member, env, queues);
+    pub(crate) fn request_completion_report(&mut self, queues: &mut WorkQueues) {
+        self.reassignment.request_completion_report(&self.member, queues);
     }
 
     /// Applies the committed membership change at `index`, and persists the commit index so that the change

@@ -14,24 +14,23 @@ use super::raft_member::{MessageAdmission, RaftMember};
 use super::read_index::reject_request_while_stopped;
 use crate::checksum::Checkpoint;
 use crate::config::SyncMode;
+use crate::gate::LogPosition;
 use crate::ids::node_of;
 use crate::members::Members;
 use crate::message::{ReadIndexOutcome, ReplicaMessage, is_sendable};
-use crate::shared::{Environment, Shared, WorkQueues};
+use crate::shared::{Environment, Shared};
 use crate::snapshot;
 
 impl Replica {
     /// Handles one message from another replica of the group.
-    pub(crate) fn on_message(&mut self, from: NodeId, message: ReplicaMessage, shared: &mut Shared) {
+    pub(crate) fn on_message(&mut self, from: NodeId, mut message: ReplicaMessage, shared: &mut Shared) {
+        message.upgrade();
         if let ReplicaMessage::Raft(message)
         | ReplicaMessage::LearnerResponse(message)
         | ReplicaMessage::SnapshotOffer { message, .. } = &message
             && self.member.is_fenced(message.from)
         {
             return shared.env.counters.messages_fenced.increment();
-        }
-        if matches!(message, ReplicaMessage::Raft(_) | ReplicaMessage::LearnerResponse(_)) {
-            self.wake_for_out_of_sync_voter(from, &shared.env, &mut shared.queues);
         }
         let Replica { member, read_index, prefix_transfer, .. } = self;
         if member.is_stopped() {
@@ -49,7 +48,10 @@ impl Replica {
                         &mut shared.outbox,
                     );
                 }
-                self.on_hibernate_message(from, term, index, shared);
+                self.on_hibernate_message(from, LogPosition { term, index }, shared);
+            }
+            ReplicaMessage::HeartbeatRequest => {
+                self.on_member_in_doubt(from, &shared.env, &mut shared.queues)
             }
             ReplicaMessage::Raft(message) => self.on_raft_message(from, message, shared),
             ReplicaMessage::LearnerResponse(message) => self.on_learner_response(from, message, shared),
@@ -71,7 +73,7 @@ impl Replica {
             ReplicaMessage::ReadIndexRequest { .. }
                 if self.divergence.differs_from(member.raft_id_of(from)) => {}
             ReplicaMessage::ReadIndexRequest { request_id, wait_ms } => {
-                member.wake_for_client(&shared.env, &mut shared.queues);
+                member.mark_in_use(&shared.env);
                 shared.queues.catch_up.prioritize(member.key(), from);
                 read_index.on_request(
                     from,
@@ -95,7 +97,6 @@ impl Replica {
                 );
             }
             ReplicaMessage::SnapshotOffer { message, id } => {
-                member.resume_ticks(&shared.env, &mut shared.queues);
                 if is_valid_for_member(member, from, &message, &shared.env)
                     && let Some(append) = self.incoming_snapshot.on_offer(
                         from,
@@ -143,8 +144,11 @@ impl Replica {
     }
 
     fn on_raft_message(&mut self, from: NodeId, mut message: Message, shared: &mut Shared) {
+        let kind = message.get_msg_type();
+        if kind == MessageType::MsgRequestPreVote && self.member.members().contains(message.from) {
+            self.on_member_in_doubt(from, &shared.env, &mut shared.queues);
+        }
         let Replica { member, readies, .. } = self;
-        wake_for_message(member, &message, &shared.env, &mut shared.queues);
         if !is_valid_for_member(member, from, &message, &shared.env)
             || readies.is_stalled(member)
             || !check_disk_space_and_snapshot(member, &message, &shared.env)
@@ -173,11 +177,11 @@ impl Replica {
             followers.learners.forget(from);
             reset_progress_if_entries_lost(from, &message, member, &shared.env);
         }
-        let is_response = is_replication_response(message.get_msg_type());
+        let is_response = is_replication_response(kind);
         if is_response {
             member.on_space_report(from, &message);
         }
-        let is_empty_append = message.get_msg_type() == MessageType::MsgAppend && message.entries.is_empty();
+        let is_empty_append = kind == MessageType::MsgAppend && message.entries.is_empty();
         if is_empty_append && readies.has_backlog() {
             member.step_without_response(message, &shared.env, &mut shared.queues);
         } else {
@@ -185,7 +189,10 @@ impl Replica {
         }
         if is_response {
             followers.on_response(from, member, &shared.env, &mut shared.queues);
-            self.wake_for_disk_transfer(&shared.env, &mut shared.queues);
+        } else if matches!(kind, MessageType::MsgAppend | MessageType::MsgHeartbeat)
+            && member.remote_leader() == Some(from)
+        {
+            self.on_leader_contact(&shared.env, &mut shared.queues);
         }
         if let Some(acknowledged) = lost_up_to {
             self.handle_lost_entries(from, acknowledged, shared);
@@ -195,7 +202,6 @@ impl Replica {
     /// Handles a response that is marked as coming from a learner (see `learners`).
     fn on_learner_response(&mut self, from: NodeId, message: Message, shared: &mut Shared) {
         let Replica { member, readies, .. } = self;
-        wake_for_message(member, &message, &shared.env, &mut shared.queues);
         let is_valid = is_valid_for_member(member, from, &message, &shared.env)
             && message.from == member.raft_id_of(from);
         if is_valid
@@ -223,17 +229,6 @@ impl Replica {
             return member.report_lost_entries(from, acknowledged, &shared.env, &mut shared.outbox);
         }
         self.suspend_for_lost_entries(from, acknowledged, shared);
-    }
-}
-
-/// Wakes the replica for any message but a heartbeat response, which may belong to the last heartbeat before
-/// hibernation.
-fn wake_for_message(member: &mut RaftMember, message: &Message, env: &Environment, queues: &mut WorkQueues) {
-    if matches!(message.get_msg_type(), MessageType::MsgAppend | MessageType::MsgHeartbeat) {
-        member.hibernation.mark_election_timer_current();
-    }
-    if message.get_msg_type() != MessageType::MsgHeartbeatResponse {
-        member.resume_ticks(env, queues);
     }
 }
 

@@ -15,7 +15,7 @@
 //! - [`incoming_snapshot`] and [`prefix_transfer`]: the transfer of snapshots and compacted files.
 //! - [`disk_budget`] and [`disk_handover`]: which writes a nearly full disk still accepts, and which replica
 //!   leads then.
-//! - [`hibernation`]: stops the ticks of idle groups.
+//! - [`hibernation`]: stops the ticks of replicas that agree with their leader.
 //! - [`divergence`]: compares the committed logs of the replicas.
 //! - [`rebuild`]: restarts a group from one replica after an unclean election.
 //! - [`suspension`]: withholds the vote of a replica whose disk was rolled back.
@@ -35,7 +35,6 @@ mod disk_budget;
 mod disk_handover;
 mod divergence;
 mod hibernation;
-mod hibernation_state;
 mod incoming_snapshot;
 mod invariants;
 mod leader;
@@ -115,8 +114,7 @@ pub struct Replica {
     published: Option<status::StatusInputs>,
     /// A log start offset that is applied, but could not be written because the disk was full.
     unwritten_log_start: Option<Offset>,
-    /// How many more times this stopped replica will wake the rest of its group (see `repeat_stop_notice`).
-    stop_notices_left: u8,
+    hibernation: hibernation::Hibernation,
 }
 
 impl Replica {
@@ -199,7 +197,7 @@ impl Replica {
 
     /// Whether the replica is hibernating, so that it gets no ticks.
     pub fn is_hibernating(&self) -> bool {
-        self.member.hibernation.is_hibernating()
+        self.hibernation.is_hibernating
     }
 
     /// Whether this leader can acknowledge `acks=all` appends using only the followers that are ahead of
@@ -310,6 +308,9 @@ impl Replica {
         if self.divergence.is_in_conflict() {
             return read_index::reject_read(&self.member, &shared.env);
         }
+        if is_injected(Mutant::HibernatingUngated) && self.is_hibernating() {
+            return self.await_acknowledged(LogPosition::default(), deadline, shared);
+        }
         let receiver =
             self.read_index.enter_gate(ticket, deadline, &mut self.member, &shared.env, &mut shared.queues);
         self.decide_reads(Ticket(ticket.0.saturating_sub(1)), shared);
@@ -359,7 +360,7 @@ impl Replica {
 
     /// Announces the ISR if it has changed, provided that this replica is the leader and has applied an entry
     /// of its own term.
-    fn announce_isr(&mut self, shared: &mut Shared) {
+    pub(crate) fn announce_isr(&mut self, shared: &mut Shared) {
         let Shared { env, outbox, queues } = shared;
         self.followers.announce_isr(self.settings.replica_lag_max_ms, &self.member, env, outbox, queues);
     }

@@ -10,6 +10,7 @@ use super::Replica;
 use super::appends::Appends;
 use super::controls::PendingControls;
 use super::divergence::Divergence;
+use super::hibernation::Hibernation;
 use super::incoming_snapshot::IncomingSnapshot;
 use super::leader::Followers;
 use super::persist::PendingReadies;
@@ -112,7 +113,7 @@ impl Replica {
             pending_rebuild: None,
             published: None,
             unwritten_log_start: None,
-            stop_notices_left: 0,
+            hibernation: Hibernation::default(),
             member,
         };
         env.counters.replicas_opened.increment();

@@ -207,7 +207,7 @@ pub(super) fn write_entries_and_state(
         if entries.iter().any(|entry| entry.kind == EntryKind::Batch) {
             // A follower does not see produce requests, so new batches are its sign that clients use the
             // group.
-            member.hibernation.mark_in_use();
+            member.mark_in_use(env);
         }
     }
     if let Some(state) = ready.hs() {
@@ -253,7 +253,7 @@ fn write_hard_state(log: &mut PartitionLog, mut state: HardState) -> Result<(), 
     Ok(())
 }
 
-/// Writes the applied index as the commit index, without a sync. Called on every tick. A full disk is ignored
+/// Writes the applied index as the commit index, without a sync. A full disk is ignored
 /// here, because the next regular write detects it.
 pub(super) fn write_commit_index(member: &mut RaftMember) -> Result<(), LogError> {
     let (written, applied) = (member.log().hard_state(), member.applied_index());

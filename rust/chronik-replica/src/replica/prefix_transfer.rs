@@ -61,6 +61,10 @@ impl PrefixTransfer {
         self.0 = None;
     }
 
+    pub(super) fn is_idle(&self) -> bool {
+        self.0.is_none()
+    }
+
     /// Defers a snapshot whose compacted files this replica lacks, and requests them. Returns true if the
     /// message must not be passed to Raft now.
     ///

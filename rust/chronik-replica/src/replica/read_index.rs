@@ -106,7 +106,7 @@ impl ReadIndexExchange {
             if let Err(sender) = self.gate.enter(sender, ticket, deadline) {
                 complete_read(sender, Err(GateErrorKind::Behind), member, env);
             } else if ticket.is_none() {
-                member.wake_for_client(env, queues);
+                member.mark_in_use(env);
                 member.mark_dirty(queues);
             }
         }
@@ -156,7 +156,7 @@ impl ReadIndexExchange {
     ) {
         tracing::debug!(target: "chronik_raft::read_index", key = ?member.key(), ticket = ticket.0, "falling back to a round for this partition");
         env.counters.read_gate_fallbacks.add(self.gate.fall_back(ticket) as u64);
-        member.wake_for_client(env, queues);
+        member.mark_in_use(env);
         member.mark_dirty(queues);
     }
 
@@ -451,7 +451,6 @@ fn reached_position(member: &RaftMember) -> LogPosition {
 fn is_bypassed_by_mutant(member: &RaftMember) -> bool {
     (is_injected(Mutant::FollowerUngated) && !member.is_leader())
         || (is_injected(Mutant::LeaderUngated) && member.is_leader())
-        || (is_injected(Mutant::HibernatingUngated) && member.hibernation.is_hibernating())
 }
 
 /// Fails a read immediately, as a stopped replica does.

@@ -49,8 +49,7 @@ impl Reassignment {
     pub(super) fn set_target(
         &mut self,
         target: Vec<TargetMember>,
-        member: &mut RaftMember,
-        env: &Environment,
+        member: &RaftMember,
         queues: &mut WorkQueues,
     ) {
         if member.is_stopped() || self.target == target {
@@ -60,21 +59,14 @@ impl Reassignment {
         (self.progress.has_reached_target, self.progress.is_completion_reported) = (false, false);
         (self.progress.since_ms, self.progress.is_leader_leaving) = (None, false);
         if member.is_leader() {
-            member.wake_up(env, queues);
             member.mark_dirty(queues);
         }
     }
 
     /// Makes a leader report again that the group has reached its target, for a caller that may have missed the report.
-    pub(super) fn request_completion_report(
-        &mut self,
-        member: &mut RaftMember,
-        env: &Environment,
-        queues: &mut WorkQueues,
-    ) {
+    pub(super) fn request_completion_report(&mut self, member: &RaftMember, queues: &mut WorkQueues) {
         if member.is_leader() {
             self.progress.is_completion_reported = false;
-            member.wake_up(env, queues);
             member.mark_dirty(queues);
         }
     }

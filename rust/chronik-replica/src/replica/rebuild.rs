@@ -43,7 +43,6 @@ impl Replica {
         let member = &mut self.member;
         if member.fence.replace(fence) != Some(fence) && !member.is_stopped() {
             self.pending_rebuild = fence.rebuild;
-            member.wake_up(&shared.env, &mut shared.queues);
             member.mark_dirty(&mut shared.queues);
         }
     }

@@ -55,7 +55,6 @@ impl Replica {
         if current.leader.is_some() {
             self.member.on_leader_known();
         }
-        self.member.wake_up(&shared.env, &mut shared.queues);
         shared.env.board.wake_watches(self.key());
     }
 
@@ -107,6 +106,6 @@ impl Replica {
         if !member.is_stopped() && *is_designated_leader && is_new_group {
             member.campaign(env, queues);
         }
-        member.wake_up(env, queues);
+        member.mark_dirty(queues);
     }
 }

@@ -110,11 +110,20 @@ impl Replica {
         let contact = self.leader_contact(&shared.env);
         self.read_index.tick_gate(contact, &mut self.member, &shared.env, &mut shared.queues);
         self.decide_reads(Ticket::default(), shared);
-        // Statuses wake no replica. If the entries do not arrive by themselves, the leader may be hibernating or
-        // serving other lagging followers first.
-        if self.read_index.should_request_entries(&shared.env) && self.member.remote_leader().is_some() {
-            self.member.wake_for_client(&shared.env, &mut shared.queues);
-            self.wake_leader(self.member.remote_leader(), &shared.env, &mut shared.outbox);
+        // If the entries do not arrive, the leader may be serving other lagging followers first. A ReadIndex request
+        // gives this one priority; its response is ignored.
+        let Shared { env, outbox, queues } = shared;
+        if self.read_index.should_request_entries(env)
+            && let Some(leader) = self.member.remote_leader()
+        {
+            self.member.mark_in_use(env);
+            self.member.mark_dirty(queues);
+            outbox.send(
+                leader,
+                self.key(),
+                ReplicaMessage::ReadIndexRequest { request_id: env.ids.next(), wait_ms: 0 },
+                env.level,
+            );
         }
         !self.read_index.is_gate_idle()
     }

@@ -7,7 +7,7 @@ use super::Replica;
 use super::leader::report_leader_change;
 use crate::error::AppendError;
 use crate::gate::GateErrorKind;
-use crate::limits;
+use crate::message::ReplicaMessage;
 use crate::shared::{Environment, Outbox, Shared};
 
 impl Replica {
@@ -23,10 +23,7 @@ impl Replica {
         // Read the leader first, because a stopped member reports none.
         let leader = member.remote_leader();
         member.stop(reason);
-        self.stop_notices_left = limits::STOP_NOTICES_MAX;
-        if member.hibernation.is_hibernating() {
-            member.wake_others(&shared.env, &mut shared.outbox);
-        }
+        self.report_stop(&shared.env, &mut shared.outbox);
         self.fail_waiters(
             GateErrorKind::Stopped,
             &AppendError::Storage,
@@ -50,12 +47,11 @@ impl Replica {
         }
     }
 
-    /// Wakes the group of a stopped replica a few more times, in case the first message was lost or the
-    /// others were hibernating while this replica was awake. Called by the periodic check.
-    pub(super) fn repeat_stop_notice(&mut self, env: &Environment, outbox: &mut Outbox) {
-        if let Some(remaining) = self.stop_notices_left.checked_sub(1) {
-            self.stop_notices_left = remaining;
-            self.member.wake_others(env, outbox);
+    /// Makes the other members contact this stopped replica, so that they notice its silence. It gets no ticks, so
+    /// the periodic check repeats this.
+    pub(super) fn report_stop(&self, env: &Environment, outbox: &mut Outbox) {
+        for node in self.member.other_members() {
+            outbox.send(node, self.key(), ReplicaMessage::HeartbeatRequest, env.level);
         }
     }
 

@@ -17,8 +17,7 @@
 use chronik_wire::types::NodeId;
 
 use super::Replica;
-use crate::message::ReplicaMessage;
-use crate::shared::{Environment, Outbox, Shared, WorkQueues};
+use crate::shared::{Environment, Shared, WorkQueues};
 
 impl Replica {
     /// Stops the replica from voting and leading, and its acknowledgements from counting toward a quorum.
@@ -29,7 +28,6 @@ impl Replica {
         }
         member.set_suspended(true);
         member.withdraw_if_suspended(env);
-        member.wake_up(env, queues);
         member.mark_dirty(queues);
     }
 
@@ -37,22 +35,7 @@ impl Replica {
     pub(crate) fn end_suspension(&mut self, shared: &mut Shared) {
         if self.member.is_suspended() {
             self.member.set_suspended(false);
-            self.wake_leader(self.member.remote_leader(), &shared.env, &mut shared.outbox);
             self.on_voter_status_changed(&shared.env, &mut shared.queues);
-        }
-    }
-
-    /// Wakes a hibernating leader with a ReadIndex request, whose response is ignored. A replica that does
-    /// not campaign has no other way to make the leader contact it.
-    pub(crate) fn wake_leader(&self, leader: Option<NodeId>, env: &Environment, outbox: &mut Outbox) {
-        if let Some(leader) = leader {
-            let request_id = env.ids.next();
-            outbox.send(
-                leader,
-                self.key(),
-                ReplicaMessage::ReadIndexRequest { request_id, wait_ms: 0 },
-                env.level,
-            );
         }
     }
 

@@ -46,7 +46,7 @@ impl Replica {
         if member.reported_space_of(to) < member.disk_budget.effective_space(env) {
             // The member's latest space report may have been lost. Its response to a heartbeat updates the report
             // before the caller retries.
-            self.member.wake_up(env, queues);
+            self.on_member_in_doubt(to, env, queues);
             return Err(ReplicaError::DiskFull { key, node: to });
         }
         let successor = self.choose_successor(|node| node == to, env, queues);

@@ -18,9 +18,8 @@
 //! 8. Apply the committed entries, which completes appends and releases reads (see `apply`).
 //!
 //! These steps repeat while Raft has another `Ready`, up to `READIES_PER_TURN_MAX` times. The turn then
-//! completes the appends that have reached their `acks` level, hibernates if that is due, and announces a
-//! changed ISR. The `Hibernate` message follows the turn's Raft messages, which would otherwise wake the
-//! followers again.
+//! completes the appends that have reached their `acks` level, and announces a changed ISR. A hibernating
+//! replica checks before and after these steps whether it is still quiet (see `hibernation`).
 //!
 //! A *tick* advances Raft's timers and expires deadlines. Any `Ready` that results from it is processed in
 //! the next turn.
@@ -41,16 +40,17 @@ use crate::shared::{Environment, Shared};
 impl Replica {
     /// Runs one turn, in the order that the module documentation describes.
     pub(crate) fn turn(&mut self, shared: &mut Shared) {
+        self.review_hibernation(&shared.env, &mut shared.queues);
         self.resume_isr_timers(&shared.env);
         self.drain_readies(shared);
         // Raft's last log read may have failed without producing a `Ready`, so check once more.
         let readable = !self.stop_if_unreadable(shared);
         if readable && !self.readies.is_stalled(&self.member) {
             self.complete_ready_appends(&shared.env);
-            self.hibernate_if_due(shared);
             // A hibernating group gets no tick that could announce a change later.
             self.announce_isr(shared);
         }
+        self.review_hibernation(&shared.env, &mut shared.queues);
         self.debug_assert_invariants();
     }
 
@@ -66,22 +66,26 @@ impl Replica {
         // Raft is paused until the stalled `Ready` is written. Only the timeouts of transfers, ReadIndex
         // requests and appends continue to expire.
         if !self.readies.is_stalled(&self.member) {
-            if self.member.leader().is_some() || self.readies.is_idle() {
-                self.member.tick_raft(&shared.env, &mut shared.queues);
-            } else {
+            if self.member.leader().is_none() && !self.readies.is_idle() {
                 self.member.tick_during_sync(&shared.env);
+            } else if !self.is_quiet(&shared.env, &shared.queues) {
+                self.member.tick_raft(&shared.env, &mut shared.queues);
             }
             self.tick_leader(shared);
             self.tick_checksums(shared);
-            if let Err(error) = write_commit_index(&mut self.member) {
-                self.stop_on_log_error("log write failed", &error, shared);
-            }
+            self.store_commit_index(shared);
         }
         self.prefix_transfer.tick(&self.member, &shared.env, &mut shared.outbox);
         self.incoming_snapshot.tick(&self.member, &shared.env, &mut shared.outbox);
         self.read_index.tick_queue(&self.member, &shared.env, &mut shared.outbox);
         self.appends.fail_expired(&self.member, &shared.env);
-        self.tick_hibernation(&shared.env, &mut shared.queues);
+        self.tick_hibernation(shared);
+    }
+
+    pub(super) fn store_commit_index(&mut self, shared: &mut Shared) {
+        if let Err(error) = write_commit_index(&mut self.member) {
+            self.stop_on_log_error("log write failed", &error, shared);
+        }
     }
 
     fn tick_leader(&mut self, shared: &mut Shared) {
@@ -97,7 +101,7 @@ impl Replica {
     /// Restarts the ISR's lag timers after hibernation. This happens in a turn or tick, not on waking,
     /// because the host's time is not updated while all its replicas hibernate.
     fn resume_isr_timers(&mut self, env: &Environment) {
-        if !self.member.hibernation.is_hibernating() {
+        if !self.is_hibernating() {
             self.followers.isr.resume_lag_timers(env.now_ms);
         }
     }

@@ -7,6 +7,7 @@ use chronik_log::Disk;
 use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 
+use crate::cluster::Announcements;
 use crate::config::{HostConfig, VoterStatus};
 use crate::counters::ReplicaCounters;
 use crate::disk_space::DiskSpaceMonitor;
@@ -45,6 +46,7 @@ pub(crate) struct Environment {
     /// Whether the replicas of topics must not campaign, because the node may have missed an unclean election.
     pub(crate) are_campaigns_paused: bool,
     pub(crate) ids: IdGenerator,
+    pub(crate) announcements: Arc<dyn Announcements>,
     /// The nodes for which the I/O layer has a long queue of unsent messages.
     pub(crate) congested: Vec<NodeId>,
     /// Memory for snapshots that are being sent in chunks.
@@ -93,6 +95,7 @@ impl Environment {
             is_suspended: false,
             are_campaigns_paused: false,
             ids,
+            announcements: Arc::new(|_| None),
             congested: Vec::new(),
             snapshots_out: TransferBudget::default(),
             snapshots_in: TransferBudget::default(),

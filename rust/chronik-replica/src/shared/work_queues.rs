@@ -74,6 +74,12 @@ impl WorkQueues {
         self.recent_ticks_ms.push_back(env.now_ms);
     }
 
+    /// Starts the ticks of a replica. The turn lets the I/O layer notice that the host needs them.
+    pub(crate) fn start_ticking(&mut self, key: PartitionKey) {
+        self.awake.insert(key);
+        self.mark_dirty(key);
+    }
+
     /// Stops the ticks of a replica. If it was the last one awake, the recorded tick times are cleared,
     /// because the pause before the next tick must not be mistaken for overload.
     pub(crate) fn stop_ticking(&mut self, key: PartitionKey) {

@@ -34,6 +34,9 @@ impl MessageFormatter {
             ReplicaMessage::LearnerResponse(message) => {
                 format!("without a vote: {}", self.format_raft_message(message)?)
             }
+            ReplicaMessage::HeartbeatRequest | ReplicaMessage::ReadIndexRequest { request_id: 0, .. } => {
+                return None;
+            }
             ReplicaMessage::ReadIndexRequest { request_id, .. } => {
                 self.request_label(envelope.from, *request_id)
             }
@@ -60,6 +63,7 @@ impl MessageFormatter {
                 };
                 format!("status for request {}: {status}", response.ticket.0)
             }
+
             ReplicaMessage::ReadsFailed => "reads have failed".to_owned(),
             ReplicaMessage::SnapshotOffer { id, .. } => format!("offers the snapshot at {}", id.index),
             ReplicaMessage::SnapshotRequest { position, .. } => format!("requests the chunk at {position}"),

@@ -167,7 +167,6 @@ pub(crate) struct Timers {
     pub(crate) tick_ms: u64,
     election_ticks: u16,
     heartbeat_ticks: u16,
-    hibernate_after_ticks: u16,
     pub(crate) peer_heartbeat_ms: u64,
     pub(crate) peer_timeout_ms: u64,
     pub(crate) retention_ms: u64,
@@ -182,7 +181,6 @@ impl Timers {
             tick_ms,
             election_ticks: 15,
             heartbeat_ticks: 3,
-            hibernate_after_ticks: 45,
             peer_heartbeat_ms: 4 * tick_ms,
             peer_timeout_ms: 16 * tick_ms,
             retention_ms: 5_000,
@@ -190,7 +188,6 @@ impl Timers {
         let server = Timers {
             election_ticks: 10,
             heartbeat_ticks: 2,
-            hibernate_after_ticks: 30,
             peer_heartbeat_ms: 3 * tick_ms,
             peer_timeout_ms: 12 * tick_ms,
             ..test
@@ -198,9 +195,9 @@ impl Timers {
         if plan.server_timers { server } else { test }
     }
 
-    /// Returns how long a group must be quiet before it hibernates, in milliseconds.
+    /// Returns a time after which an idle group has elected a leader and hibernates, in milliseconds.
     pub(crate) fn hibernate_after_ms(&self) -> u64 {
-        u64::from(self.hibernate_after_ticks) * self.tick_ms
+        3 * u64::from(self.election_ticks) * self.tick_ms
     }
 }
 
@@ -262,7 +259,7 @@ impl Node {
             election_ticks: timers.election_ticks.into(),
             heartbeat_ticks: timers.heartbeat_ticks.into(),
             peer_timeout_ms: timers.peer_timeout_ms,
-            hibernate_after_ticks: timers.hibernate_after_ticks.into(),
+            hibernates: true,
             sync: match plan.durability {
                 SyncPlan::Fsync => SyncMode::Deferred,
                 SyncPlan::FsyncInline => SyncMode::Inline,

@@ -108,7 +108,9 @@ impl Cluster {
     }
 
     pub(super) fn publish_changed_leaders(&self) {
-        if !self.view.with(|view| view.take_changed_partitions()).is_empty() {
+        let changed = self.view.with(|view| view.take_changed_partitions());
+        if !changed.is_empty() {
+            self.hosts.run_on_all_shards(move |host| host.on_announcements_changed(changed));
             self.view.notify();
         }
     }

@@ -43,8 +43,6 @@ struct ExpectedReplica {
     /// The nodes that the metadata assigns to the partition, or the live nodes for the metadata partition.
     /// The replica's own member list may be as old as the restored copy.
     nodes: Vec<NodeId>,
-    /// The announced leader, if it is another node.
-    leader: Option<NodeId>,
     live: Vec<NodeId>,
     /// False if the replica is suspended only because of an unclean stop.
     is_rolled_back: bool,
@@ -61,7 +59,7 @@ enum RecoveryStep {
 }
 
 impl ExpectedReplica {
-    fn next_step(&self, host: &mut Host) -> RecoveryStep {
+    fn next_step(&self, host: &Host) -> RecoveryStep {
         let replica = host.replica(self.key).filter(|replica| {
             self.generation.is_none_or(|generation| generation == replica.member_id().generation)
         });
@@ -78,10 +76,6 @@ impl ExpectedReplica {
         if (are_all_live || !self.is_rolled_back) && replica.leader().is_some() {
             return RecoveryStep::PassGate;
         }
-        if let Some(leader) = self.leader.filter(|_| replica.leader().is_none()) {
-            host.wake_leader(self.key, leader);
-        }
-        // An announced leader is no reason to wait, because this node may have missed that it stepped down.
         if are_all_live && !self.is_rolled_back {
             return RecoveryStep::CompareLogs(voters);
         }
@@ -146,10 +140,12 @@ impl Cluster {
     fn expected_replicas(&self, image: &MetaImage, is_current: bool) -> Vec<ExpectedReplica> {
         let (own_id, is_rolled_back) = (self.config.node, self.membership.is_recovering_from_rollback());
         self.view.with(|view| {
-            let expected = |key, generation, nodes| {
-                let leader =
-                    view.live_leader(key).map(|(leader, _)| leader).filter(|leader| *leader != own_id);
-                ExpectedReplica { key, generation, nodes, leader, live: view.live_nodes(), is_rolled_back }
+            let expected = |key, generation, nodes| ExpectedReplica {
+                key,
+                generation,
+                nodes,
+                live: view.live_nodes(),
+                is_rolled_back,
             };
             let partitions =
                 image.partitions_on_node(own_id).filter(|_| is_current).map(|(key, _, assignment)| {

@@ -1,5 +1,7 @@
 //! Shares one [`ClusterView`] between all shards of a node, and notifies subscribers when it changes.
 
+use chronik_replica::{AnnouncedLeader, Announcements};
+use chronik_wire::types::PartitionKey;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
@@ -32,5 +34,11 @@ impl SharedView {
     /// Returns a receiver that is marked as changed by every [`SharedView::notify`].
     pub(crate) fn subscribe(&self) -> watch::Receiver<u64> {
         self.version.subscribe()
+    }
+}
+
+impl Announcements for SharedView {
+    fn leader_of(&self, key: PartitionKey) -> Option<AnnouncedLeader> {
+        self.with(|view| view.announced_leader(key))
     }
 }

@@ -10,14 +10,14 @@
 //!
 //! A node states nothing about other leaders. If two nodes claim a partition, the higher leader epoch wins.
 //!
-//! Leadership in the view is only a routing hint. The Raft group alone decides which replica may accept
-//! writes, and the read gate alone makes reads linearizable.
+//! Leadership in the view routes requests and lets replicas hibernate. The Raft group alone decides which replica
+//! may accept writes, and the read gate alone makes reads linearizable.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use chronik_mutants::{Mutant, is_injected};
-use chronik_replica::{LeaderChange, LiveNodes};
+use chronik_replica::{AnnouncedLeader, LeaderChange, LiveNodes};
 use chronik_wire::types::{LeaderEpoch, NodeId, PartitionKey};
 
 use crate::limits;
@@ -339,6 +339,15 @@ impl ClusterView {
     /// Returns the newest known leadership of a partition, even if that leader is down.
     pub fn leadership(&self, key: PartitionKey) -> Option<&Leadership> {
         self.leaders.get(&key)
+    }
+
+    pub(super) fn announced_leader(&self, key: PartitionKey) -> Option<AnnouncedLeader> {
+        let known = self.leaders.get(&key)?;
+        Some(AnnouncedLeader {
+            leader: known.leader?,
+            epoch: known.epoch,
+            has_local_node_in_isr: known.isr.contains(&self.node),
+        })
     }
 
     /// Returns the announced leader of a partition and its epoch, if that node is reachable.

@@ -15,7 +15,6 @@ use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
 use chronik_broker::{LocalFuture, PeerMessage};
-use chronik_replica::ReplicaMessage;
 use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 use parking_lot::Mutex;
@@ -55,11 +54,6 @@ impl Lanes {
         let (Some(lane), PeerMessage::Replica(_, content)) = (lanes.get(&to), &message) else {
             return LaneOutcome::UseMain(message);
         };
-        // An earlier message that arrived after `Hibernate` would wake the follower, so it follows on both connections.
-        if matches!(content, ReplicaMessage::Hibernate { .. }) {
-            lane.push(message.clone(), send_mode);
-            return LaneOutcome::UseMain(message);
-        }
         // Acknowledgements are too many for shard 0, and no timer depends on them.
         if content.is_urgent() && !content.is_append_response() && lane.is_busy() {
             return LaneOutcome::UseMain(message);
@@ -213,7 +207,7 @@ fn select_shards(peer: NodeId, shards: usize, lanes_max: usize) -> impl Iterator
 #[cfg(test)]
 mod tests {
     use chronik_broker::NodeMessage;
-    use chronik_log::{Index, Term};
+    use chronik_replica::ReplicaMessage;
     use chronik_wire::types::PartitionKey;
     use raft::eraftpb::{Entry, Message, MessageType};
 
@@ -228,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn heartbeats_leave_a_busy_lane_and_hibernation_follows_on_both_connections() {
+    fn heartbeats_leave_a_busy_lane() {
         let lanes = Rc::new(Lanes::default());
         let uses_main =
             |message| matches!(lanes.offer(PEER, message, SendMode::Immediate), LaneOutcome::UseMain(_));
@@ -239,9 +233,7 @@ mod tests {
         assert!(!uses_main(raft_message(MessageType::MsgAppend, limits::PEER_WRITE_BYTES)));
         assert!(uses_main(raft_message(MessageType::MsgHeartbeat, 0)));
         assert!(!uses_main(raft_message(MessageType::MsgAppendResponse, 0)));
-        let hibernate = ReplicaMessage::Hibernate { term: Term(1), index: Index(1), checksum: None };
-        assert!(uses_main(PeerMessage::Replica(PartitionKey::META, hibernate)));
-        assert_eq!(lane.sender.drop_queued_messages(), 4);
+        assert_eq!(lane.sender.drop_queued_messages(), 3);
         drop(lane);
         assert!(uses_main(raft_message(MessageType::MsgAppend, 1)));
     }

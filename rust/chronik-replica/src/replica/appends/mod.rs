@@ -197,7 +197,7 @@ impl Appends {
         let waiter = AppendWaiter { sender, acks, deadline_ms, duplicate: false, rejection: None };
         match self.check_can_queue(&batch, is_stalled, member) {
             Ok(()) => {
-                member.wake_for_client(env, queues);
+                member.mark_in_use(env);
                 self.earliest_deadline_ms = self.earliest_deadline_ms.min(deadline_ms);
                 self.queued_bytes += batch.len();
                 self.queued.push_back(QueuedAppend { batch, condition, waiter });

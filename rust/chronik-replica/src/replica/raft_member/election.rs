@@ -23,7 +23,7 @@ use crate::entry;
 use crate::gate::LogPosition;
 use crate::limits;
 use crate::message::ReplicaMessage;
-use crate::shared::{Environment, Outbox, WorkQueues};
+use crate::shared::{Environment, WorkQueues};
 
 /// The state that decides whether this member may take part in elections.
 pub(super) struct MemberStatus {
@@ -58,6 +58,8 @@ pub(super) struct ElectionState {
 /// The schedule for campaigning before the election timeout, used when the leader is known to be down.
 #[derive(Clone, Copy, Debug)]
 struct UrgentCampaign {
+    /// The term of the leader that is down.
+    term: Term,
     ticks_left: usize,
     interval_ticks: usize,
     tries_left: u8,
@@ -226,7 +228,13 @@ impl RaftMember {
             }
         }
         self.override_election_timeout(env);
-        let Some(mut urgent) = self.elections.urgent.take().filter(|_| self.leader().is_none()) else {
+        // Another attempt would abort an election that has begun, and distant voters may not have responded yet.
+        let Some(mut urgent) = self
+            .elections
+            .urgent
+            .take()
+            .filter(|urgent| self.leader().is_none() && urgent.term == self.term())
+        else {
             return;
         };
         if urgent.ticks_left > 0 {
@@ -262,32 +270,18 @@ impl RaftMember {
         }
     }
 
-    /// Advances the election timer of a follower that was hibernating while its leader's node went silent. Otherwise the
-    /// group would wait for a whole election timeout after the node timeout. The timer advances at most to the minimum
-    /// timeout, so that the randomized remainder still separates the candidates.
-    pub(super) fn count_silence_during_hibernation(&mut self, env: &Environment) {
-        if self.accepts_input()
-            && self.hibernation.is_election_timer_behind()
-            && self.remote_leader().is_some_and(|leader| env.is_down(leader))
-        {
-            self.hibernation.mark_election_timer_current();
-            let silent_ticks = (env.config.peer_timeout_ms / env.config.tick_ms) as usize;
-            let elapsed = &mut self.raw.raft.election_elapsed;
-            *elapsed = silent_ticks.min(env.config.election_ticks).max(*elapsed);
-        }
+    /// Counts the leader's `Hibernate` message as a heartbeat.
+    pub(in crate::replica) fn restart_election_timer(&mut self) {
+        self.raw.raft.election_elapsed = 0;
     }
 
-    /// Wakes the other members, which would not notice during hibernation that this one has stopped. The
-    /// message is a pre-vote rejection, because that grants nothing and wakes a replica of any release.
-    pub(in crate::replica) fn wake_others(&self, env: &Environment, outbox: &mut Outbox) {
-        for node in self.other_members().filter(|_| self.term() > Term(0)) {
-            let mut message = Message::default();
-            message.set_msg_type(MessageType::MsgRequestPreVoteResponse);
-            (message.from, message.to) = (self.raft_id(), self.raft_id_of(node));
-            (message.term, message.reject) = (self.term().0, true);
-            if let Some(message) = self.wrap_outgoing(message, env) {
-                outbox.send(node, self.key, message, env.level);
-            }
+    /// Advances the election timer of a follower that was hibernating while its leader's node went silent.
+    pub(in crate::replica) fn count_node_timeout(&mut self, env: &Environment, queues: &mut WorkQueues) {
+        let silent_ticks = (env.config.peer_timeout_ms / env.config.tick_ms) as usize;
+        if silent_ticks >= env.config.election_ticks {
+            self.start_staggered_election(env, queues);
+        } else {
+            self.raw.raft.election_elapsed = self.raw.raft.election_elapsed.max(silent_ticks);
         }
     }
 
@@ -329,7 +323,8 @@ impl RaftMember {
         let interval_ticks = 2 * live.len();
         let ticks_left = if rank == 0 { 1 } else { 2 * rank };
         let tries_left = limits::CAMPAIGN_TRIES_MAX;
-        self.elections.urgent = Some(UrgentCampaign { ticks_left, interval_ticks, tries_left });
+        self.elections.urgent =
+            Some(UrgentCampaign { term: self.term(), ticks_left, interval_ticks, tries_left });
         if rank == 0 {
             self.campaign(env, queues);
         }

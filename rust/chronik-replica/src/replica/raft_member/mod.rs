@@ -32,12 +32,12 @@ use raft::eraftpb::{Entry, Message, MessageType};
 use raft::{RawNode, Ready, StateRole};
 
 use super::disk_budget::DiskBudget;
-use super::hibernation_state::HibernationState;
 use crate::checksum::LogChecksum;
 use crate::config::VoterStatus;
 use crate::error::ReplicaError;
 use crate::fence::Fence;
 use crate::ids::{MemberId, member_of, node_of};
+use crate::limits;
 use crate::members::{MemberChange, Members};
 use crate::shared::{Environment, WorkQueues};
 use crate::storage::LogStorage;
@@ -66,7 +66,8 @@ pub(crate) struct RaftMember {
     pub(super) checksum: LogChecksum,
     /// Decides which writes this replica may make when the disk is nearly full.
     pub(super) disk_budget: DiskBudget,
-    pub(super) hibernation: HibernationState,
+    /// The time until which the group counts as used by clients.
+    in_use_until_ms: u64,
     /// The latest unclean election of the group.
     pub(super) fence: Option<Fence>,
 }
@@ -106,7 +107,7 @@ impl RaftMember {
             space_reports: space_reports::SpaceReports::default(),
             checksum: spec.checksum,
             disk_budget: DiskBudget::new(spec.key, spec.has_state_machine),
-            hibernation: HibernationState::default(),
+            in_use_until_ms: 0,
             fence: None,
         };
         member.set_suspended(env.is_suspended);
@@ -287,29 +288,13 @@ impl RaftMember {
         queues.mark_dirty(self.key);
     }
 
-    /// Wakes the replica for a client request. A group that clients use stays awake for the full quiet period
-    /// before it hibernates.
-    pub(super) fn wake_for_client(&mut self, env: &Environment, queues: &mut WorkQueues) {
-        self.hibernation.mark_in_use();
-        self.wake_up(env, queues);
+    /// Records that a client uses the group, which gives it priority in ticks, syncs and failovers.
+    pub(super) fn mark_in_use(&mut self, env: &Environment) {
+        self.in_use_until_ms = env.now_ms + limits::IN_USE_TIMEOUTS * env.config.election_timeout_ms();
     }
 
-    /// Wakes the replica and restarts the quiet period that precedes hibernation.
-    pub(super) fn wake_up(&mut self, env: &Environment, queues: &mut WorkQueues) {
-        self.hibernation.reset_quiet_ticks();
-        self.resume_ticks(env, queues);
-    }
-
-    /// Wakes the replica without restarting the quiet period. Incoming messages use this, because heartbeats
-    /// and their responses would otherwise keep the group awake forever.
-    pub(super) fn resume_ticks(&mut self, env: &Environment, queues: &mut WorkQueues) {
-        if self.stop_reason.is_none() {
-            queues.awake.insert(self.key);
-        }
-        if self.hibernation.wake() {
-            env.counters.group_wakes.increment();
-        }
-        self.count_silence_during_hibernation(env);
+    pub(super) fn is_in_use(&self, env: &Environment) -> bool {
+        env.now_ms < self.in_use_until_ms
     }
 
     /// Whether Raft has anything to write, send or apply.
@@ -395,9 +380,8 @@ impl RaftMember {
         }
     }
 
-    /// Frees caches and buffers before hibernation, because a node may host many hibernating groups.
+    /// Frees buffers before hibernation, because a node may host many hibernating groups.
     pub(super) fn free_buffers(&mut self) {
-        self.log_mut().clear_tail_cache();
         self.checksum.free_buffers();
         self.raw.raft.maybe_free_inflight_buffers();
         self.raw.raft.raft_log.unstable.entries.shrink_to_fit();

@@ -79,6 +79,14 @@ impl RaftMember {
         self.raw.raft.msgs.extract_if(.., is_heartbeat).collect()
     }
 
+    /// Makes a leader send heartbeats in its next turn.
+    pub(in crate::replica) fn send_heartbeats(&mut self, queues: &mut WorkQueues) {
+        if self.accepts_input() {
+            self.raw.ping();
+            self.mark_dirty(queues);
+        }
+    }
+
     /// Sends Raft messages to their nodes, splitting oversized appends.
     pub(in crate::replica) fn send_all(
         &mut self,
@@ -150,7 +158,6 @@ impl RaftMember {
         env: &Environment,
         queues: &mut WorkQueues,
     ) {
-        self.wake_up(env, queues);
         env.counters.leader_transfers.increment();
         let id = self.raft_id_of(to);
         self.raw.transfer_leader(id);
@@ -215,7 +222,6 @@ impl RaftMember {
             && let Some(progress) = self.raw.raft.mut_prs().get_mut(id)
         {
             progress.resume();
-            self.resume_ticks(env, queues);
             if self
                 .with_catch_up_limits(Some(follower), env, queues, |member| member.raw.raft.send_append(id))
             {

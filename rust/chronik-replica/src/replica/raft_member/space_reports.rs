@@ -12,7 +12,7 @@ use smallvec::SmallVec;
 use super::RaftMember;
 use crate::disk_space::DiskSpace;
 use crate::ids::node_of;
-use crate::shared::{Environment, Outbox};
+use crate::shared::Environment;
 
 /// The members whose latest report was not [`DiskSpace::Available`].
 pub(super) type SpaceReports = SmallVec<[(NodeId, DiskSpace); 1]>;
@@ -63,22 +63,5 @@ impl RaftMember {
     pub(in crate::replica) fn lacks_space_for_transfer(&self, message: &Message, env: &Environment) -> bool {
         message.get_msg_type() == MessageType::MsgTimeoutNow
             && self.disk_budget.effective_space(env) < DiskSpace::from_raft_priority(message.priority)
-    }
-
-    /// Reports a change in disk space from a hibernating follower, which has no heartbeat to respond to. The
-    /// report is an unsolicited heartbeat response without a context, so it confirms no read.
-    pub(in crate::replica) fn report_changed_space(&mut self, env: &Environment, outbox: &mut Outbox) {
-        if !self.hibernation.is_hibernating()
-            || self.remote_leader().is_none()
-            || self.disk_budget.is_space_reported(env)
-        {
-            return;
-        }
-        let raft = &self.raw.raft;
-        let mut response = Message::default();
-        response.set_msg_type(MessageType::MsgHeartbeatResponse);
-        (response.from, response.to) = (raft.id, raft.leader_id);
-        (response.term, response.commit) = (raft.term, raft.raft_log.committed);
-        self.send_all(vec![response], env, outbox);
     }
 }
