@@ -19,6 +19,7 @@ use tokio::time::{Instant, Sleep};
 use super::Shard;
 use super::hosted::HostedNode;
 use super::port::ShardEvent;
+use super::profile::Profile;
 use crate::limits;
 use crate::peers::SendMode;
 
@@ -116,8 +117,14 @@ impl Shard {
             let is_late = now_ms - timers.peer_heartbeat_ms > self.config.profile.peer_heartbeat_ms;
             running().for_each(|hosted| hosted.run_heartbeat(now_ms, is_late));
             running().for_each(|hosted| hosted.release_memory(now_ms));
-            timers.peer_heartbeat_ms =
-                next_deadline_ms(timers.peer_heartbeat_ms, self.config.profile.peer_heartbeat_ms, now_ms);
+            let Profile { peer_heartbeat_ms, peer_timeout_ms, .. } = self.config.profile;
+            // Hibernating groups fail over when their leader's node expires, so that must not wait for the next interval.
+            timers.peer_heartbeat_ms = running()
+                .filter(|_| self.index == 0)
+                .filter_map(|hosted| {
+                    hosted.state.with_cluster_view(|view| view.next_expiry_ms(peer_timeout_ms))
+                })
+                .fold(next_deadline_ms(timers.peer_heartbeat_ms, peer_heartbeat_ms, now_ms), u64::min);
         }
         let wall_ms = self.config.clock.wall_ms();
         running().filter(|hosted| hosted.compaction_due_ms() <= now_ms).for_each(|hosted| {

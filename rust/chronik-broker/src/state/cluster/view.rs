@@ -303,6 +303,12 @@ impl ClusterView {
         expired
     }
 
+    /// Returns the time at which the first live peer expires, unless it sends something before.
+    pub fn next_expiry_ms(&self, timeout_ms: u64) -> Option<u64> {
+        let live = self.peers.iter().filter(|(id, _)| self.is_alive(**id));
+        live.map(|(_, peer)| peer.last_contact_ms + timeout_ms + 1).min()
+    }
+
     /// Restarts the timeouts of all live peers. Call this after this node itself was paused, because it could
     /// not receive their messages during the pause.
     pub fn reset_contact_times(&mut self, now_ms: u64) {
@@ -512,7 +518,9 @@ mod tests {
         assert_eq!(view.expire_peers(400, 300), vec![]);
         view.record_contact(NodeId(2), 200);
         assert_eq!(view.expire_peers(500, 300), vec![], "any message restarts the timeout");
+        assert_eq!(view.next_expiry_ms(300), Some(501));
         assert_eq!(view.expire_peers(501, 300), vec![NodeId(2)]);
+        assert_eq!(view.next_expiry_ms(300), None);
         view.record_contact(NodeId(2), 501);
         assert_eq!(view.live_leader(key), None, "only a heartbeat marks an expired peer as alive");
         assert_eq!(view.live_nodes(), vec![NodeId(1)]);
