@@ -1,18 +1,67 @@
 //! This node's member of a Raft group: the Raft state machine, its log and the applied index.
 //!
-//! Only this module and its children access `RawNode`:
+//! Only this module and its children access `RawNode`, through the guard in [`engine`].
 //!
-//! - [`engine`]: rejects inputs while a `Ready` is outstanding.
-//! - [`election`]: who may vote and when this member campaigns.
-//! - [`election_grace`]: lengthens the election timeout on slow disks.
-//! - [`replication`]: outgoing messages, and a leader's record of its followers' progress.
-//! - [`flow_control`]: limits what a leader resends to lagging followers.
-//! - [`commit_updates`]: omits a follower's redundant responses.
-//! - [`pacing`]: delays what a leader sends to throttled followers.
-//! - [`outgoing_snapshots`]: snapshots in flight to followers.
-//! - [`conflicts`]: messages that contradict the committed log.
-//! - [`reset`]: the forced membership change of an unclean election.
-//! - [`space_reports`]: disk space reports from followers to the leader.
+//! # Where chronik overrides raft-rs
+//!
+//! This list is complete, so check each item when raft-rs is upgraded. Dropping a message or a tick is always safe,
+//! because Raft tolerates message loss and relies on no clock. The named modules explain why the other items are safe.
+//!
+//! **Timers** ([`election`], unless another module is named)
+//! - The election timeout is derived from a seed, so that simulations are reproducible.
+//! - A member that must not campaign counts its ticks itself, because Raft's tick would start a campaign.
+//! - A member with a full or stalled disk campaigns late. Raft's priorities could block an election permanently.
+//! - Voters campaign in a fixed order once the leader's node is down, to avoid a timeout and split votes.
+//! - A member that has voted holds its timer, because syncs may outlast the timeout ([`election_grace`]).
+//! - Quiet replicas get no ticks; `Hibernate` restarts their timers, and the node timeout advances them (`hibernation`).
+//! - A busy host thins or skips ticks, so that overload causes no elections (`awake`, `host/inputs`).
+//!
+//! **Role and identity** ([`election`])
+//! - `become_follower` is called for a member that is removed or suspended, gets a vote floor, or has lost its leader.
+//! - A member withdraws its pre-vote for a better rival, because crossing pre-votes split the vote.
+//! - Campaigns pause while the node may have missed an unclean election.
+//! - A running metadata replica changes its id when the group admits its new disk.
+//! - An unclean election commits one entry without a majority ([`reset`]).
+//!
+//! **Inputs dropped**
+//! - Vote requests and `TimeoutNow` at a member that may have lost data, and those below its vote floor ([`election`]).
+//! - Vote requests of former members, and all messages of fenced ones, which would depose the leader ([`reset`]).
+//! - Appends and transfers for which the disk has no space, and all inputs while a `Ready` is stalled (`messages`).
+//! - Messages that contradict the committed log, on which Raft would panic ([`conflicts`]).
+//!
+//! **Inputs edited**
+//! - A heartbeat loses a commit index that rests on lost acknowledgements ([`election`]).
+//! - An append loses its committed entries, because Raft would drop its new ones too ([`flow_control`]).
+//! - A snapshot waits for its compacted files, and gains the member that joined after it was taken (`messages`).
+//! - A learner's response loses its read context, because it must confirm no read (`learners`).
+//!
+//! **Outputs dropped or edited**
+//! - Responses that repeat an earlier one are omitted: to commit updates ([`commit_updates`]), and to probes during a
+//!   long sync ([`replication`]).
+//! - Heartbeats leave without a `Ready`, so that a slow sync deposes no leader ([`replication`]).
+//! - Appends are split and merged to fit the transport, and a position that `batch_append` has left wrong is
+//!   corrected ([`replication`]).
+//! - A learner's responses are marked, and its other messages are dropped ([`election`]).
+//! - Appends to throttled followers are shortened or delayed ([`pacing`]).
+//! - A large snapshot becomes an offer, because Raft sends it as one message ([`outgoing_snapshots`]).
+//! - `priority` carries the disk space, for which Raft's messages have no field ([`space_reports`]).
+//!
+//! **Messages made here**
+//! - An append rejection reports lost entries, which Raft considers impossible ([`replication`]).
+//! - An empty append replaces a repeated window ([`flow_control`]) or an unnecessary snapshot (`incoming_snapshot`).
+//!
+//! **`Progress` written**
+//! - A temporary `Snapshot` state suppresses the append after a heartbeat response, and the response to the empty append
+//!   ends a probe ([`flow_control`]).
+//! - The window and the message size depend on the follower, to bound the memory for catching up ([`replication`]).
+//! - A learner's `next_idx` advances without `matched` and `recent_active`, so that no quorum counts it (`learners`).
+//! - `matched` is lowered and a probe is restarted for a follower that has lost entries (`learners`).
+//! - A throttled follower is paused as if a probe were outstanding ([`pacing`]).
+//!
+//! **Replaced**
+//! - Membership changes are ordinary entries in the stored format, so `members` has the guards instead of Raft.
+//! - Followers use statuses and their own ReadIndex messages, because Raft drops its own silently (`gate`).
+//! - The storage returns fewer entries than requested, so that no read blocks the shard (`storage`).
 
 mod commit_updates;
 mod conflicts;
