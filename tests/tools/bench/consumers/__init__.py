@@ -22,7 +22,7 @@ from ..run import Run
 
 LIBRDKAFKA, KAFKA_PYTHON, JAVA = "librdkafka", "kafka-python", "Java client"
 FOLDER = Path(__file__).parent
-# Twice the time after which an idle group hibernates.
+# Enough time for all idle groups to hibernate.
 SETTLE_SECONDS = 3
 
 
