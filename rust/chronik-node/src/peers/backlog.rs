@@ -35,6 +35,15 @@ impl Backlog {
         !full
     }
 
+    /// Queues a message and returns the oldest one of its sender. The backlog thus shrinks with every round, even if
+    /// peers send more than one message per round.
+    pub(crate) fn exchange(&mut self, from: NodeId, message: PeerMessage) -> PeerMessage {
+        let Some(queue) = self.by_sender.get_mut(&from) else { return message };
+        let Some(oldest) = queue.pop_front() else { return message };
+        queue.push_back(message);
+        oldest
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.length == 0
     }
@@ -58,6 +67,20 @@ mod tests {
 
     fn numbered_message(number: u64) -> PeerMessage {
         PeerMessage::Node(NodeMessage::AwaitTopicsReply { call_id: number })
+    }
+
+    #[test]
+    fn new_messages_keep_their_order_and_do_not_lengthen_the_backlog() {
+        let mut backlog = Backlog::default();
+        backlog.push(NodeId(1), numbered_message(0));
+        for number in 0..3 {
+            let oldest = backlog.exchange(NodeId(1), numbered_message(number + 1));
+            assert!(
+                matches!(oldest, PeerMessage::Node(NodeMessage::AwaitTopicsReply { call_id }) if call_id == number)
+            );
+        }
+        backlog.pop_oldest_per_sender();
+        assert!(backlog.is_empty());
     }
 
     #[test]

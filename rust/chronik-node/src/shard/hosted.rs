@@ -185,13 +185,16 @@ impl HostedNode {
     /// Processes a message from another node. While the node is frozen or is still draining its backlog,
     /// appends the message to the backlog instead.
     pub(crate) fn receive(&self, from: NodeId, message: PeerMessage) {
-        if self.scope.is_frozen() || self.is_draining_backlog.get() {
+        if self.scope.is_frozen() {
             if !self.backlog.borrow_mut().push(from, message) {
                 self.counters.io.peer_messages_dropped.add(1);
             }
-            return;
+        } else if self.is_draining_backlog.get() {
+            let oldest = self.backlog.borrow_mut().exchange(from, message);
+            self.process_message(from, oldest);
+        } else {
+            self.process_message(from, message);
         }
-        self.process_message(from, message);
     }
 
     fn process_message(&self, from: NodeId, message: PeerMessage) {
