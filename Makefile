@@ -96,11 +96,13 @@ SIM := $(CARGO) run --locked --quiet --profile sim -p chronik-sim
 REGRESSIONS := rust/dev/sim/regressions
 SIM_ARGS ?= --seeds 2000 --coverage 1
 LIVENESS_ARGS ?= --seeds 200
+CONVERGENCE_ARGS ?= --seeds 200
 
 .PHONY: sim
 sim: check-tools ## simulate 2,000 one-minute schedules and check coverage of rare paths; SIM_ARGS="--seeds 100 --from 7"
 	$(SIM) -- run --regressions $(REGRESSIONS) $(SIM_ARGS)
 	$(SIM) -- run --liveness $(LIVENESS_ARGS)
+	$(SIM) -- run --convergence $(CONVERGENCE_ARGS)
 	$(SIM) -- meta --seeds 100
 
 .PHONY: mutants

@@ -13,7 +13,7 @@ use crate::schedule::{Outcome, OutputMode, run};
 /// The seeds to run, and the limits of the run.
 #[derive(Clone, Copy, Debug)]
 pub struct Campaign {
-    /// Generates the plan of a seed and a duration: [`Plan::draw`] or [`Plan::draw_liveness`].
+    /// Generates the plan of a seed and a duration, such as [`Plan::draw`].
     pub draw: fn(u64, u64) -> Plan,
     /// The first seed.
     pub from: u64,

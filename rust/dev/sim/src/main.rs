@@ -3,6 +3,7 @@
 //! ```text
 //! chronik-sim run --seeds 2000      run schedules on all cores; minimise and save the first failures
 //! chronik-sim run --liveness        do the same with permanent faults, during which the cluster must make progress
+//! chronik-sim run --convergence     do the same with long cuts and an ending without clients
 //! chronik-sim replay --seed 17      run one schedule and print its events
 //! chronik-sim replay --plan FILE    do the same for a saved plan
 //! chronik-sim meta --seeds 100      check that the same seed produces the same trace

@@ -28,7 +28,10 @@ pub fn minimise(outcome: &Outcome) -> Plan {
         tries: 0,
         started: Instant::now(),
     };
-    minimiser.shorten_fault_phase();
+    // An earlier check for convergence could coincide with the end of a fault, and fail for that reason.
+    if outcome.plan.quiet_ms == 0 {
+        minimiser.shorten_fault_phase();
+    }
     minimiser.drop_faults();
     minimiser.drop_clients();
     minimiser.drop_faults();

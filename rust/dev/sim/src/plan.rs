@@ -6,6 +6,7 @@
 
 mod balancing;
 mod conditions;
+mod convergence;
 mod draw;
 mod liveness;
 mod lost_majorities;
@@ -31,6 +32,9 @@ pub struct Plan {
     pub seed: u64,
     /// Duration of the fault phase, in simulated milliseconds.
     pub duration_ms: u64,
+    /// Time for which the faults continue without any client, in milliseconds. Set only in convergence mode.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub quiet_ms: u64,
     /// The nodes, disks and topics.
     pub cluster: ClusterPlan,
     /// The behaviour of the links between nodes.
@@ -166,7 +170,7 @@ pub struct Noise {
 }
 
 /// The kinds and numbers of clients.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WorkloadPlan {
     /// Number of producers that never retry a batch.
     pub writers: usize,
@@ -446,6 +450,13 @@ pub enum FaultKind {
         /// The node to exclude from the new assignment, if there are enough other nodes.
         without: i32,
     },
+    /// A partition of the first topic is reassigned to the given nodes, which may change its replication factor.
+    Assign {
+        /// The index of the partition in its topic.
+        partition: i32,
+        /// The IDs of the nodes.
+        replicas: Vec<i32>,
+    },
     /// An operator stops a node and deletes random files or directories. The node must repair itself.
     Delete {
         /// The affected node.
@@ -582,7 +593,7 @@ impl FaultKind {
             FaultKind::Rewind => "cluster snapshot restored",
             FaultKind::AddNode => "node joins",
             FaultKind::RemoveNode { .. } => "node leaves",
-            FaultKind::Reassign { .. } => "partition moves",
+            FaultKind::Reassign { .. } | FaultKind::Assign { .. } => "partition moves",
             FaultKind::Delete { directories: true, .. } => "deleted directory",
             FaultKind::Delete { .. } => "deleted file",
             FaultKind::RestoreDisk { .. } => "restored disk",

@@ -1,9 +1,10 @@
 //! Runs one schedule and collects its findings. A schedule has five phases:
 //!
 //! 1. Setup: the nodes start, and the topics and users are created.
-//! 2. Fault phase: the clients run while the plan's faults start and end.
+//! 2. Fault phase: the clients run while the plan's faults start and end. In convergence mode, the faults
+//!    then continue without clients, and the nodes must agree with the replicas while some faults remain.
 //! 3. Recovery: all faults are healed. Clients must finish, nodes must restart, membership changes and
-//!    background work must complete, and the replicas must become identical.
+//!    background work must complete, the replicas must become identical, and the nodes must agree with them.
 //! 4. Final reads: every healthy replica is read to its end. Among distant nodes, a consumer in each rack
 //!    must be served too. In a plan with balancing, a repair must then overtake throttled moves.
 //! 5. Checks: the history is validated, and the violations found by the auditor and the clients are
@@ -34,6 +35,11 @@ const LIVENESS_US: u64 = 30_000_000;
 /// Simulated time within which background work must complete, in microseconds. The work may first have to
 /// wait 30 s for a dead replica to leave the ISR.
 const BACKGROUND_US: u64 = 60_000_000;
+/// Simulated time after the quiet phase within which the nodes must converge, in microseconds. It is shorter
+/// than the replica lag, so that this timer cannot hide a wrong ISR.
+const CONVERGENCE_US: u64 = 15_000_000;
+/// Simulated time for which the nodes must then stay converged, in microseconds.
+const STABLE_US: u64 = 20_000_000;
 /// Simulated time between two checks of a condition that is expensive to evaluate, in microseconds.
 const POLL_US: u64 = 500_000;
 /// Simulated time within which the final reads must complete, in microseconds.
@@ -88,7 +94,7 @@ pub enum OutputMode {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
     /// The name of the rule: one of the checker's, or "invariant", "complaint" (detected by a client),
-    /// "liveness", "divergence" or "panic".
+    /// "liveness", "convergence", "divergence" or "panic".
     pub rule: String,
     /// A description of what was observed and what was expected.
     pub text: String,
@@ -161,6 +167,9 @@ impl Schedule {
             while self.simulation.run_until(end_us, Simulation::has_pending_rewind) {
                 self.handle_rewind(&topics);
             }
+            if self.simulation.plan.quiet_ms > 0 {
+                self.run_quiet_phase();
+            }
             self.heal_and_verify(&topics);
         }
         self.into_outcome()
@@ -216,6 +225,26 @@ impl Schedule {
         }
     }
 
+    /// Lets the faults continue without clients, and checks the nodes while the permanent faults remain.
+    fn run_quiet_phase(&mut self) {
+        self.simulation.env.print_event(|| "all clients stop".to_owned());
+        self.workload.abort();
+        let from_us = self.simulation.env.now_us() + self.simulation.plan.quiet_ms * 1_000 + CONVERGENCE_US;
+        for at_us in (from_us..from_us + STABLE_US).step_by(POLL_US as usize) {
+            self.simulation.run_until(at_us, |_| false);
+            if self.report_disagreements(&format!("at {} ms, before healing", at_us / 1_000)) {
+                return;
+            }
+        }
+    }
+
+    /// Returns whether there are any disagreements.
+    fn report_disagreements(&mut self, when: &str) -> bool {
+        let found = self.simulation.describe_disagreements();
+        self.findings.extend(found.iter().map(|text| Finding::new("convergence", format!("{when}: {text}"))));
+        !found.is_empty()
+    }
+
     fn heal_and_verify(&mut self, topics: &Rc<[Topic]>) {
         self.simulation.env.print_event(|| "all faults are healed; pending work must complete".to_owned());
         self.simulation.end_fault_phase();
@@ -244,6 +273,9 @@ impl Schedule {
         // Check this before the final reads, which would wake hibernating groups.
         if let Some(text) = self.wait_until_resolved(Simulation::describe_unfinished_work) {
             self.findings.push(Finding::new("liveness", format!("60 s after the last fault, {text}")));
+        }
+        if self.wait_until_resolved(|simulation| simulation.describe_disagreements().pop()).is_some() {
+            self.report_disagreements("60 s after the last fault");
         }
         self.run_final_reads(topics);
         let repaired = topics.iter().flat_map(Topic::topic_partitions).next();

@@ -8,9 +8,10 @@
 //! - [`faults`] applies the plan's faults to both.
 //! - [`membership`] requests membership changes until they complete.
 //!
-//! [`placement`], [`equality`], [`liveness`], [`expectations`] and [`report`] only inspect the cluster.
+//! [`placement`], [`equality`], [`liveness`], [`convergence`], [`expectations`] and [`report`] only inspect the cluster.
 
 mod backup;
+mod convergence;
 mod disaster;
 mod equality;
 mod expectations;
@@ -175,6 +176,11 @@ impl Simulation {
     /// reassignment or balancing.
     pub(crate) fn describe_unfinished_work(&self) -> Option<String> {
         liveness::describe_unfinished_work(&self.servers, self.env.now_us())
+    }
+
+    /// Describes how the beliefs of the nodes differ from the state of the replicas, without sending anything.
+    pub(crate) fn describe_disagreements(&self) -> Vec<String> {
+        convergence::describe_disagreements(&self.servers, &self.links)
     }
 
     /// Describes the first membership change that has not completed, if any.

@@ -241,6 +241,12 @@ impl Workload {
         self.closing.set(true);
     }
 
+    /// Stops all clients immediately. The results of their pending operations stay unknown. The recreated topic
+    /// leaves the history, because no client will read or delete its last records.
+    pub(crate) fn abort(&self) {
+        self.rewind_to(&self.observations.checkpoint());
+    }
+
     pub(super) fn is_closing(&self) -> bool {
         self.closing.get()
     }

@@ -21,6 +21,9 @@ pub(crate) struct Replay {
     /// Use the plan that the seed has in liveness mode.
     #[arg(long, conflicts_with = "plan")]
     liveness: bool,
+    /// Use the plan that the seed has in convergence mode.
+    #[arg(long, conflicts_with_all = ["plan", "liveness"])]
+    convergence: bool,
     /// Also print every client operation.
     #[arg(long)]
     operations: bool,
@@ -44,6 +47,9 @@ impl Replay {
         let plan = match &self.plan {
             Some(path) => read_plan(path)?,
             None if self.liveness => Plan::draw_liveness(self.seed.unwrap_or_default(), self.seconds * 1_000),
+            None if self.convergence => {
+                Plan::draw_convergence(self.seed.unwrap_or_default(), self.seconds * 1_000)
+            }
             None => Plan::draw(self.seed.unwrap_or_default(), self.seconds * 1_000),
         };
         if self.show_plan {

@@ -35,6 +35,9 @@ pub(crate) struct Run {
     /// Use liveness mode: the faults are permanent, and the cluster must make progress during them.
     #[arg(long)]
     liveness: bool,
+    /// Use convergence mode: after long cuts, the nodes must agree with the replicas without any client traffic.
+    #[arg(long, conflicts_with = "liveness")]
+    convergence: bool,
     /// Number of schedules to run in parallel; by default one per core.
     #[arg(long)]
     threads: Option<usize>,
@@ -61,7 +64,13 @@ impl Run {
         silence_panics();
         let mut passed = self.run_regressions()?;
         let campaign = Campaign {
-            draw: if self.liveness { Plan::draw_liveness } else { Plan::draw },
+            draw: if self.liveness {
+                Plan::draw_liveness
+            } else if self.convergence {
+                Plan::draw_convergence
+            } else {
+                Plan::draw
+            },
             from: self.from,
             seeds: self.seeds,
             duration_ms: self.seconds * 1_000,

@@ -36,7 +36,7 @@ pub(super) fn draw_plan(seed: u64, duration_ms: u64) -> Plan {
     conditions::maybe_limit_memory(&mut cluster, &mut random.fork(11));
     conditions::maybe_use_journal(&mut cluster, &mut random.fork(13));
     let faults = operators::with_operator_actions(faults, &mut random.fork(12), &mut cluster, duration_ms);
-    let mut plan = Plan { seed, duration_ms, cluster, network, workload, faults };
+    let mut plan = Plan { seed, duration_ms, quiet_ms: 0, cluster, network, workload, faults };
     if duration_ms >= LOST_MAJORITIES_MS_MIN && random.fork(20).chance(100) {
         plan.add_lost_majorities();
     } else {

@@ -96,7 +96,7 @@ impl Plan {
 }
 
 /// Returns a plan with the topics and clients of a seed, on a cluster of servers without any fault.
-fn draw_healthy_plan(seed: u64, duration_ms: u64) -> Plan {
+pub(super) fn draw_healthy_plan(seed: u64, duration_ms: u64) -> Plan {
     let mut plan = draw_plan(seed, duration_ms);
     let Plan { cluster, network, workload, faults, .. } = &mut plan;
     cluster.nodes = cluster.nodes.max(3);
@@ -121,6 +121,6 @@ fn draw_node_fault(target: Target, random: &mut Random) -> FaultKind {
     }
 }
 
-fn crash(target: Target, random: &mut Random) -> FaultKind {
+pub(super) fn crash(target: Target, random: &mut Random) -> FaultKind {
     FaultKind::Crash { target, unsynced: Unsynced::Keep, told: random.chance(500), after_changes: None }
 }

@@ -187,6 +187,7 @@ impl Simulation {
             FaultKind::Reassign { partition, without } => {
                 changes.reassign(servers, *partition, NodeId(*without))
             }
+            FaultKind::Assign { partition, replicas } => changes.assign(*partition, replicas),
             FaultKind::Delete { directories, count, .. } => victims
                 .iter()
                 .any(|id| files::delete_random_paths(servers, *id, (*directories, *count), random, env)),
@@ -352,6 +353,7 @@ impl Simulation {
             | FaultKind::RaiseLevel
             | FaultKind::Throttle { .. }
             | FaultKind::RemoveNode { .. }
+            | FaultKind::Assign { .. }
             | FaultKind::Reassign { .. } => {}
         }
     }

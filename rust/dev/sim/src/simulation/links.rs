@@ -82,6 +82,10 @@ impl Links {
         any
     }
 
+    pub(super) fn is_cut(&self, link: Link) -> bool {
+        self.network.is_cut(link)
+    }
+
     /// Blackholes links until `fault` is healed. Returns false if `links` is empty.
     pub(super) fn blackhole(&mut self, fault: usize, links: Vec<Link>) -> bool {
         let any = !links.is_empty();

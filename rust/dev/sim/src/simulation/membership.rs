@@ -12,7 +12,7 @@ use chronik_broker::Broker;
 use chronik_metadata::command::{AlterReassignment, AlterReassignments, DrainBroker};
 use chronik_metadata::{Action, Assignment, MetaImage};
 use chronik_wire::level::Level;
-use chronik_wire::types::{NodeId, PartitionKey};
+use chronik_wire::types::{NodeId, PartitionIndex, PartitionKey};
 
 use super::node_disk::Integrity;
 use super::report::describe_replicas;
@@ -224,6 +224,17 @@ impl MembershipChanges {
         target.truncate(factor);
         let can_move = target.len() == factor && !servers.is_any_disk_corrupt();
         can_move && self.start_change(ChangeGoal::Reassigned(key, target))
+    }
+
+    /// Requests the reassignment of a partition of the first topic.
+    pub(super) fn assign(&mut self, partition: i32, replicas: &[i32]) -> bool {
+        let partitions = vec![AlterReassignment {
+            topic: "topic0".to_owned(),
+            partition: PartitionIndex(partition),
+            replicas: Some(replicas.iter().copied().map(NodeId).collect()),
+        }];
+        let request = AlterReassignments { partitions, allow_replication_factor_change: true };
+        self.start_change(ChangeGoal::Submitted(Action::AlterReassignments(request)))
     }
 
     /// Starts to readmit a node on its current disk.

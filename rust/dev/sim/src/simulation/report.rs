@@ -19,8 +19,8 @@ pub(super) fn describe_problems(servers: &Servers) -> Vec<String> {
     descriptions
 }
 
-/// Describes the replica of a partition on every running node: its term, whether it leads or hibernates,
-/// whether its disk is corrupt, and its membership.
+/// Describes the replica of a partition on every running node: its term, leader and log position, whether
+/// it votes or hibernates, whether its disk is corrupt, and its membership.
 pub(super) fn describe_replicas(servers: &Servers, key: PartitionKey) -> String {
     let running = servers.iter().filter_map(|(id, server)| Some((id, server, server.node()?)));
     let descriptions = running.map(|(id, server, node)| {
@@ -28,9 +28,9 @@ pub(super) fn describe_replicas(servers: &Servers, key: PartitionKey) -> String 
         let corrupt = server.disk.is_corrupt();
         let Some(replica) = host.replica(key) else { return format!("node {id} has no replica") };
         format!(
-            "node {id} ({:?}, leads: {}, hibernating: {}, corrupt: {corrupt}) has {:?}",
+            "node {id} ({:?}, leader: {:?}, applied {} of {}, votes: {}, hibernating: {}, corrupt: {corrupt}) has {:?}",
             replica.term(),
-            replica.is_leader(),
+            replica.leader(), replica.applied_index(), replica.log().last_index(), host.is_voting(key),
             replica.is_hibernating(),
             replica.membership()
         )

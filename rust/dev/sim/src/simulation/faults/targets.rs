@@ -49,6 +49,7 @@ pub(super) fn victims_of(servers: &Servers, kind: &FaultKind) -> Vec<NodeId> {
         | FaultKind::AddNode
         | FaultKind::RaiseLevel
         | FaultKind::Throttle { .. }
+        | FaultKind::Assign { .. }
         | FaultKind::Reassign { .. } => None,
     };
     target.and_then(|target| resolve_target(servers, target)).into_iter().collect()
