@@ -136,6 +136,18 @@ fn a_busy_local_partition_leaves_no_long_polls_behind_at_other_nodes() {
 }
 
 #[test]
+fn a_forwarded_record_ends_the_wait_for_a_node_that_does_not_respond() {
+    let mut cluster = start_cluster();
+    cluster.hold_link(PINNED, NodeId(3));
+    let mut pending = Box::pin(start_fetch(&cluster, &new_connection(true), &fetch_all([0; 3], 0)));
+    assert!(cluster.run_for_ms(1_200, pending.as_mut()).is_none());
+    produce(&mut cluster, 1, "b");
+    let results = cluster.run_for_ms(20, pending.as_mut()).expect("the record ends the wait");
+    assert_eq!(results[1..], [(OK, "b".to_owned()), (ErrorCode::NOT_LEADER_OR_FOLLOWER, String::new())]);
+    assert!(cluster.node(NodeId(2)).fetches_served_as_leader() <= 3, "no tight loop of polls");
+}
+
+#[test]
 fn a_node_that_does_not_respond_fails_only_its_partitions() {
     let mut cluster = start_cluster();
     produce(&mut cluster, 0, "a");

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use chronik_broker::Connection;
+use chronik_broker::limits::GATE_STRAGGLER_MS_MAX;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::DeleteTopicsRequest;
 use chronik_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, PartitionData};
@@ -111,6 +112,30 @@ fn partition_led_by(cluster: &TestCluster, node: NodeId) -> i32 {
     (0..WIDTH)
         .find(|partition| cluster.leader(cluster.partition_key("t", *partition)) == Some(node))
         .expect("leads one")
+}
+
+#[test]
+fn a_record_of_a_quiet_partition_ends_the_wait_for_a_lagging_one() {
+    for (written_after_ms, limit_ms) in [(100, GATE_STRAGGLER_MS_MAX), (400, 10)] {
+        with_idle_consumers("linearizable", |cluster, consumer| {
+            let [lagging, quiet] = [1, 2].map(|node| partition_led_by(cluster, NodeId(node)));
+            cluster.cut_raft_group_at(cluster.partition_key("t", lagging), READER);
+            produce(cluster, lagging, "late");
+            consumer.request.max_wait_ms = 5_000;
+            let mut pending = Box::pin(cluster.start_request_on(
+                &consumer.connection,
+                READER,
+                FETCH_VERSION,
+                &consumer.request,
+            ));
+            assert!(cluster.run_for_ms(written_after_ms, pending.as_mut()).is_none());
+            produce(cluster, quiet, "new");
+            let response = cluster.run_for_ms(limit_ms, pending.as_mut()).expect("the record ends the wait");
+            let results = consumer.on_response(response.expect("stays open").expect("responds"));
+            assert_eq!(record_values(&results[&quiet]), ["new"]);
+            assert_eq!(results[&lagging].error_code, ErrorCode::OFFSET_NOT_AVAILABLE);
+        });
+    }
 }
 
 #[test]

@@ -2,7 +2,7 @@
 //!
 //! Each of those nodes first gets a fetch that does not wait for records. It runs while the local partitions wait at
 //! their gates, and its results share the response's size limit with theirs. If the client's request then waits for
-//! records, each node gets a long poll as well.
+//! records or for a straggler, each node gets a long poll as well.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -58,8 +58,10 @@ impl ActiveFetch {
     /// Starts a long poll at each node that has served partitions, unless the same poll is still in flight.
     pub(super) fn start_forwarded_polls(&mut self) {
         let mut earlier = std::mem::take(&mut self.subscription.forwarded_polls);
-        let wait_ms =
-            (self.long_poll_deadline_ms - self.context.arrived_ms).min(limits::FORWARDED_POLL_MS_MAX);
+        // A straggler keeps even a request with a `max_wait_ms` of 0 waiting, which must not poll in a tight loop.
+        let wait_ms_min = if self.has_gated_partition() { limits::GATE_STRAGGLER_MS_MAX } else { 0 };
+        let wait_ms = (self.long_poll_deadline_ms - self.context.arrived_ms)
+            .clamp(wait_ms_min, limits::FORWARDED_POLL_MS_MAX);
         for (node, mut request) in self.requests_by_node(|part| part.received().is_some()) {
             let parts = self.partitions.iter().filter(|part| part.forwarded_to() == Some(node));
             let bytes: usize =

@@ -1,16 +1,14 @@
-//! The waits of a Fetch request for confirmation: of the quiet partitions together, and of each visited one at its
-//! read gate.
+//! The confirmation of a Fetch request: of the quiet partitions together, and of each visited one at its read gate.
 //!
 //! A *straggler* is a partition whose gate is still closed when other partitions have something to return. It
 //! fails after `GATE_STRAGGLER_MS_MAX`. The wait for the response of a distant leader does not count toward that
 //! time, up to `GATE_DISTANT_STRAGGLER_MS_MAX`. A forwarded partition waits here too, for the gate of another node.
 
 use std::future::poll_fn;
-use std::rc::Rc;
-use std::task::Poll;
+use std::task::{Context, Poll, Waker};
 
 use chronik_mutants::{Mutant, is_injected};
-use chronik_replica::{GateDeadline, GateErrorKind, GateWait, Host, Role, Witnesses};
+use chronik_replica::{GateDeadline, GateErrorKind, GateWait, Host, Role};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{NodeId, PartitionKey};
 
@@ -19,51 +17,54 @@ use crate::api::fetch::partition::{self, FetchSpec};
 use crate::api::fetch::progress::{FetchState, PartitionFetch};
 use crate::limits;
 use crate::state::counters::increment;
+use crate::state::interception::faults::Faults;
 use crate::state::node_state::NodeState;
-use crate::state::runtime::timeout_at;
-
-/// The interval at which a waiting fetch checks whether it should give up.
-const CHECK_INTERVAL_MS: u64 = limits::GATE_STRAGGLER_MS_MAX / 2;
 
 impl ActiveFetch {
-    /// Whether any partition has yet to be confirmed by another node.
-    pub(crate) fn needs_confirmation(&self) -> bool {
-        self.has_gated_partition() || self.subscription.witnesses().next().is_some()
+    /// Lists the witnesses that must confirm the partitions that are still quiet.
+    pub(super) fn begin_confirmation(&mut self) {
+        if !is_injected(Mutant::QuietPartitionsUnconfirmed) {
+            self.unconfirmed.extend(self.subscription.witnesses().cloned());
+        }
     }
 
-    /// Waits until the witnesses of all quiet partitions have fresh statuses. If they cannot be reached, their
-    /// partitions become pending, and each replica's gate decides.
-    pub(crate) async fn confirm_quiet_partitions(&mut self) {
-        if is_injected(Mutant::QuietPartitionsUnconfirmed) {
+    /// Whether any partition has yet to be confirmed by another node.
+    pub(super) fn needs_confirmation(&self) -> bool {
+        self.may_admit_more() || self.has_gated_partition()
+    }
+
+    /// Whether quiet or `Unresolved` partitions may still have to enter their gates.
+    fn may_admit_more(&self) -> bool {
+        !self.unconfirmed.is_empty() || self.metadata_gate.is_some()
+    }
+
+    /// Requests fresh statuses from the witnesses of the quiet partitions, which also repeats a lost request. When no
+    /// more can arrive in time, admits the partitions that have changed or are not confirmed, so that their gates decide.
+    pub(super) async fn confirm_quiet_partitions(&mut self, faults: &Faults) {
+        if self.unconfirmed.is_empty() {
             return;
         }
-        let broker = Rc::clone(&self.context.broker);
-        let (board, ticket, deadline) = (&broker.node.statuses, self.ticket, self.straggler_deadline());
-        let mut waiting: Vec<Witnesses> = self.subscription.witnesses().cloned().collect();
-        let mut unconfirmed = Vec::new();
-        loop {
-            let update = board.next_update();
-            let now_ms = broker.runtime.now_ms();
-            waiting
-                .retain(|witnesses| !broker.hosts.own_host().borrow_mut().poll_witnesses(witnesses, ticket));
-            unconfirmed.extend(waiting.extract_if(.., |witnesses| {
-                now_ms >= deadline.at_ms
-                    || !board.can_confirm(
-                        witnesses,
-                        ticket,
-                        (now_ms >= deadline.if_silent_ms).then_some(now_ms),
-                    )
-            }));
-            if waiting.is_empty() {
-                break;
-            }
-            // Polling again after a timeout repeats a lost request.
-            timeout_at(&*broker.runtime, deadline.at_ms.min(now_ms + CHECK_INTERVAL_MS), update).await;
+        let (broker, ticket, deadline) = (&self.context.broker, self.ticket, self.straggler_deadline());
+        let now_ms = broker.runtime.now_ms();
+        let in_contact_at_ms = (now_ms >= deadline.if_silent_ms).then_some(now_ms);
+        self.unconfirmed
+            .retain(|witnesses| !broker.hosts.own_host().borrow_mut().poll_witnesses(witnesses, ticket));
+        let failed = self.unconfirmed.extract_if(.., |witnesses| {
+            now_ms >= deadline.at_ms || !broker.node.statuses.can_confirm(witnesses, ticket, in_contact_at_ms)
+        });
+        let failed: Vec<_> = failed.collect();
+        if !failed.is_empty() {
+            self.subscription.end_quiet_where(|witnesses| witnesses.is_some_and(|own| failed.contains(own)));
         }
-        if !unconfirmed.is_empty() {
-            self.subscription
-                .end_quiet_where(|witnesses| witnesses.is_some_and(|own| unconfirmed.contains(own)));
+        if self.unconfirmed.is_empty() {
+            self.admit_changed_partitions(faults).await;
         }
+    }
+
+    /// Returns when to check the confirmation again if nothing changes.
+    pub(super) fn next_check_ms(&self) -> u64 {
+        let check_ms = self.stragglers.check_ms;
+        if self.unconfirmed.is_empty() { check_ms } else { check_ms.min(self.straggler_deadline().at_ms) }
     }
 
     /// Returns the deadline of a wait that delays other partitions.
@@ -75,43 +76,35 @@ impl ActiveFetch {
         }
     }
 
-    /// Waits until no partition is `Gated`, and builds the results of those that have failed.
-    pub(crate) async fn wait_for_gates(&mut self) {
-        let runtime = Rc::clone(&self.context.broker.runtime);
-        let GateDeadline { at_ms, if_silent_ms } = self.straggler_deadline();
-        let mut entries_due_ms = if_silent_ms;
-        while !self.wait_for_gates_until(runtime.now_ms() + CHECK_INTERVAL_MS).await {
-            let now_ms = runtime.now_ms();
-            let due_ms = match self.most_promising_wait().await {
-                Some(GateWait::Response) => {
-                    entries_due_ms = now_ms + limits::GATE_STRAGGLER_MS_MAX;
-                    at_ms
-                }
-                Some(GateWait::Entries) => entries_due_ms.min(at_ms),
-                Some(GateWait::Contact) => if_silent_ms,
-                // The results are on their way from other shards or nodes.
-                None => at_ms,
-            };
-            let is_straggling = now_ms >= due_ms;
-            if is_straggling {
-                self.finish_failed_gates().await;
-                self.read_partitions().await;
-            }
-            if (is_straggling && self.has_result())
-                || now_ms >= self.gate_deadline.at_ms + limits::GATE_GRACE_MS
-            {
-                self.partitions.iter_mut().for_each(PartitionFetch::give_up_at_gate);
-                break;
-            }
-            // Partitions that pass later may precede these in the order in which they consume `max_bytes`.
-            self.partitions.iter_mut().for_each(PartitionFetch::mark_for_reread);
+    /// Decides once per interval whether the `Gated` partitions are overdue, and fails them if their gates have missed
+    /// the request's own deadline.
+    pub(super) async fn check_stragglers(&mut self) {
+        let now_ms = self.context.broker.runtime.now_ms();
+        if now_ms < self.stragglers.check_ms {
+            return;
         }
-        self.finish_failed_gates().await;
+        self.stragglers.postpone_check(now_ms);
+        poll_gates(&mut self.partitions, &mut Context::from_waker(Waker::noop()));
+        if now_ms >= self.gate_deadline.at_ms + limits::GATE_GRACE_MS {
+            self.partitions.iter_mut().for_each(PartitionFetch::give_up_at_gate);
+        }
+        let GateDeadline { at_ms, if_silent_ms } = self.straggler_deadline();
+        let due_ms = match self.most_promising_wait().await {
+            Some(GateWait::Response) => {
+                self.stragglers.entries_due_ms = now_ms + limits::GATE_STRAGGLER_MS_MAX;
+                at_ms
+            }
+            Some(GateWait::Entries) => self.stragglers.entries_due_ms.min(at_ms),
+            Some(GateWait::Contact) => if_silent_ms,
+            // The results are on their way from other shards or nodes.
+            None => at_ms,
+        };
+        self.stragglers.are_overdue = now_ms >= due_ms && !self.may_admit_more();
     }
 
-    /// Lets the partitions whose result reaches the end of the log wait for the writes that were acknowledged with
-    /// `acks=1` before the request arrived, and reads them again.
-    pub(crate) async fn wait_for_acknowledged_writes(&mut self) {
+    /// Returns the partitions whose result reaches the end of the log to their gates, where they wait for the writes
+    /// that were acknowledged with `acks=1` before the request arrived.
+    pub(super) async fn gate_missing_writes(&mut self) {
         let missing = self.select_partitions(|part| part.missing_write().map(|write| (write.0, write)));
         if missing.is_empty() {
             return;
@@ -125,31 +118,10 @@ impl ActiveFetch {
                 Err(_) => self.partitions[position].fail(ErrorCode::NOT_LEADER_OR_FOLLOWER),
             }
         }
-        self.wait_for_gates().await;
-        self.read_partitions().await;
+        self.stragglers.postpone_check(self.context.broker.runtime.now_ms());
     }
 
-    /// Waits until all gates have responded. Returns false if some have not by `deadline_ms`.
-    async fn wait_for_gates_until(&mut self, deadline_ms: u64) -> bool {
-        // Waiting for one gate after the other keeps the cost linear in the number of partitions.
-        let mut first_closed = 0;
-        let all_open = poll_fn(|task| {
-            while self.partitions.get_mut(first_closed).is_some_and(|part| part.poll_gate(task)) {
-                first_closed += 1;
-                if is_injected(Mutant::PendingGateSkipped) {
-                    self.partitions.iter_mut().for_each(PartitionFetch::skip_gate);
-                }
-            }
-            if first_closed == self.partitions.len() { Poll::Ready(()) } else { Poll::Pending }
-        });
-        if timeout_at(&*self.context.broker.runtime, deadline_ms, all_open).await.is_none() {
-            poll_fn(|task| Poll::Ready(self.partitions.iter_mut().for_each(|part| _ = part.poll_gate(task))))
-                .await;
-        }
-        !self.has_gated_partition()
-    }
-
-    fn has_gated_partition(&self) -> bool {
+    pub(super) fn has_gated_partition(&self) -> bool {
         self.partitions.iter().any(PartitionFetch::is_waiting_at_gate)
     }
 
@@ -169,7 +141,7 @@ impl ActiveFetch {
     /// as Metadata lists it, which can be minutes if only its link to the leader is down. The redirect has no
     /// watermarks. It is sent only after a timeout, so two nodes that disagree about the leader cannot bounce a
     /// client back and forth at network speed. The leader is notified, so that it serves the client for a while.
-    async fn finish_failed_gates(&mut self) {
+    pub(super) async fn finish_failed_gates(&mut self) {
         let node = &self.context.broker.node;
         let failed = self.select_partitions(|part| {
             let FetchState::GateFailed { permit, error } = *part.state() else { return None };
@@ -198,6 +170,27 @@ impl ActiveFetch {
             }
         }
     }
+}
+
+/// Waits until all gates have responded. Waiting for one after the other keeps the cost linear in their number.
+pub(super) async fn all_gates(partitions: &mut [PartitionFetch]) {
+    for position in 0..partitions.len() {
+        poll_fn(|task| if partitions[position].poll_gate(task) { Poll::Ready(()) } else { Poll::Pending })
+            .await;
+        if is_injected(Mutant::PendingGateSkipped) {
+            partitions.iter_mut().for_each(PartitionFetch::skip_gate);
+        }
+    }
+}
+
+/// Waits until at least one more gate has responded.
+pub(super) async fn any_gate(partitions: &mut [PartitionFetch]) {
+    poll_fn(|task| if poll_gates(partitions, task) > 0 { Poll::Ready(()) } else { Poll::Pending }).await;
+}
+
+/// Takes the responses of the gates, and returns their number.
+fn poll_gates(partitions: &mut [PartitionFetch], task: &mut Context<'_>) -> usize {
+    partitions.iter_mut().map(|part| usize::from(part.is_waiting_at_gate() && part.poll_gate(task))).sum()
 }
 
 /// Returns the leader of the partition if it is known and is another node.

@@ -1,34 +1,37 @@
-//! A Fetch request in progress: which partitions it visits, their admission, and the long poll. Its waits at the
-//! read gate are in `gates`, its log reads in `reads`, its reads at other nodes in `forwarding`, and its response in
+//! A Fetch request in progress: which partitions it visits, and their admission. Its wait loop is in `waiting`, its
+//! confirmation in `gates`, its log reads in `reads`, its reads at other nodes in `forwarding`, and its response in
 //! `response`.
 
 mod forwarding;
 mod gates;
 mod reads;
 mod response;
+mod stragglers;
+mod waiting;
 
 use std::collections::HashSet;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use chronik_replica::{GateDeadline, Host, Ticket};
+use chronik_replica::{GateDeadline, Host, Ticket, Witnesses};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::fetch::FetchRequest;
 use chronik_wire::types::PartitionKey;
 
+use self::stragglers::Stragglers;
 use crate::api::admin::throttling::find_quota;
 use crate::api::fetch::partition::{self, FetchSpec, FetchTarget, ReadOptions};
 use crate::api::fetch::preferred_replica::RackInfo;
 use crate::api::fetch::progress::{FetchState, PartitionFetch};
-use crate::api::fetch::subscription::{Basis, Event, Subscription};
+use crate::api::fetch::subscription::{Basis, Subscription};
 use crate::api::request::Context;
 use crate::limits;
 use crate::shard::metadata::lookup::find_partition;
-use crate::state::counters::{add, increment};
+use crate::state::counters::add;
 use crate::state::interception::faults::Faults;
 use crate::state::interception::subject::topic_name;
 use crate::state::quotas::{Quota, QuotaType};
-use crate::state::runtime::timeout_at;
+use crate::state::runtime::LocalFuture;
 
 const RACK_FROM: i16 = 11;
 const READ_COMMITTED: i8 = 1;
@@ -44,6 +47,11 @@ pub(crate) struct ActiveFetch {
     max_bytes: usize,
     min_bytes: usize,
     ticket: Ticket,
+    /// The witnesses of quiet partitions whose fresh statuses have yet to arrive.
+    unconfirmed: Vec<Witnesses>,
+    /// The wait of the `Unresolved` partitions at the metadata read gate. It returns whether the gate has opened.
+    metadata_gate: Option<LocalFuture<bool>>,
+    stragglers: Stragglers,
     gate_deadline: GateDeadline,
     long_poll_deadline_ms: u64,
 }
@@ -74,6 +82,9 @@ impl ActiveFetch {
             max_bytes,
             min_bytes: usize::try_from(request.min_bytes).unwrap_or(0).min(max_bytes),
             ticket: broker.node.statuses.ticket(),
+            unconfirmed: Vec::new(),
+            metadata_gate: None,
+            stragglers: Stragglers::new(context.arrived_ms),
             gate_deadline: context.fetch_gate_deadline(wait_ms),
             long_poll_deadline_ms: context.arrived_ms + wait_ms,
             context,
@@ -110,7 +121,7 @@ impl ActiveFetch {
         self.inject_errors(faults, false);
         self.fail_unauthorized_partitions();
         self.submit_to_replicas().await;
-        self.retry_unresolved().await;
+        self.enter_metadata_gate();
     }
 
     fn add_partitions(&mut self, partitions: Vec<PartitionFetch>) {
@@ -166,6 +177,7 @@ impl ActiveFetch {
         self.forward_partitions();
         let (ticket, deadline) = (self.ticket, self.gate_deadline);
         let now_ms = self.context.broker.runtime.now_ms();
+        self.stragglers.postpone_check(now_ms);
         let specs = self.select_partitions(|part| {
             let FetchState::Resolved(target) = *part.state() else { return None };
             let must_serve =
@@ -192,12 +204,12 @@ impl ActiveFetch {
         self.partitions.iter().enumerate().filter_map(select).collect()
     }
 
-    /// Looks up the `Unresolved` partitions again after passing the metadata read gate, because a node with
-    /// stale metadata must not report a new topic as unknown. If the request also has other partitions, the wait is
-    /// limited as for a straggler (see `gates`).
-    async fn retry_unresolved(&mut self) {
+    /// Lets the `Unresolved` partitions wait at the metadata read gate, because a node with stale metadata must not
+    /// report a new topic as unknown. If the request also has other partitions, the wait is limited as for a
+    /// straggler (see `gates`).
+    fn enter_metadata_gate(&mut self) {
         let unresolved = self.partitions.iter().filter(|part| part.is_unresolved()).count();
-        if unresolved == 0 {
+        if unresolved == 0 || self.metadata_gate.is_some() {
             return;
         }
         let deadline = if unresolved == self.subscription.len() {
@@ -205,7 +217,14 @@ impl ActiveFetch {
         } else {
             self.straggler_deadline()
         };
-        let is_current = self.context.broker.controller.pass_metadata_gate_by(deadline).await.is_ok();
+        let controller = Rc::clone(&self.context.broker.controller);
+        self.metadata_gate =
+            Some(Box::pin(async move { controller.pass_metadata_gate_by(deadline).await.is_ok() }));
+    }
+
+    /// Looks up the `Unresolved` partitions for the last time, after the metadata read gate has responded.
+    async fn retry_unresolved(&mut self, is_current: bool) {
+        self.metadata_gate = None;
         self.resolve_partitions();
         self.fail_unauthorized_partitions();
         for part in self.partitions.iter_mut().filter(|part| part.is_unresolved()) {
@@ -216,30 +235,6 @@ impl ActiveFetch {
             });
         }
         self.submit_to_replicas().await;
-    }
-
-    /// Reads the partitions again whenever they change, until the response can be sent or `max_wait_ms` has passed.
-    pub(crate) async fn long_poll(&mut self) {
-        let broker = Rc::clone(&self.context.broker);
-        if self.can_respond() || broker.runtime.now_ms() >= self.long_poll_deadline_ms {
-            return;
-        }
-        increment(&broker.node.counters.fetches_parked);
-        self.context.add_trace_step("waits for records");
-        while !self.can_respond() {
-            self.start_forwarded_polls();
-            let event = self.subscription.next_event();
-            match timeout_at(&*broker.runtime, self.long_poll_deadline_ms, event).await {
-                Some(Event::Changed(changed)) => {
-                    let woken = changed.iter().filter_map(|key| self.subscription.take_quiet(*key)).collect();
-                    self.add_partitions(woken);
-                    self.record_changes(&changed);
-                }
-                Some(Event::PollEnded(node, response)) => self.on_forwarded_poll(node, response),
-                None => return,
-            }
-            self.read_partitions().await;
-        }
     }
 
     /// Whether the response can be sent without waiting for more records.

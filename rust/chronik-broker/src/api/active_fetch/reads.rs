@@ -27,7 +27,7 @@ struct ShardReads {
 
 impl ActiveFetch {
     /// Reads the `Readable` partitions, and gives the `Received` ones their share of the response.
-    pub(crate) async fn read_partitions(&mut self) {
+    pub(super) async fn read_partitions(&mut self) {
         let broker = &self.context.broker;
         let mut shards: Vec<ShardReads> =
             (0..broker.hosts.shard_count()).map(|_| ShardReads::default()).collect();

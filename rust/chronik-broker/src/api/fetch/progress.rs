@@ -76,6 +76,8 @@ pub(crate) struct PartitionFetch {
     reaches_end: bool,
     /// Whether the replica or a status of its group has changed since the partition was admitted.
     has_changed: bool,
+    /// Whether the partition has already waited for a write with `acks=1`.
+    has_returned_to_gate: bool,
     diagnostics: FetchDiagnostics,
 }
 
@@ -89,6 +91,7 @@ impl PartitionFetch {
             is_at_end: false,
             reaches_end: false,
             has_changed: false,
+            has_returned_to_gate: false,
             result: PartitionData::default(),
             state: FetchState::Unresolved,
             diagnostics: FetchDiagnostics::default(),
@@ -148,13 +151,17 @@ impl PartitionFetch {
     /// Returns the write with `acks=1` that the result would have to include, because it reaches the end of the log.
     pub(crate) fn missing_write(&self) -> Option<(PartitionKey, LogPosition)> {
         let FetchState::Served(permit) = self.state else { return None };
-        Some((permit.target.key, permit.acknowledged.filter(|_| self.reaches_end)?))
+        Some((
+            permit.target.key,
+            permit.acknowledged.filter(|_| self.reaches_end && !self.has_returned_to_gate)?,
+        ))
     }
 
     /// Discards the result and moves from `Served` back to `Gated`.
     pub(crate) fn return_to_gate(&mut self, gate: oneshot::Receiver<Result<GatePass, GateError>>) {
         if let FetchState::Served(permit) = self.state {
             self.result = PartitionData::default();
+            self.has_returned_to_gate = true;
             self.state = FetchState::Gated { permit, gate };
         }
     }

@@ -22,8 +22,9 @@
 //!    again whenever a partition changes. This long poll does not pass the gate again.
 //! 5. The handler omits the partitions that are unchanged within the session, and responds.
 //!
-//! [`handle`] has these five steps, which `active_fetch` implements. `fetch/subscription` decides which partitions a request visits, `fetch/progress`
-//! has the state machine of a visited partition, and `fetch/partition` the code that runs on the replica's shard.
+//! `active_fetch` implements these steps, and one loop in `active_fetch/waiting` drives steps 2 to 4.
+//! `fetch/subscription` decides which partitions a request visits, `fetch/progress` has the state machine of a visited
+//! partition, and `fetch/partition` the code that runs on the replica's shard.
 //!
 //! # Errors and redirects
 //!
@@ -96,24 +97,8 @@ pub(crate) async fn handle(mut context: Context, request: FetchRequest) -> Handl
     fetch.admit_changed_partitions(&faults).await;
     fetch.update_timeline();
 
-    if fetch.needs_confirmation() {
-        fetch.context.add_trace_step("waits at the read gate");
-        let entered_us = fetch.context.broker.runtime.now_us();
-
-        // 2. Confirm the other partitions together. Fresh statuses may show that some of them have changed too.
-        fetch.confirm_quiet_partitions().await;
-        fetch.admit_changed_partitions(&faults).await;
-
-        // 3. When a gate opens, its replica has every record that was committed before the request arrived.
-        fetch.wait_for_gates().await;
-        let broker = &fetch.context.broker;
-        broker.node.counters.gate_timings.add(broker.runtime.now_us().saturating_sub(entered_us));
-    }
-    fetch.read_partitions().await;
-    fetch.wait_for_acknowledged_writes().await;
-
-    // 4. Wait for `min_bytes` of records, up to `max_wait_ms`.
-    fetch.long_poll().await;
+    // 2-4. Confirm the other partitions, pass the gates, read, and wait for `min_bytes` of records.
+    fetch.wait_for_results(&faults).await;
 
     // 5. Respond.
     fetch.inject_errors(&faults, true);
