@@ -275,8 +275,7 @@ impl Broker {
     /// heartbeat interval.
     pub fn on_heartbeat_interval(&self, now_ms: u64) {
         self.parts.cluster.on_heartbeat_interval(now_ms);
-        let controller = self.parts.node.view.with(|view| view.live_leader(PartitionKey::META));
-        self.parts.node.readiness.observe_controller(controller.is_some(), now_ms);
+        readiness::observe_metadata_replica(&self.parts, now_ms);
         self.parts.cluster.maintain_disk_history();
     }
 

@@ -118,6 +118,26 @@ fn a_ready_node_stays_ready_through_lag_and_a_controller_election() {
 }
 
 #[test]
+fn a_node_is_unready_while_its_metadata_replica_does_not_follow_the_controller() {
+    let mut cluster = start();
+    (4..=8).for_each(|node| cluster.add_node(NodeId(node)));
+    for (node, votes) in [(NodeId(3), true), (NodeId(8), false)] {
+        wait_until_ready(&mut cluster, node);
+        assert_eq!(cluster.node(node).host.borrow().is_voting(PartitionKey::META), votes);
+        // The node still exchanges heartbeats with all others, and learns of the new controller from them.
+        cluster.cut_raft_group_at(PartitionKey::META, node);
+        let controller = cluster.leader(PartitionKey::META).expect("a controller");
+        let successor = if controller == NodeId(1) { NodeId(2) } else { NodeId(1) };
+        cluster.node(controller).host.borrow_mut().transfer_leader(PartitionKey::META, successor).unwrap();
+        cluster.wait_for("the node to be unready", |cluster| !is_ready(cluster, node));
+        assert!(check(&mut cluster, node, HealthCheck::Ready).contains("its topics and ACLs may be stale"));
+        assert!(is_ready(&cluster, controller));
+        cluster.heal_links();
+        wait_until_ready(&mut cluster, node);
+    }
+}
+
+#[test]
 fn an_offline_partition_does_not_keep_a_node_unready() {
     let mut cluster = start();
     create_topic_with_two_replicas(&mut cluster);

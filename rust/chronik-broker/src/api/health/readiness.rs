@@ -1,5 +1,8 @@
-//! Determines whether this node is ready: it serves clients, its disk has not stalled, and its replicas have
-//! caught up and vote.
+//! Determines whether this node is ready: it serves clients with current metadata, its disk has not stalled, and its
+//! replicas have caught up and vote.
+//!
+//! The metadata is current while the node's own replica of it follows the controller. Knowing the controller is not
+//! enough, because the view learns of it from node messages, which may arrive although Raft messages do not.
 //!
 //! Each replica must be in sync *once* after the node has started. Later lag does not make the node unready:
 //! under load, that would take nodes out of service when they are needed most.
@@ -44,6 +47,11 @@ pub fn not_serving_reason(node: &NodeState) -> Option<String> {
             false => "",
         };
         Some(format!("node {id} is still catching up with the cluster metadata{remedy}"))
+    } else if !node.readiness.has_had_controller_recently() {
+        Some(format!(
+            "node {id} does not receive metadata from the controller, so its topics and ACLs may be stale; check the \
+             network between the nodes"
+        ))
     } else {
         None
     }
@@ -86,6 +94,17 @@ pub fn not_ready_reason(node: &NodeState) -> Option<HealthProblem> {
     })
 }
 
+/// Publishes the state of this node's metadata replica for the checks. Must run on shard 0.
+pub(crate) fn observe_metadata_replica(broker: &BrokerParts, now_ms: u64) {
+    let (node, host) = (&*broker.node, broker.hosts.own_host().borrow());
+    let Some(replica) = host.replica(PartitionKey::META) else { return };
+    let is_following = node.view.with(|view| {
+        view.live_leader(PartitionKey::META)
+            .is_some_and(|(controller, _)| replica.leader() == Some(controller) && view.is_alive(controller))
+    });
+    node.readiness.observe_controller(is_following, now_ms);
+}
+
 /// Whether a majority of the metadata quorum is alive, and has a leader or has only just lost it. Without that
 /// tolerance, every controller election would make all nodes unready at once.
 fn has_or_is_electing_controller(node: &NodeState) -> bool {
@@ -110,6 +129,7 @@ pub(crate) async fn track_catch_up(broker: Rc<BrokerParts>) {
     }
     let mut images = node.metadata.subscribe();
     while !node.membership.has_caught_up() || node.membership.needs_readmission() {
+        observe_metadata_replica(&broker, runtime.now_ms());
         if images.changed().await.is_err() {
             return;
         }
@@ -118,6 +138,8 @@ pub(crate) async fn track_catch_up(broker: Rc<BrokerParts>) {
     let (mut progress_ms, mut pause_ms) = (runtime.now_ms(), 1);
     loop {
         let (voting, image) = (voting_replicas(&broker, pending.clone()).await, node.image());
+        // A node that has just started need not wait for its next heartbeat to become ready.
+        observe_metadata_replica(&broker, runtime.now_ms());
         let is_in_sync = |key| voting.get(&key).is_some_and(|replica| replica.is_in_sync);
         let count_before = pending.len();
         pending = pending

@@ -12,7 +12,7 @@ use crate::limits;
 pub(crate) struct ReadinessState {
     /// The partitions whose local replicas have not been in sync since the node started.
     pending: Mutex<Arc<[PartitionKey]>>,
-    /// When the node last knew a controller, unless that is longer ago than an election takes.
+    /// When the node last followed a controller, unless that is longer ago than an election takes.
     controller_seen_ms: Mutex<Option<u64>>,
     is_readmission_blocked: AtomicBool,
 }
@@ -34,10 +34,10 @@ impl ReadinessState {
         *self.pending.lock() = pending;
     }
 
-    /// Records whether the node knows a controller. Must be called every heartbeat interval.
-    pub(crate) fn observe_controller(&self, is_known: bool, now_ms: u64) {
+    /// Records whether the node's metadata replica follows a controller. Must be called every heartbeat interval.
+    pub(crate) fn observe_controller(&self, is_following: bool, now_ms: u64) {
         let mut seen_ms = self.controller_seen_ms.lock();
-        *seen_ms = if is_known {
+        *seen_ms = if is_following {
             Some(now_ms)
         } else {
             seen_ms.filter(|ms| now_ms < ms + limits::ELECTION_GRACE_MS)
