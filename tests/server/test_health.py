@@ -2,14 +2,20 @@
 
 from __future__ import annotations
 
+import contextlib
+import socket
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 import chronik
 from chronik import Acl
 from chronik.testing import wait_for
-from tests.support.servers import SERVER
+from tests.support.backups import command as run_command
+from tests.support.listeners import HOST
+from tests.support.ports import free_ports
+from tests.support.servers import SERVER, single_server
 from tests.support.tiers import slow
 from tests.support.web import WebClient
 
@@ -56,3 +62,24 @@ def test_a_failure_names_only_topics_that_the_client_may_describe():
         assert anonymous.request("/safe-to-stop")[2].endswith("tolerate no outage\n")
         alice = anonymous.with_credentials("alice", "tiger")
         assert alice.request("/safe-to-stop")[2].endswith("; this affects partition orders-0\n")
+
+
+def test_a_node_that_waits_for_former_peers_is_not_ready_and_accepts_no_schema(tmp_path):
+    raft, http, registry = (f"{HOST}:{port}" for port in free_ports(3))
+    flags = ("--node-id=1", f"--raft-addr={raft}", f"--http={http}", f"--schema-registry={registry}")
+    server = single_server(tmp_path / "data", *flags)
+
+    def register():
+        headers, body = {"Content-Type": "application/json"}, r'{"schema": "\"int\""}'
+        client = WebClient(f"//{registry}")
+        wait_for(lambda: client.request("/subjects/s/versions", "POST", headers, body)[0] == 200, 60)
+        socket.create_connection((HOST, server.port)).close()
+
+    with contextlib.closing(server), ThreadPoolExecutor() as pool:
+        server.spawn()
+        server.wait_for_log("serves the Schema Registry")
+        registered = pool.submit(register)
+        wait_for(lambda: WebClient(f"//{http}").status("/readyz") == 200, 60)
+        socket.create_connection((HOST, server.port)).close()
+        run_command(server.data, "backup", tmp_path / "backup")
+        registered.result()

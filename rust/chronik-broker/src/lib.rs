@@ -57,6 +57,7 @@ pub mod holding {
         Decision, Exchange, HeldRequest, Holders, RequestHolder, Stage,
     };
 }
+pub use state::cluster::readiness_state::ReadinessState;
 pub use state::interception::registry::{InterceptedRequest, Interception, Interceptions};
 pub use state::interception::rule::{Chance, InterceptionAction, InterceptionError, InterceptionRule};
 pub use state::interception::schema_registry::RegistryFaults;

@@ -35,6 +35,8 @@ pub(crate) const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) const KAFKA_TIMEOUT_MS: u64 = 3_000;
 /// How long a scrape waits for the lag of a node's groups. Prometheus times out after 10 s by default.
 pub(crate) const LAG_TIMEOUT: Duration = Duration::from_secs(4);
+/// How long a Schema Registry request waits for a starting node to open its listeners.
+pub(crate) const STARTUP_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a handler waits for a task that it has submitted to a shard.
 pub(crate) const SHARD_TIMEOUT: Duration = Duration::from_secs(5);
 

@@ -148,6 +148,7 @@ impl NodeSetup {
         let first_shard = Arc::clone(&shards[0]);
         let state =
             NodeState::new(config, Arc::clone(&self.counters.broker), Arc::new(move || first_shard.wake()));
+        state.readiness.set_listening(false);
         self.counters.io.starts.add(1);
         NodePlan {
             security: Arc::clone(&self.security),
@@ -262,6 +263,7 @@ pub(crate) fn open_listeners(
             hosted.scope.spawn(kafka::run_accept_loop(shard, node, listener, kind, limiter));
         }
     }
+    hosted.state.readiness.set_listening(true);
     Ok(())
 }
 

@@ -62,9 +62,10 @@ pub struct NodeState {
     pub access: Arc<AccessControl>,
     /// The Schema Registry's state and the cache of parsed schemas.
     pub schemas: Arc<NodeSchemas>,
+    /// The observations on which the node's readiness depends.
+    pub readiness: ReadinessState,
     pub(crate) metadata: Arc<MetadataState>,
     pub(crate) view: Arc<SharedView>,
-    pub(crate) readiness: ReadinessState,
     pub(crate) replicas: Arc<LocalReplicas>,
     pub(crate) coordinators: Arc<NodeCoordinators>,
     pub(crate) share: Arc<ShareTable>,

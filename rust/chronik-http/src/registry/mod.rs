@@ -25,7 +25,7 @@ use crate::budget::{Allowance, MemoryBudget};
 use crate::node::LocalNode;
 use crate::request::Request;
 use crate::response::{HttpError, Response, Status};
-use crate::{limits, origin};
+use crate::{health, limits, origin};
 
 const UNAUTHENTICATED: u32 = 40101;
 const FORBIDDEN: u32 = 40301;
@@ -59,6 +59,7 @@ impl<'a> Exchange<'a> {
     /// Returns the response, or `None` if a test wants the connection closed without one.
     pub(crate) async fn respond(self, access: &Access, peer: Peer<'_>, body: Incoming) -> Option<Response> {
         let admitted = async {
+            self.await_listening().await?;
             let client = self.identify(access, peer).await?;
             let body = self.resources.bodies.read(&client, body).await?;
             Ok((client, body))
@@ -75,6 +76,15 @@ impl<'a> Exchange<'a> {
                 Some(adapt_to_client(self.request, rejection).closing())
             }
         }
+    }
+
+    /// Holds a request until the node also serves Kafka clients. Until then, the node may still find that it has founded
+    /// a second cluster, whose schema ids would conflict with those of the first.
+    async fn await_listening(&self) -> Result<(), HttpError> {
+        let node = self.node.state();
+        timeout(limits::STARTUP_TIMEOUT, node.readiness.await_listening())
+            .await
+            .map_err(|_| health::unavailable_error(node))
     }
 
     async fn identify(&self, access: &Access, peer: Peer<'_>) -> Result<ForwardedClient, HttpError> {

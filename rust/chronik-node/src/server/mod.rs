@@ -231,7 +231,6 @@ impl NodeServer {
         if let Some(problem) = server.second_cluster.stop_reason() {
             return Err(NodeError::Start { node: options.node, problem });
         }
-        server.open_listeners(bound.listeners, limiter)?;
         if options.requests_admission_when_safe() {
             server.readmit_when_safe()?;
         }
@@ -249,6 +248,8 @@ impl NodeServer {
             *server.watchdog.lock() =
                 Some(watchdog.map_err(|source| NodeError::System { what: "a thread", source })?);
         }
+        // This comes last, because it lets the node report itself as ready.
+        server.open_listeners(bound.listeners, limiter)?;
         Ok(server)
     }
 

@@ -52,6 +52,8 @@ pub fn not_serving_reason(node: &NodeState) -> Option<String> {
             "node {id} does not receive metadata from the controller, so its topics and ACLs may be stale; check the \
              network between the nodes"
         ))
+    } else if !node.readiness.is_listening() {
+        Some(format!("node {id} is starting: its listeners are not open yet"))
     } else {
         None
     }

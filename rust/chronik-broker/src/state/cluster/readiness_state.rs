@@ -5,16 +5,18 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use chronik_wire::types::PartitionKey;
 use parking_lot::Mutex;
+use tokio::sync::watch;
 
 use crate::limits;
 
 /// Written on shard 0, and read by any thread that serves a health check.
-pub(crate) struct ReadinessState {
+pub struct ReadinessState {
     /// The partitions whose local replicas have not been in sync since the node started.
     pending: Mutex<Arc<[PartitionKey]>>,
     /// When the node last followed a controller, unless that is longer ago than an election takes.
     controller_seen_ms: Mutex<Option<u64>>,
     is_readmission_blocked: AtomicBool,
+    is_listening: watch::Sender<bool>,
 }
 
 impl ReadinessState {
@@ -23,7 +25,23 @@ impl ReadinessState {
             pending: Mutex::new(Arc::new([PartitionKey::META])),
             controller_seen_ms: Mutex::default(),
             is_readmission_blocked: AtomicBool::default(),
+            is_listening: watch::Sender::new(true),
         }
+    }
+
+    /// Records whether the listeners are open. A node without sockets, as in the simulator, always counts as listening.
+    pub fn set_listening(&self, is_listening: bool) {
+        self.is_listening.send_replace(is_listening);
+    }
+
+    pub(crate) fn is_listening(&self) -> bool {
+        *self.is_listening.borrow()
+    }
+
+    /// Waits until the listeners are open.
+    pub async fn await_listening(&self) {
+        // The wait cannot fail, because `self` owns the sender.
+        let _ = self.is_listening.subscribe().wait_for(|is_listening| *is_listening).await;
     }
 
     pub(crate) fn pending_partitions(&self) -> Arc<[PartitionKey]> {
