@@ -2,7 +2,8 @@
 
 use chronik_broker::health::not_ready_reason;
 use chronik_broker::limits::ELECTION_GRACE_MS;
-use chronik_metadata::NewTopic;
+use chronik_log::{DiskFault, FaultPlan, FileScope};
+use chronik_metadata::{Action, NewTopic};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::describe_cluster::{DescribeClusterRequest, HealthCheck};
 use chronik_wire::types::{NodeId, PartitionKey, TopicId};
@@ -161,6 +162,31 @@ fn a_node_waits_for_a_leader_that_cannot_reach_it_yet() {
     assert!(check(&mut cluster, NodeId(3), HealthCheck::Ready).contains("t-0"));
     cluster.heal_links();
     wait_until_ready(&mut cluster, NodeId(3));
+}
+
+#[test]
+fn a_node_whose_metadata_replica_has_stopped_is_unready_and_outlasts_the_election() {
+    for is_election_blocked in [false, true] {
+        let mut cluster = start();
+        if is_election_blocked {
+            cluster.cut_raft_group(PartitionKey::META);
+        }
+        let node = cluster.node(NodeId(1));
+        let (broker, deadline_ms) = (node.broker.clone(), cluster.now_ms() + 100);
+        let scope = FileScope::everywhere().in_dir("00000000000000000000000000000001-0");
+        node.disk.inject_fault(FaultPlan { fault: DiskFault::Sync, scope, skip: 0, times: 1 });
+        let _ = cluster.run(broker.call_controller(Action::ReadmitBroker { id: NodeId(2) }, deadline_ms));
+        cluster.wait_for("the node to be unready", |cluster| !is_ready(cluster, NodeId(1)));
+        assert!(
+            check(&mut cluster, NodeId(1), HealthCheck::Ready).contains("has stopped its metadata replica")
+        );
+        let shutdown = || Box::pin(broker.node().readiness.await_metadata_stop());
+        assert_eq!(
+            cluster.run_for_ms(ELECTION_GRACE_MS / 2, shutdown().as_mut()).is_none(),
+            is_election_blocked
+        );
+        assert!(cluster.run(shutdown()).contains("sync"));
+    }
 }
 
 #[test]

@@ -65,6 +65,12 @@ pub(crate) enum ServeError {
     /// The cluster rejected the node's registration, for example because the node was removed earlier.
     #[error("node {node} cannot join its cluster: {reason}")]
     Rejected { node: NodeId, reason: String },
+    /// The node can no longer learn of changes to topics and ACLs.
+    #[error(
+        "node {node} has shut down because its metadata replica has stopped: {reason}; fix the cause and restart the \
+         node, which checks its metadata log and reports how to continue if that is corrupt"
+    )]
+    MetadataStopped { node: NodeId, reason: String },
     /// Removing the node, or cancelling its removal, failed.
     #[error("{0}")]
     Remove(#[source] NodeError),
@@ -103,6 +109,14 @@ pub(crate) fn run(settings: &Settings, has_flags: bool) -> Result<(), ServeError
                 node.stop().map_err(ServeError::Stop)?;
                 return Err(ServeError::Rejected { node: node.node_id(), reason });
             }
+            StopReason::MetadataStopped(reason) => {
+                notify::notify_service_manager(notify::STOPPING);
+                // The same fault may fail the shutdown, whose error must not hide the cause.
+                if let Err(error) = node.stop() {
+                    tracing::warn!("{}", ServeError::Stop(error));
+                }
+                return Err(ServeError::MetadataStopped { node: node.node_id(), reason });
+            }
             StopReason::PeersNotConfigured(others) => {
                 node.stop().map_err(ServeError::Stop)?;
                 let others = others.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
@@ -120,6 +134,8 @@ enum StopReason {
     Restart,
     /// The cluster rejected the node's registration for this reason.
     Rejected(String),
+    /// The node's metadata replica has stopped for this reason.
+    MetadataStopped(String),
     /// The node has no Raft listener, so it cannot reach these members of its cluster and cannot become
     /// ready.
     PeersNotConfigured(Vec<NodeId>),
@@ -132,6 +148,7 @@ async fn wait_for_stop_reason(node: &NodeServer, may_readmit: bool, signals: &mu
             () = node.wait_removed() => StopReason::Shutdown("removed from the cluster"),
             () = node.wait_restart_required() => StopReason::Restart,
             reason = node.wait_rejected() => StopReason::Rejected(reason),
+            reason = node.wait_metadata_stopped() => StopReason::MetadataStopped(reason),
         }
     };
     tokio::pin!(stop_reason);

@@ -18,6 +18,7 @@ mod intercept;
 mod links;
 mod log_cleanup;
 mod membership;
+mod metadata_stop;
 mod node_record;
 mod nodes;
 mod options;
@@ -81,7 +82,7 @@ pub struct Cluster {
     shards: Arc<Shards>,
     nodes: Arc<Nodes>,
     links: Arc<NodeLinks>,
-    runner: NodeRunner,
+    runner: Arc<NodeRunner>,
     response_signal: Arc<ResponseSignal>,
     topic_changes: Mutex<TopicChanges>,
     log: Arc<NodeLog>,
@@ -171,14 +172,15 @@ impl Cluster {
             None => RegistryPorts::default(),
         };
         nodes.all().iter().try_for_each(|record| registry.add_node(record))?;
-        let runner = NodeRunner {
+        let runner = Arc::new_cyclic(|this| NodeRunner {
+            this: this.clone(),
             shards: Arc::clone(&shards),
             nodes: Arc::clone(&nodes),
             links: Arc::clone(&links),
             cluster_key,
             limiter,
             registry,
-        };
+        });
         let cluster = Cluster {
             context,
             warnings,

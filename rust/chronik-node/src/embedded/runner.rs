@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use chronik_broker::NodeStatus;
@@ -10,6 +10,7 @@ use chronik_wire::types::NodeId;
 
 use super::error::{ClusterError, timeout_error};
 use super::links::NodeLinks;
+use super::metadata_stop;
 use super::node_record::{NodeRecord, ReservedPorts, RunState};
 use super::nodes::Nodes;
 use super::options::Unsynced;
@@ -39,6 +40,8 @@ pub(super) enum StopMode {
 }
 
 pub(super) struct NodeRunner {
+    /// The handle through which a node shuts itself down.
+    pub(super) this: Weak<NodeRunner>,
     pub(super) shards: Arc<Shards>,
     pub(super) nodes: Arc<Nodes>,
     pub(super) links: Arc<NodeLinks>,
@@ -274,9 +277,10 @@ impl NodeRunner {
     /// the work.
     pub(super) fn open_listeners(&self, nodes: Vec<(NodeId, BoundListeners)>) -> Result<(), ClusterError> {
         nodes.iter().try_for_each(|(node, _)| self.registry.open(*node))?;
-        let limiter = Arc::clone(&self.limiter);
+        let (limiter, runner) = (Arc::clone(&self.limiter), self.this.clone());
         self.shards
             .call(0, "the nodes to open their listeners", move |shard| {
+                nodes.iter().for_each(|(node, _)| metadata_stop::watch(&shard, *node, runner.clone()));
                 let open = |(node, listeners)| launch::open_listeners(&shard, node, listeners, &limiter);
                 launch::ready_future(nodes.into_iter().try_for_each(open))
             })?

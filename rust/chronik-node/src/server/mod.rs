@@ -487,6 +487,11 @@ impl NodeServer {
         }
     }
 
+    /// Waits until the node's metadata replica has stopped, and returns the reason. The caller should then stop the node.
+    pub async fn wait_metadata_stopped(&self) -> String {
+        self.state.readiness.await_metadata_stop().await
+    }
+
     /// Waits until the node must be restarted. That happens if it started to bootstrap a cluster with its
     /// peers, and then found that they had already formed one without it.
     pub async fn wait_restart_required(&self) {

@@ -400,7 +400,7 @@ impl Replica {
         let marked = mark_diverged(&*shared.env.disk, &self.dir);
         let remedy = match &marked {
             _ if self.key() == PartitionKey::META => {
-                "this is the cluster metadata, so stop the node, move its data directory aside and start it with \
+                "this is the cluster metadata, so the node exits; move its data directory aside and start it with \
                  --join"
                     .to_owned()
             }

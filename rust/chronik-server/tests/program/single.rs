@@ -3,6 +3,10 @@
 
 use std::net::SocketAddr;
 use std::process::Stdio;
+use std::sync::Arc;
+
+use chronik_log::{Entry, EntryKind, FileDisk, PartitionLog};
+use chronik_wire::batch::BatchBuilder;
 
 use crate::common::{
     Client, FreePort, is_empty_or_missing, run_until_exit, send_signal, server_command, wait_for,
@@ -220,4 +224,35 @@ fn invalid_kafka_settings_are_rejected_before_the_node_starts() {
     assert_eq!(output.status.code(), Some(2), "{errors}");
     assert_eq!(errors.lines().filter(|line| line.starts_with("--set: ")).count(), 2, "{errors}");
     assert!(is_empty_or_missing(&data));
+}
+
+#[test]
+fn node_exits_with_the_cause_when_its_metadata_replica_stops() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let mut node = Node::start(directory.path(), &[]);
+    wait_for("the node is ready", || node.read_log().contains("node 1 is ready").then_some(()));
+    send_signal(&node.process, "TERM");
+    node.process.wait().expect("the node exits");
+
+    let disk = Arc::new(FileDisk::open(&directory.path().join("data")).expect("a disk"));
+    let mut log =
+        PartitionLog::open(disk, "00000000000000000000000000000001-0", Arc::default()).expect("a log");
+    let batch = BatchBuilder::new().base_offset(log.log_end()).record(0, None, Some(b"from a later release"));
+    let entry = Entry::new(
+        log.last_index().next(),
+        log.hard_state().term,
+        EntryKind::Batch,
+        batch.build().expect("a batch"),
+    );
+    log.append(&[entry]).and_then(|()| log.sync_now()).expect("the entry is stored");
+    drop(log);
+
+    let mut node = Node::start(directory.path(), &[]);
+    let status = wait_for("the node exits", || node.process.try_wait().expect("a process"));
+    let log = node.read_log();
+    assert_eq!(status.code(), Some(1), "{log}");
+    assert!(
+        log.contains("node 1 has shut down because its metadata replica has stopped: cannot apply"),
+        "{log}"
+    );
 }

@@ -27,7 +27,9 @@ pub fn not_serving_reason(node: &NodeState) -> Option<String> {
     let id = node.config.node;
     // A replica that no shard is reading waits for metadata. The cause is then whatever keeps the metadata away.
     let is_opening = node.background_tasks.is_reading_logs() || node.membership.has_caught_up();
-    if let Some(error) = node.undecodable.error() {
+    if let Some(reason) = node.readiness.metadata_stop_reason() {
+        Some(format!("node {id} has stopped its metadata replica: {reason}"))
+    } else if let Some(error) = node.undecodable.error() {
         Some(format!("node {id} has stopped a replica: {error}"))
     } else if let Some((open, all)) = node.background_tasks.opening_progress().filter(|_| is_opening) {
         Some(format!("node {id} is starting: {open} of {all} replicas are open"))
@@ -100,6 +102,13 @@ pub fn not_ready_reason(node: &NodeState) -> Option<HealthProblem> {
 pub(crate) fn observe_metadata_replica(broker: &BrokerParts, now_ms: u64) {
     let (node, host) = (&*broker.node, broker.hosts.own_host().borrow());
     let Some(replica) = host.replica(PartitionKey::META) else { return };
+    if let Some(reason) = replica.stop_reason() {
+        let are_peers_electing = node.view.with(|view| {
+            view.live_leader(PartitionKey::META).is_none_or(|(controller, _)| controller == node.config.node)
+                && !view.live_peers().is_empty()
+        });
+        node.readiness.observe_metadata_stop(reason, are_peers_electing, now_ms);
+    }
     let is_following = node.view.with(|view| {
         view.live_leader(PartitionKey::META)
             .is_some_and(|(controller, _)| replica.leader() == Some(controller) && view.is_alive(controller))

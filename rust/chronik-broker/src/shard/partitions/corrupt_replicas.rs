@@ -100,12 +100,7 @@ impl CorruptReplicas {
     /// Logs instructions for the operator if the cluster cannot replace the replica.
     fn log_if_irreplaceable(&self, key: PartitionKey) {
         let (node, image) = (self.config.node.0, self.metadata.image());
-        if key == PartitionKey::META {
-            tracing::error!(
-                node,
-                "cannot repair the corrupt metadata log; restart the node to learn how to continue"
-            );
-        } else if let (Some(topic), Some(assignment)) = (image.topic_by_id(key.topic), image.assignment(key))
+        if let (Some(topic), Some(assignment)) = (image.topic_by_id(key.topic), image.assignment(key))
             && assignment.target_members().count() < REPLICAS_MIN
         {
             tracing::error!(node, topic = %topic.name, partition = key.partition.0,

@@ -17,6 +17,13 @@ pub struct ReadinessState {
     controller_seen_ms: Mutex<Option<u64>>,
     is_readmission_blocked: AtomicBool,
     is_listening: watch::Sender<bool>,
+    metadata_stop: watch::Sender<Option<MetadataStop>>,
+}
+
+struct MetadataStop {
+    reason: String,
+    since_ms: u64,
+    is_shutdown_due: bool,
 }
 
 impl ReadinessState {
@@ -26,6 +33,7 @@ impl ReadinessState {
             controller_seen_ms: Mutex::default(),
             is_readmission_blocked: AtomicBool::default(),
             is_listening: watch::Sender::new(true),
+            metadata_stop: watch::Sender::default(),
         }
     }
 
@@ -42,6 +50,31 @@ impl ReadinessState {
     pub async fn await_listening(&self) {
         // The wait cannot fail, because `self` owns the sender.
         let _ = self.is_listening.subscribe().wait_for(|is_listening| *is_listening).await;
+    }
+
+    /// Returns why the metadata replica has stopped, or `None` while it runs.
+    pub fn metadata_stop_reason(&self) -> Option<String> {
+        self.metadata_stop.borrow().as_ref().map(|stop| stop.reason.clone())
+    }
+
+    /// Records that the metadata replica has stopped. While the peers elect a controller, the shutdown is delayed for a
+    /// bounded time: a suspended voter may first have to learn from this replica that it has diverged.
+    pub(crate) fn observe_metadata_stop(&self, reason: &str, are_peers_electing: bool, now_ms: u64) {
+        self.metadata_stop.send_modify(|stop| {
+            let new = || MetadataStop { reason: reason.to_owned(), since_ms: now_ms, is_shutdown_due: false };
+            let stop = stop.get_or_insert_with(new);
+            stop.is_shutdown_due |=
+                !are_peers_electing || now_ms >= stop.since_ms + limits::ELECTION_GRACE_MS;
+        });
+    }
+
+    /// Waits until the node must shut down because its metadata replica has stopped, and returns the reason. Only a
+    /// restart opens that replica again, and the node would serve with stale topics and ACLs until then.
+    pub async fn await_metadata_stop(&self) -> String {
+        let is_due = |stop: &Option<MetadataStop>| stop.as_ref().is_some_and(|stop| stop.is_shutdown_due);
+        // The wait cannot fail, because `self` owns the sender.
+        let _ = self.metadata_stop.subscribe().wait_for(is_due).await;
+        self.metadata_stop_reason().unwrap_or_default()
     }
 
     pub(crate) fn pending_partitions(&self) -> Arc<[PartitionKey]> {
