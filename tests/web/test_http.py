@@ -79,6 +79,16 @@ def test_hibernating_controller_without_a_quorum_is_not_reported_as_controller(c
     assert web.status("/api/group?name=billing") == 503
 
 
+def test_a_partition_behind_a_cut_link_is_not_reported_as_offline(cluster, web):
+    placement = [{"partition_index": node.id - 1, "broker_ids": [node.id]} for node in cluster.nodes]
+    topic = {"name": "single", "num_partitions": -1, "replication_factor": -1, "assignments": placement}
+    with Connection(cluster.bootstrap_servers) as connection:
+        assert connection.ask("CreateTopics", 4, topics=[topic], timeout_ms=30_000)["topics"][0]["error_code"] == 0
+    cluster.cut(1, 3)
+    wait_for(lambda: "peer is down" in str(cluster.node(1).logs()), 30)
+    wait_for(lambda: web.api("cluster")["offline_partitions"] == 0, 30)
+
+
 def test_oldest_idle_connection_is_closed_at_the_connection_limit(web):
     with ExitStack() as stack:
         address = ("127.0.0.1", urlsplit(web.url).port)

@@ -1,11 +1,11 @@
-//! Finds the leaders that still have a quorum. An idle leader whose followers are down believes that it is
-//! the leader until it receives a request, so its own claim is not sufficient.
+//! Finds the leaders that still have a quorum. A leader whose followers are down steps down only after an election
+//! timeout, and alerts need not wait for that.
 
 use chronik_broker::{ClusterView, NodeState};
 use chronik_metadata::Assignment;
 use chronik_wire::types::{NodeId, PartitionKey};
 
-/// Returns the leader of a partition if a majority of the partition's voters is alive.
+/// Returns the leader of a partition if a majority of the partition's voters is reachable.
 pub(crate) fn effective_leader(
     view: &ClusterView,
     key: PartitionKey,
@@ -21,7 +21,7 @@ pub(crate) fn effective_leader(
 }
 
 /// Returns the controller, which is the leader of the metadata partition, if a majority of that partition's
-/// voters is alive.
+/// voters is reachable.
 pub(crate) fn effective_controller(node: &NodeState) -> Option<NodeId> {
     let quorum = node.image().target_quorum(&node.config.voters);
     let voters = quorum.iter().filter(|(_, votes)| *votes).map(|(member, _)| &member.node);
@@ -30,5 +30,5 @@ pub(crate) fn effective_controller(node: &NodeState) -> Option<NodeId> {
 }
 
 fn has_majority<'a>(view: &ClusterView, voters: impl Iterator<Item = &'a NodeId> + Clone) -> bool {
-    2 * voters.clone().filter(|node| view.is_alive(**node)).count() > voters.count()
+    2 * voters.clone().filter(|node| view.is_reachable(**node)).count() > voters.count()
 }
