@@ -212,7 +212,7 @@ pub const RESERVE_RELEASE_OVERHEAD_BYTES: u64 = 32 << 10;
 /// Number of election timeouts without a leader for which a member with a full or stalled disk does not campaign.
 pub const DISK_CAMPAIGN_DELAY_TIMEOUTS: usize = 2;
 /// Number of election timeouts for which a leader accepts writes after a failed leadership transfer. A transfer
-/// blocks them for up to one timeout.
+/// blocks them for up to one timeout until the successor has caught up, and another one for its election.
 pub const TRANSFER_PAUSE_TIMEOUTS: u64 = 3;
 
 /// Default time after which a disk operation that has not returned counts as a stall, in milliseconds.

@@ -42,6 +42,23 @@ fn another_successor_follows_a_failed_attempt() {
 }
 
 #[test]
+fn a_transfer_under_writes_allows_a_timeout_for_each_round_trip() {
+    let mut world = four_voters();
+    world.hold = Some(Box::new(|envelope| envelope.from == NodeId(2)));
+    let round_trip_ticks = world.host(1).config().election_ticks * 2 / 3;
+    world.produce(1, batch(&["b"])).unwrap();
+    world.host(1).transfer_leader(KEY, NodeId(2)).unwrap();
+    for _ in 0..2 {
+        world.run_ticks(round_trip_ticks);
+        world.produce(1, batch(&["c"])).unwrap_err();
+        world.queue.extend(std::mem::take(&mut world.held));
+        world.settle();
+    }
+    world.release_held_messages();
+    assert_eq!(world.established_leader(KEY), Some(NodeId(2)));
+}
+
+#[test]
 fn most_writes_succeed_while_all_transfers_fail() {
     let mut world = four_voters();
     block_transfers_to(&mut world, &[2, 3, 4]);

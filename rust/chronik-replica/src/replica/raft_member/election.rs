@@ -270,7 +270,7 @@ impl RaftMember {
         }
     }
 
-    /// Counts the leader's `Hibernate` message as a heartbeat.
+    /// Restarts a follower's election timeout, or the timeout of a leader's transfer.
     pub(in crate::replica) fn restart_election_timer(&mut self) {
         self.raw.raft.election_elapsed = 0;
     }

@@ -44,10 +44,22 @@ impl RaftMember {
     /// Passes one message from another member to Raft.
     pub(in crate::replica) fn step(&mut self, message: Message, env: &Environment, queues: &mut WorkQueues) {
         self.yield_to_preferred_rival(&message, env);
-        let from = node_of(message.from);
+        let (from, messages_before) = (node_of(message.from), self.raw.raft.msgs.len());
         self.with_catch_up_limits(from, env, queues, |member| {
             member.commit_updates.step(&mut member.raw, message)
         });
+        // A successor that has just caught up needs another round trip. If this leader accepted a write before the vote
+        // request arrived, the successor would depose it and then lose the election.
+        if self
+            .raw
+            .raft
+            .msgs
+            .iter()
+            .skip(messages_before)
+            .any(|sent| sent.msg_type == MessageType::MsgTimeoutNow)
+        {
+            self.restart_election_timer();
+        }
         self.override_election_timeout(env);
         self.mark_dirty(queues);
     }
