@@ -33,6 +33,16 @@ fn a_silent_voter_is_not_chosen() {
 }
 
 #[test]
+fn a_node_that_stops_spreads_its_leaderships() {
+    let mut world = World::new(3);
+    let keys = [0, 3].map(key);
+    keys.into_iter().for_each(|key| world.create_on_all_nodes(key, TopicSettings::default()));
+    world.host(1).step_down_all();
+    world.settle();
+    assert_eq!(keys.map(|key| world.established_leader(key)), [Some(NodeId(2)), Some(NodeId(3))]);
+}
+
+#[test]
 fn another_successor_follows_a_failed_attempt() {
     let mut world = four_voters();
     block_transfers_to(&mut world, &[2]);

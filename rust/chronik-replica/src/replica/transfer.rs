@@ -95,12 +95,16 @@ impl Replica {
     ) -> Option<NodeId> {
         let Replica { member, followers, settings, .. } = self;
         let in_sync = followers.isr.in_sync_followers(settings.replica_lag_max_ms, env.now_ms);
-        in_sync.filter(|node| is_allowed(*node) && self.is_responsive(*node, env, queues)).max_by_key(
-            |node| {
-                let is_untried = followers.last_transfer.successor != Some(*node);
-                (is_untried, member.reported_space_of(*node), member.matched_index(*node), Reverse(*node))
-            },
-        )
+        let mut candidates: Vec<NodeId> =
+            in_sync.filter(|node| is_allowed(*node) && self.is_responsive(*node, env, queues)).collect();
+        // The partition number breaks ties, so that the leaderships of a node spread over the others.
+        candidates.sort_unstable();
+        let rotation = (self.key().partition.0.unsigned_abs() as usize).checked_rem(candidates.len())?;
+        candidates.rotate_left(rotation);
+        candidates.into_iter().min_by_key(|node| {
+            let is_untried = followers.last_transfer.successor != Some(*node);
+            Reverse((is_untried, member.reported_space_of(*node), member.matched_index(*node)))
+        })
     }
 
     /// Whether a voter responds to this leader, and can persist a vote without a long delay.
