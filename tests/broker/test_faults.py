@@ -77,6 +77,14 @@ def test_power_cut_of_all_nodes_loses_no_acknowledged_records(chronik_cluster, t
     assert_all_replicas_hold(chronik_cluster, topic, values)
 
 
+def test_power_cut_without_syncs_restarts_all_nodes(chronik_cluster_factory):
+    cluster = chronik_cluster_factory(3, durability="os")
+    cluster.power_cut()
+    cluster.create_topic("after")
+    cluster.produce("after", b"a")
+    assert_all_replicas_hold(cluster, "after", [b"a"])
+
+
 @slow("restarts three nodes from disk several times")
 def test_power_cuts_with_on_disk_storage_lose_no_acknowledged_records(chronik_cluster_factory, tmp_path):
     cluster = chronik_cluster_factory(3, data_dir=tmp_path, transport="tcp")

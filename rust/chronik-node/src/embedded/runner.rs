@@ -98,8 +98,12 @@ impl NodeRunner {
     /// nodes are live voters, no node is frozen, and no link or disk has a fault.
     pub(super) fn can_all_nodes_join(&self) -> bool {
         let records = self.nodes.all();
+        // After an unclean stop, a node helps to elect a controller only while all nodes run.
+        let are_all_live = records.iter().all(|record| record.state_if_live().is_some());
         let is_live_voter = |record: &&Arc<NodeRecord>| {
-            record.state_if_live().is_some_and(|state| state.membership.has_vote())
+            record.state_if_live().is_some_and(|state| {
+                state.membership.has_vote() && (are_all_live || !state.membership.has_stopped_uncleanly())
+            })
         };
         let voters = records.iter().filter(is_live_voter).count();
         let frozen = records

@@ -81,6 +81,11 @@ impl NodeMembership {
         self.with_bootstrap(|bootstrap| bootstrap.is_initial_member())
     }
 
+    /// Whether replicas of this node are still suspended after an unclean stop.
+    pub fn has_stopped_uncleanly(&self) -> bool {
+        self.startup.has_stopped_uncleanly()
+    }
+
     /// Whether this node's disk counts toward quorums: the cluster was bootstrapped with it, or has admitted it since.
     pub fn has_vote(&self) -> bool {
         let directory = self.directory();
