@@ -7,7 +7,6 @@ use raft::eraftpb::Message;
 
 use super::learners::Learners;
 use super::raft_member::RaftMember;
-use super::transfer::LastTransfer;
 use crate::ids::epoch_of;
 use crate::isr::IsrTracker;
 use crate::limits;
@@ -33,6 +32,14 @@ pub struct FollowerProgress {
     /// The time since the follower last responded and the time since it was last known to be caught up, in
     /// milliseconds. `None` for a member that is not a voter.
     pub last_contact_and_lag_ms: Option<(u64, u64)>,
+}
+
+/// A leader's last attempt to transfer its leadership (see `transfer`).
+#[derive(Default)]
+pub(super) struct LastTransfer {
+    pub(super) successor: Option<NodeId>,
+    /// The earliest time for the next attempt.
+    pub(super) retry_ms: u64,
 }
 
 /// A leader's view of the other members of its group.

@@ -16,14 +16,6 @@ use crate::ids::node_of;
 use crate::limits;
 use crate::shared::{Environment, WorkQueues};
 
-/// A leader's last attempt to transfer its leadership.
-#[derive(Default)]
-pub(super) struct LastTransfer {
-    successor: Option<NodeId>,
-    /// The earliest time for the next attempt.
-    retry_ms: u64,
-}
-
 impl Replica {
     /// Starts a leadership transfer to the voter `to`, and returns immediately.
     pub(crate) fn transfer_leader(
