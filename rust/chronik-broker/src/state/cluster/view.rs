@@ -386,6 +386,8 @@ impl ClusterView {
 
     /// Applies the changes `from_version..=to_version` of a peer's leaderships, or its complete list if `from_version`
     /// is 0. An announcement that is older than the copy is ignored.
+    ///
+    /// Announcements do not name their incarnation, so the copy is in doubt after any that does not continue it.
     pub fn on_leadership_announcement(
         &mut self,
         peer: NodeId,
@@ -394,12 +396,14 @@ impl ClusterView {
         changes: &[LeaderChange],
     ) {
         let entry = self.peers.entry(peer).or_default();
+        let is_repeated = to_version == entry.version && !entry.has_gap;
         if to_version == 0 && !changes.is_empty() {
             entry.is_sending_chunks = true;
         } else if to_version < entry.version {
+            entry.has_gap = true;
             return;
         } else if from_version > 0 {
-            entry.has_gap |= from_version > entry.version + 1;
+            entry.has_gap |= from_version != entry.version + 1;
             entry.version = to_version;
         } else {
             (entry.version, entry.has_gap) = (to_version, false);
@@ -409,6 +413,7 @@ impl ClusterView {
             }
         }
         changes.iter().for_each(|change| self.apply_leader_change(peer, change));
+        self.peers.entry(peer).or_default().has_gap |= is_repeated && !self.changed.is_empty();
     }
 
     /// Takes the partitions whose leader, epoch or ISR has changed since the last call.
@@ -498,7 +503,7 @@ mod tests {
         view.on_leadership_announcement(NodeId(2), 1, 1, &[leader_change(Some(2), 1)]);
         assert_eq!(view.live_leader(key), None);
         assert!(!view.is_in_isr(key, NodeId(2)));
-        assert!(!view.on_heartbeat(NodeId(2), 1, 2, 2).stale);
+        assert!(view.on_heartbeat(NodeId(2), 1, 2, 2).stale, "the list may be from an earlier incarnation");
     }
 
     #[test]
