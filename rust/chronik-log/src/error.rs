@@ -3,7 +3,7 @@
 use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset};
 
-use crate::disk::{DiskError, DiskFullCause, is_media_error, is_out_of_descriptors};
+use crate::disk::{DiskError, DiskFullCause, is_out_of_descriptors};
 use crate::{Index, Term};
 
 /// An error of a [`PartitionLog`](crate::PartitionLog). The failed call leaves the log unchanged, unless the
@@ -53,8 +53,8 @@ pub enum LogError {
     },
     /// The [journal](crate::journal) cannot be replayed, so any log of the disk may lack synced entries.
     #[error(
-        "{problem}, so acknowledged records may be lost; if other nodes have the data, start this one on an empty \
-         data directory with --join; otherwise run `chronik-server accept-data-loss --all` to keep what is readable"
+        "{problem}, so acknowledged records may be lost; if the cause was a temporary I/O error, start the node again; \
+         otherwise run `chronik-server repair`"
     )]
     CorruptJournal { problem: String },
     /// The entry is malformed or has the wrong base offset, and was not written.
@@ -119,20 +119,15 @@ impl LogError {
         }
     }
 
-    /// Returns the file's name if this error reports a file that is corrupt, missing or shorter than
+    /// Returns the file's name if this error reports a file that is corrupt, missing, unreadable or shorter than
     /// expected.
     pub fn corrupt_file(&self) -> Option<&str> {
         match self {
             LogError::Corrupt { file, .. }
             | LogError::Disk(DiskError::NotFound { file } | DiskError::PastEnd { file, .. }) => Some(file),
+            LogError::Disk(error @ DiskError::Io { file, .. }) if error.is_unreadable() => Some(file),
             _ => None,
         }
-    }
-
-    /// Whether a read failed because the data is corrupt, missing or on an unreadable sector.
-    pub fn is_data_loss(&self) -> bool {
-        self.corrupt_file().is_some()
-            || matches!(self, LogError::Disk(DiskError::Io { source, .. }) if is_media_error(source))
     }
 
     pub(crate) fn corrupt(file: impl Into<String>, position: u64, reason: impl ToString) -> LogError {

@@ -112,10 +112,11 @@ impl FrozenLog {
         Ok(has_all_files)
     }
 
-    /// Adds a file to the view. Returns false if it does not exist.
+    /// Adds a file to the view. Returns false if it does not exist or is unreadable.
     fn open_file(&self, disk: &dyn Disk, name: &str) -> Result<bool, DiskError> {
         match disk.open(&self.dir, name) {
             Err(DiskError::NotFound { .. }) => return Ok(false),
+            Err(error) if error.is_unreadable() => return Ok(false),
             opened => self.add_file(name, opened?),
         }
         Ok(true)
@@ -125,7 +126,11 @@ impl FrozenLog {
     fn copy_state_file(&self) -> Result<(), DiskError> {
         let Ok(file) = self.open(&self.dir, STATE_FILE) else { return Ok(()) };
         let length = file.len().min(RECORD_END) as usize;
-        self.create_or_replace(&self.dir, STATE_FILE)?.write_at(0, &file.read_at(0, length, length)?)
+        match file.read_at(0, length, length) {
+            // Opening the log reports it.
+            Err(error) if error.is_unreadable() => Ok(()),
+            bytes => self.create_or_replace(&self.dir, STATE_FILE)?.write_at(0, &bytes?),
+        }
     }
 
     fn add_file(&self, name: &str, file: Arc<dyn DiskFile>) {

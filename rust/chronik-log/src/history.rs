@@ -172,7 +172,8 @@ impl DiskHistory {
             Ok(DiskHistory { lineage, .. }) if lineage.current_epoch().is_some() => {
                 DiskHistory { lineage, ..DiskHistory::default() }.store(disk)
             }
-            Ok(_) | Err(LogError::Corrupt { .. }) => Ok(()),
+            Ok(_) => Ok(()),
+            Err(error) if error.corrupt_file().is_some() => Ok(()),
             Err(error) => Err(error),
         }
     }

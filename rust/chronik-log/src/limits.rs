@@ -159,3 +159,6 @@ pub(crate) const JOURNAL_SEGMENTS_MAX: usize = 2_000;
 pub(crate) const JOURNAL_IO_BYTES_MAX: usize = 1 << 20;
 /// How often a read-only tool compares the journal with the segments before it reports a difference.
 pub(crate) const JOURNAL_CHECK_ATTEMPTS_MAX: usize = 5;
+
+/// The attempts to read a sector before it counts as unreadable, which is treated like corruption.
+pub const READ_ATTEMPTS_MAX: usize = 3;

@@ -107,6 +107,11 @@ pub(super) fn is_directory_sync_unsupported(error: &DiskError) -> bool {
 }
 
 impl DiskError {
+    /// Whether the device has failed to read a file, as on a bad sector. A failed write or sync does not count.
+    pub fn is_unreadable(&self) -> bool {
+        matches!(self, DiskError::Io { action: "read" | "open", source, .. } if platform::is_media_error(source))
+    }
+
     /// Classifies the operating system error `source`, which `action` on `path` returned.
     pub fn from_io(action: &'static str, path: &Path, source: io::Error) -> DiskError {
         let file = path.display().to_string();

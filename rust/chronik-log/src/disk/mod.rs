@@ -47,7 +47,7 @@ pub use file::FileDisk;
 pub use mem::{BitFlip, DiskFault, DiskImage, FaultPlan, FileScope, MemDisk, UnsyncedPolicy};
 pub use non_blocking::{ColdBytes, read_non_blocking};
 pub use open_files::limit_open_files;
-pub(crate) use platform::{is_media_error, is_out_of_descriptors};
+pub(crate) use platform::is_out_of_descriptors;
 pub use read_only::ReadOnlyDisk;
 
 /// The hard link state of an open file.

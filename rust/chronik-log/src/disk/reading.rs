@@ -10,6 +10,7 @@ use bytes::Bytes;
 use super::open_files::retry_if_out_of_descriptors;
 use super::removal::is_pending_removal;
 use super::{DiskError, platform};
+use crate::limits::READ_ATTEMPTS_MAX;
 
 /// Returns the sorted names of the directories in `root`, except those that are being removed.
 pub(super) fn list_directories(root: &Path) -> Result<Vec<String>, DiskError> {
@@ -53,12 +54,16 @@ pub(super) fn read_file(
     }
     let max_length = at_least.max(*requested.end()).min(available);
     let mut buffer = Vec::with_capacity(max_length);
+    let mut attempts = 1;
     while buffer.len() < max_length {
         let from = position + buffer.len() as u64;
         match platform::read_into_spare_capacity(file, &mut buffer, from) {
             Ok(0) => return Err(past_end()),
             Ok(_) => {}
             Err(error) if error.kind() == ErrorKind::Interrupted => {}
+            // A bad sector among the bytes that are read ahead must not fail the read of those before it.
+            Err(_) if buffer.len() >= at_least => break,
+            Err(error) if platform::is_media_error(&error) && attempts < READ_ATTEMPTS_MAX => attempts += 1,
             Err(source) => return Err(DiskError::from_io("read", path, source)),
         }
     }

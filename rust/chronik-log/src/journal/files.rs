@@ -9,7 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::format::{self, CHECKPOINT_BYTES, Checkpoint, SECTOR_BYTES, SectorEncoder};
-use crate::disk::{Disk, DiskError, DiskFile, is_media_error};
+use crate::disk::{Disk, DiskError, DiskFile};
 use crate::error::LogError;
 use crate::limits::{DIRECT_IO_ALIGNMENT_BYTES, JOURNAL_IO_BYTES_MAX};
 use crate::snapshot::TEMPORARY_SUFFIX;
@@ -160,14 +160,9 @@ fn read_checkpoint(file: &dyn DiskFile) -> Result<Checkpoint, LogError> {
 fn read(file: &dyn DiskFile, name: &str, position: u64, bytes: usize) -> Result<Bytes, LogError> {
     file.read_at(position, bytes, bytes).map_err(|error| match error {
         DiskError::PastEnd { .. } => corrupt(name, "is truncated"),
-        error if is_unreadable(&error) => corrupt(name, &format!("is unreadable ({error})")),
+        error if error.is_unreadable() => corrupt(name, &format!("is unreadable ({error})")),
         error => error.into(),
     })
-}
-
-/// Whether the device has reported an error for a part of a file.
-pub(super) fn is_unreadable(error: &DiskError) -> bool {
-    matches!(error, DiskError::Io { source, .. } if is_media_error(source))
 }
 
 pub(super) fn invalid_record() -> LogError {

@@ -48,7 +48,7 @@ pub fn replay(disk: &dyn Disk, mode: ReplayMode) -> Result<usize, LogError> {
         match restore_segment(disk, dir, name, appends, mode) {
             Ok(count) => restored += count,
             // The recovery of the log decides what remains of such a segment.
-            Err(error) if mode == ReplayMode::Salvage && files::is_unreadable(&error) => {}
+            Err(error) if mode == ReplayMode::Salvage && error.is_unreadable() => {}
             Err(error) => return Err(error),
         }
         Ok(())
@@ -182,7 +182,7 @@ fn compare(segment: &dyn DiskFile, position: u64, data: &[u8]) -> Result<Differe
         return Ok(Difference::Unwritten);
     }
     let stored = match segment.read_at(position, length, length) {
-        Err(error) if files::is_unreadable(&error) => return Ok(Difference::Conflict),
+        Err(error) if error.is_unreadable() => return Ok(Difference::Conflict),
         read => read?,
     };
     Ok(if stored == data {

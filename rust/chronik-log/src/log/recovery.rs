@@ -109,6 +109,8 @@ impl PartitionLog {
     }
 }
 
+const UNREADABLE: &str = "the device cannot read it";
+
 /// The location of the first invalid data that the scan found, and why it is invalid.
 struct InvalidData {
     ordinal: usize,
@@ -437,6 +439,9 @@ impl Recovery {
             None => {
                 let header = match reader.read_bytes(0, SEGMENT_HEADER_BYTES) {
                     Ok(bytes) => SegmentHeader::decode(&bytes),
+                    Err(ReadFault::Disk(error)) if error.is_unreadable() => {
+                        return invalid_at(0, UNREADABLE, false);
+                    }
                     Err(fault) => Err(self.invalid_data_reason(fault)?),
                 };
                 match header {
@@ -473,6 +478,10 @@ impl Recovery {
                     let skip_through =
                         if header.written_with_fsync { header.synced_through } else { header.index };
                     self.rewrite_from = self.rewrite_from.max(skip_through.next());
+                }
+                Err(ReadFault::Disk(error)) if error.is_unreadable() => {
+                    invalid = invalid_at(position, UNREADABLE, false)?;
+                    break;
                 }
                 Err(fault) => {
                     let reason = self.invalid_data_reason(fault)?;
@@ -610,7 +619,7 @@ impl Recovery {
                 Some(Ok(snapshot)) if self.terms.term_at(*index) == snapshot.term => {
                     valid_snapshots.push(SnapshotMetadata::from(&snapshot));
                 }
-                Some(Err(error)) if !matches!(error, LogError::Corrupt { .. }) => return Err(error),
+                Some(Err(error)) if error.corrupt_file().is_none() => return Err(error),
                 _ => {
                     self.disk.remove(&self.dir, &snapshot::file_name(*index))?;
                     self.report.leftover_files += 1;

@@ -105,7 +105,7 @@ impl PartitionLog {
             CorruptPart::FileHeader(ref header) => (0, Some(header.clone())),
             CorruptPart::CompactedEntry { position } => (position, Some(copy.clone())),
             CorruptPart::Entry { position, index, base_offset } => {
-                let header = read_up_to(&*file, position, ENTRY_HEADER_BYTES)?;
+                let Ok(header) = read_up_to(&*file, position, ENTRY_HEADER_BYTES) else { return Ok(false) };
                 let header = EntryHeader::decode(id.location(position), &header).ok();
                 (position, self.encode_copy(copy, header, (index, base_offset), id, position))
             }
@@ -113,7 +113,10 @@ impl PartitionLog {
         let Some(bytes) = bytes.filter(|bytes| position + bytes.len() as u64 <= end) else {
             return Ok(false);
         };
-        if covers_another_entry(&read_up_to(&*file, position, bytes.len())?, id, position) {
+        // An unreadable sector is not overwritten, because the system would have to read the rest of its page first.
+        if !read_up_to(&*file, position, bytes.len())
+            .is_ok_and(|old| !covers_another_entry(&old, id, position))
+        {
             return Ok(false);
         }
         self.dir.revoke_journal_records()?;

@@ -1,7 +1,7 @@
 //! Starts a replica from its opened log: restores the newest snapshot and starts Raft at that snapshot's
 //! index.
 
-use chronik_log::{Index, LogError, PartitionLog};
+use chronik_log::{Index, PartitionLog};
 use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::types::PartitionKey;
 use raft::{Config, RawNode, ReadOnlyOption};
@@ -138,9 +138,7 @@ fn record_recovery_counters(opened: &Result<PartitionLog, ReplicaError>, counter
             counters.segments_unread.add(u64::from(recovery.skipped_segments));
             counters.index_files_refused.add(u64::from(recovery.rejected_index_files));
         }
-        Err(ReplicaError::Log { source: LogError::Corrupt { .. }, .. }) => {
-            counters.damage_refusals.increment()
-        }
+        Err(error) if error.is_corruption() => counters.damage_refusals.increment(),
         _ => {}
     }
 }

@@ -49,7 +49,7 @@ pub(crate) fn load_disk_history(
     let disk = Arc::clone(hosts.own_host().borrow().disk());
     let history = match DiskHistory::load(&*disk) {
         Ok(history) => history,
-        Err(error @ LogError::Corrupt { .. }) => {
+        Err(error) if error.corrupt_file().is_some() => {
             tracing::warn!(node = config.node.0, %error,
                 "cannot read the disk history; the peers will treat this disk as restored from a copy");
             DiskHistory::default()

@@ -124,7 +124,7 @@ impl Scrubber {
         let mut attempts = 0;
         loop {
             let Err(error) = verify().await? else { return Some(Ok(())) };
-            if !error.is_data_loss() {
+            if error.corrupt_file().is_none() {
                 tracing::warn!(node = node.config.node.0, %error, "cannot scrub a file");
                 node.scrub.update(|status| status.errors += 1);
                 return None;
