@@ -122,7 +122,8 @@ pub use identity::{
     InitialMembers, NodeIdentity, StoredLevels, read_identity, read_levels, read_owner, verify_identity,
 };
 pub use log::{
-    CorruptPart, EntryAddress, FoundBatch, PartitionLog, PinnedLog, ReadResult, RecoveryReport, Salvage,
+    CorruptPart, EntryAddress, FoundBatch, PartitionLog, PinnedLog, ReadResult, RecoveryReport,
+    SALVAGED_GENERATION_MIN, Salvage,
 };
 pub use position::{Index, Term};
 pub use registry::{ReplicaId, ReplicaRegistry};

@@ -129,7 +129,7 @@ fn copy(
     let frozen = Arc::new(FrozenLog::capture(from, &source_dir, &progress.done_bytes)?);
     if replica.is_corrupt() {
         // This changes only the view, and keeps the copy away from sectors that cannot be read.
-        Salvage::plan(&(Arc::clone(&frozen) as Arc<dyn Disk>), &source_dir)?.apply()?;
+        Salvage::plan(&(Arc::clone(&frozen) as Arc<dyn Disk>), &source_dir)?.discard()?;
     }
     to.create_dir(dir)?;
     to.create_or_replace(dir, COPY_MARKER_FILE)?.sync()?;

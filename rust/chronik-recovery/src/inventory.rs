@@ -112,7 +112,7 @@ impl PartitionData {
             Err(cause) => {
                 self.condition = Condition::Corrupt(cause);
                 let frozen: Arc<dyn Disk> = frozen;
-                Salvage::plan(&frozen, &dir)?.apply()?;
+                Salvage::plan(&frozen, &dir)?.discard()?;
                 PartitionLog::open(frozen, &dir, log_config(false))?
             }
         };

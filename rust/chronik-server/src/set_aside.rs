@@ -73,8 +73,8 @@ fn find(data_dir: &Path) -> Result<Vec<SetAsideDirectory>, Box<dyn Error>> {
         // A diverged replica is marked before the cluster replaces it.
         let member = image.assignment(key).and_then(|assignment| assignment.member(node));
         let is_assigned = member.is_some_and(|member| member.generation == generation);
-        if let Some(reason) =
-            set_aside_reason(&*disk, &name)?.filter(|_| !is_assigned && key != PartitionKey::META)
+        if let Some(reason) = set_aside_reason(&*disk, &name)?
+            .filter(|_| !is_assigned && (key, generation) != (PartitionKey::META, 0))
         {
             let topic = image.topic_by_id(key.topic).map_or("(unknown)", |topic| &topic.name);
             let (partition, bytes) = (format!("{topic}-{}", key.partition), directory_bytes(&*disk, &name)?);

@@ -324,7 +324,7 @@ impl DataDirectory<'_> {
         }
         tracing::warn!(node = self.node.0, dir, start = kept.start.0, end = kept.end.0, %cause,
             "accepting data loss: the replica keeps only the offsets from start to end");
-        salvage.apply()
+        salvage.apply().map(drop)
     }
 }
 

@@ -147,6 +147,11 @@ impl Disk for FileDisk {
         platform::rename(&path, &target).map_err(|source| DiskError::from_io("rename", &path, source))
     }
 
+    fn duplicate(&self, dir: &str, name: &str, to_dir: &str) -> Result<(), DiskError> {
+        fs::hard_link(self.root.join(dir).join(name), self.root.join(to_dir).join(name))
+            .or_else(|_| super::copy_readable(&*self.open(dir, name)?, &*self.create(to_dir, name)?))
+    }
+
     fn sync_dir(&self, dir: &str) -> Result<(), DiskError> {
         self.directory_syncer.sync(&self.root.join(dir))?;
         // One sync of the root covers every directory that was created before the sync.
@@ -214,13 +219,15 @@ impl OsFile {
     }
 
     /// Locks the file for an in-place change. First switches to a private copy if the file has other hard
-    /// links or, for a truncation, other readers.
-    fn begin_in_place_change(&self, truncates: bool) -> Result<MutexGuard<'_, ()>, DiskError> {
+    /// links or, for a truncation, other readers. The bytes to be truncated are not copied, because they may be unreadable.
+    fn begin_in_place_change(&self, truncate_to: Option<u64>) -> Result<MutexGuard<'_, ()>, DiskError> {
         self.check_writable()?;
         let guard = self.in_place_change_lock.lock();
         let file = self.descriptor.get_or_reopen().map_err(|source| self.io_error("open", source))?;
-        if self.has_other_links(&file)? || (truncates && platform::is_open_elsewhere(&file) == Some(true)) {
-            sharing::replace_by_copy(&self.descriptor, &file)?;
+        if self.has_other_links(&file)?
+            || (truncate_to.is_some() && platform::is_open_elsewhere(&file) == Some(true))
+        {
+            sharing::replace_by_copy(&self.descriptor, &file, truncate_to.unwrap_or(u64::MAX))?;
         }
         Ok(guard)
     }
@@ -307,12 +314,12 @@ impl DiskFile for OsFile {
     }
 
     fn write_at(&self, position: u64, bytes: &[u8]) -> Result<(), DiskError> {
-        let _guard = self.begin_in_place_change(false)?;
+        let _guard = self.begin_in_place_change(None)?;
         self.modify(|file| self.overwrite(file, position, bytes))
     }
 
     fn write_uncached_at(&self, position: u64, bytes: &[u8]) -> Result<(), DiskError> {
-        let _guard = self.begin_in_place_change(false)?;
+        let _guard = self.begin_in_place_change(None)?;
         self.modify(|file| {
             let written = platform::write_direct(file, bytes, position)
                 .map_err(|source| self.io_error("write", source))?;
@@ -355,11 +362,11 @@ impl DiskFile for OsFile {
     }
 
     fn copy_if_shared(&self) -> Result<(), DiskError> {
-        self.begin_in_place_change(true).map(drop)
+        self.begin_in_place_change(Some(u64::MAX)).map(drop)
     }
 
     fn truncate(&self, length: u64) -> Result<(), DiskError> {
-        let _guard = self.begin_in_place_change(true)?;
+        let _guard = self.begin_in_place_change(Some(length))?;
         self.modify(|file| {
             file.set_len(length).map_err(|source| self.io_error("truncate", source))?;
             self.length.store(length, Ordering::Release);

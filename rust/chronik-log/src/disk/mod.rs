@@ -207,6 +207,12 @@ pub trait Disk: Send + Sync + fmt::Debug {
     /// Renames a file, replacing `to` if it exists.
     fn rename(&self, dir: &str, from: &str, to: &str) -> Result<(), DiskError>;
 
+    /// Puts a file into the directory `to_dir` too, where later changes to the original do not affect it. A disk
+    /// without hard links copies the file.
+    fn duplicate(&self, dir: &str, name: &str, to_dir: &str) -> Result<(), DiskError> {
+        copy_readable(&*self.open(dir, name)?, &*self.create(to_dir, name)?)
+    }
+
     /// Makes the directory itself durable, along with all file creations, renames and removals in it.
     fn sync_dir(&self, dir: &str) -> Result<(), DiskError>;
 
@@ -240,6 +246,19 @@ pub trait Disk: Send + Sync + fmt::Debug {
     fn volume_bytes(&self) -> Result<Option<u64>, DiskError> {
         Ok(None)
     }
+}
+
+/// Durably copies a file into an empty one. The unreadable parts become zeros.
+fn copy_readable(from: &dyn DiskFile, to: &dyn DiskFile) -> Result<(), DiskError> {
+    while to.len() < from.len() {
+        let length = (from.len() - to.len()).min(crate::limits::LOOKUP_WINDOW_BYTES as u64) as usize;
+        let bytes = match from.read_at(to.len(), length, length) {
+            Err(error) if error.is_unreadable() => vec![0; length].into(),
+            bytes => bytes?,
+        };
+        to.append(&[bytes])?;
+    }
+    to.sync()
 }
 
 /// Returns the [uncached view](Disk::uncached_view) of `disk`, or else `disk` itself.

@@ -25,9 +25,9 @@ pub(super) fn hard_link_state(file: &File, path: &Path) -> io::Result<LinkState>
     }
 }
 
-/// Durably replaces `shared`, the open file of `descriptor`, with a copy. Other links and readers keep the
-/// original.
-pub(super) fn replace_by_copy(descriptor: &Descriptor, shared: &File) -> Result<(), DiskError> {
+/// Durably replaces `shared`, the open file of `descriptor`, with a copy of up to `length` bytes. Other links and
+/// readers keep the original.
+pub(super) fn replace_by_copy(descriptor: &Descriptor, shared: &File, length: u64) -> Result<(), DiskError> {
     let path = descriptor.path();
     let to_disk_error = |source| DiskError::from_io("copy the shared file", path, source);
     let mut temporary = path.as_os_str().to_owned();
@@ -36,8 +36,8 @@ pub(super) fn replace_by_copy(descriptor: &Descriptor, shared: &File) -> Result<
     // Open the directory first, so that running out of descriptors fails before anything is changed.
     let parent = path.parent().unwrap_or(path);
     let directory = open_directory(parent).map_err(to_disk_error)?;
-    let copy =
-        write_copy(shared, &temporary).and_then(|copy| platform::rename(&temporary, path).map(|()| copy));
+    let copy = write_copy(shared, &temporary, length)
+        .and_then(|copy| platform::rename(&temporary, path).map(|()| copy));
     descriptor
         .replace_file(copy.inspect_err(|_| drop(platform::remove_file(&temporary))).map_err(to_disk_error)?);
     match directory
@@ -49,13 +49,13 @@ pub(super) fn replace_by_copy(descriptor: &Descriptor, shared: &File) -> Result<
     }
 }
 
-fn write_copy(original: &File, path: &Path) -> io::Result<File> {
+fn write_copy(original: &File, path: &Path, length: u64) -> io::Result<File> {
     // A file left by an interrupted copy may itself have other links, so do not overwrite it.
     let _ = platform::remove_file(path);
     let copy = retry_if_out_of_descriptors(|| {
         platform::private_file_options().read(true).write(true).create_new(true).open(path)
     })?;
-    platform::copy_content(original, &copy)?;
+    platform::copy_content(original, &copy, length)?;
     copy.sync_data()?;
     Ok(copy)
 }

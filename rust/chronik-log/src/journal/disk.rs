@@ -83,6 +83,10 @@ impl Disk for JournaledDisk {
         self.inner.rename(dir, from, to)
     }
 
+    fn duplicate(&self, dir: &str, name: &str, to_dir: &str) -> Result<(), DiskError> {
+        self.inner.duplicate(dir, name, to_dir)
+    }
+
     fn sync_dir(&self, dir: &str) -> Result<(), DiskError> {
         self.inner.sync_dir(dir)
     }

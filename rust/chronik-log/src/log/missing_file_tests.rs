@@ -191,6 +191,28 @@ fn a_salvaged_log_opens_with_the_newest_run_of_entries() {
     }
 }
 
+#[test]
+fn a_salvage_sets_aside_every_file_of_a_log_with_an_unreadable_segment() {
+    for name in required_files(&disk_with_compacted_log()).iter().filter(|name| name.starts_with('0')) {
+        let disk = disk_with_compacted_log();
+        let lengths = |dir: &str| -> Vec<_> {
+            let names = disk.list(dir).unwrap().into_iter().filter(|name| crate::is_log_file_name(name));
+            names.map(|name| (disk.file_length(dir, &name), name)).collect()
+        };
+        let (before, bytes_before) = (lengths(DIR), disk.used_bytes());
+        let scope = FileScope::everywhere().in_dir(DIR).with_suffix(name);
+        disk.inject_fault(FaultPlan { fault: DiskFault::Read, scope, skip: 0, times: u32::MAX });
+        let salvage = Salvage::plan(&(Arc::new(disk.clone()) as Arc<dyn Disk>), DIR).unwrap();
+        assert_eq!(disk.used_bytes(), bytes_before, "planning only reads");
+        assert_eq!(salvage.loses_last_entries(), salvage.lost_first_offsets().is_empty(), "{name}");
+        let copy = salvage.apply().unwrap();
+        disk.crash(UnsyncedPolicy::Drop);
+        reopen(&disk).unwrap().verify_all().unwrap();
+        assert_eq!(lengths(&copy), before);
+        assert!(crate::is_marked_diverged(&disk, &copy).unwrap());
+    }
+}
+
 /// Checks that each scenario fails when its mutant (injected bug) is enabled.
 #[cfg(feature = "mutants")]
 #[test]

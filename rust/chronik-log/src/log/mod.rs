@@ -55,7 +55,7 @@ pub use kafka_read::{FoundBatch, ReadResult};
 pub use pin::PinnedLog;
 pub use recovery_report::RecoveryReport;
 pub use repair::{CorruptPart, EntryAddress};
-pub use salvage::Salvage;
+pub use salvage::{SALVAGED_GENERATION_MIN, Salvage};
 
 /// The log of one partition, which serves as both its Raft log and its Kafka log.
 #[derive(Debug)]

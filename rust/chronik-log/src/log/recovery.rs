@@ -187,6 +187,7 @@ fn recover(
 pub(super) struct IntactRun {
     pub(super) last_index: Index,
     pub(super) offsets: Range<Offset>,
+    pub(super) ends_at_invalid_data: bool,
 }
 
 /// Scans the log that `state` describes, up to its first missing or invalid entry. With `truncate`, also
@@ -199,12 +200,14 @@ pub(super) fn scan_intact_entries(
 ) -> Result<IntactRun, LogError> {
     let mut recovery = Recovery::new(Arc::clone(disk), dir, Arc::default(), state)?;
     recovery.select_current_segments(&DirListing::read(&**disk, dir)?);
-    if let Some(invalid) = recovery.scan_segments()?.filter(|_| truncate) {
+    let invalid = recovery.scan_segments()?;
+    if let Some(invalid) = invalid.as_ref().filter(|_| truncate) {
         recovery.truncate_at(invalid.ordinal, invalid.position)?;
     }
     Ok(IntactRun {
         last_index: recovery.next_index.prev(),
         offsets: recovery.first_offset..recovery.end_offset,
+        ends_at_invalid_data: invalid.is_some(),
     })
 }
 

@@ -1,10 +1,11 @@
 //! Makes a corrupt log usable again by discarding what cannot be read. This loses records, and possibly a
-//! vote, so it runs only at the operator's request.
+//! vote, so it runs only at the operator's request. The log is first set aside as it was.
 //!
 //! The log keeps one run of consecutive entries. A run begins at index 1 or after a snapshot. The newest run
 //! is kept, because its snapshot has the most recent state, and because no offset is assigned twice if that
 //! run reaches the old log end. Every step can be repeated after a crash.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -16,8 +17,13 @@ use crate::config::LogConfig;
 use crate::dir_listing::DirListing;
 use crate::disk::Disk;
 use crate::error::LogError;
+use crate::frozen::{FrozenLog, is_log_file_name};
+use crate::set_aside::mark_diverged;
 use crate::state::{self, LogState};
-use crate::{Index, index_file, snapshot};
+use crate::{Index, index_file, segment, snapshot};
+
+/// The directories of the logs that a salvage has set aside have generations from this one on, which no replica reaches.
+pub const SALVAGED_GENERATION_MIN: u32 = 4_000_000_000;
 
 /// The part of a corrupt log that can be kept.
 #[derive(Debug)]
@@ -27,21 +33,22 @@ pub struct Salvage {
     state: LogState,
     run: IntactRun,
     drops_prefix: bool,
+    /// The log start offset before the salvage.
+    old_start: Offset,
+    drops_end: bool,
+    /// The length that each remaining file will have.
+    lengths: BTreeMap<String, u64>,
 }
 
 impl Salvage {
-    /// Reads the log in `dir` and chooses what to keep. Removes the index files, but no data.
+    /// Reads the log in `dir` and chooses what to keep. It changes nothing.
     ///
     /// # Errors
     /// The disk fails.
-    pub fn plan(disk: &Arc<dyn Disk>, dir: &str) -> Result<Salvage, LogError> {
+    pub fn plan(real_disk: &Arc<dyn Disk>, dir: &str) -> Result<Salvage, LogError> {
+        let view = Arc::new(FrozenLog::capture(&**real_disk, dir, &Arc::default())?);
+        let disk = &(Arc::clone(&view) as Arc<dyn Disk>);
         let names = DirListing::read(&**disk, dir)?;
-        // An index file would make the scan skip corrupt entries.
-        let segment_index_files =
-            names.index_files.iter().map(|(generation, at)| index_file::file_name(*generation, *at));
-        let prefix_index_files = names.compacted.iter().filter(|name| name.ends_with(".index")).cloned();
-        segment_index_files.chain(prefix_index_files).try_for_each(|name| disk.remove(dir, &name))?;
-
         let old = none_if_corrupt(state::read(&**disk, dir))?.flatten().unwrap_or_default();
         let generation = names.segments.last().map_or(0, |(generation, _)| *generation).max(old.generation);
         let mut starts = vec![Index(1)];
@@ -68,7 +75,15 @@ impl Salvage {
         state.log_start = state.log_start.min(run.offsets.end);
         state.hard.commit = state.hard.commit.min(run.last_index);
         let drops_prefix = names.has_manifest && !keeps_prefix;
-        Ok(Salvage { disk: Arc::clone(disk), dir: dir.to_owned(), state, run, drops_prefix })
+        let drops_end =
+            run.ends_at_invalid_data || run.last_index < old.synced_through || names.segments.is_empty();
+        if run.ends_at_invalid_data {
+            recovery::scan_intact_entries(disk, dir, state, true)?;
+        }
+        let lengths = view.files().into_iter().map(|(name, file)| (name, file.len())).collect();
+        let (disk, dir, old_start) =
+            (Arc::clone(real_disk), dir.to_owned(), old.log_start.min(state.log_start));
+        Ok(Salvage { disk, dir, state, run, drops_prefix, old_start, drops_end, lengths })
     }
 
     /// Returns the offsets that the log will keep.
@@ -76,17 +91,65 @@ impl Salvage {
         self.state.log_start..self.run.offsets.end
     }
 
-    /// Durably discards everything outside the kept range.
+    /// Returns the offsets before the kept ones that the log will lose.
+    pub fn lost_first_offsets(&self) -> Range<Offset> {
+        self.old_start..self.state.log_start
+    }
+
+    /// Whether the log shows that it had entries after the kept ones.
+    pub fn loses_last_entries(&self) -> bool {
+        self.drops_end
+    }
+
+    /// Sets the log aside, and then [discards](Self::discard) its corrupt part. Returns the directory of the copy.
     ///
     /// # Errors
     /// The disk fails or is full.
-    pub fn apply(self) -> Result<(), LogError> {
-        let Salvage { disk, dir, state, drops_prefix, .. } = self;
-        if drops_prefix {
-            disk.remove(&dir, MANIFEST_FILE)?;
+    pub fn apply(self) -> Result<String, LogError> {
+        let (disk, dir) = (&*self.disk, &*self.dir);
+        disk.journal().map_or(Ok(()), |journal| journal.revoke(dir))?;
+        // A replica's directory is named TOPIC-PARTITION, and then has its generation unless that is 0.
+        let partition = dir.match_indices('-').nth(1).map_or(dir, |(end, _)| &dir[..end]);
+        let taken = disk.list_dirs()?;
+        let mut names = (SALVAGED_GENERATION_MIN..).map(|generation| format!("{partition}-{generation}"));
+        let copy = names
+            .find(|name| !taken.contains(name))
+            .expect("a disk has fewer directories than there are names");
+        mark_diverged(disk, &copy)?;
+        for name in disk.list(dir)?.iter().filter(|name| is_log_file_name(name)) {
+            disk.duplicate(dir, name, &copy)?;
         }
-        recovery::scan_intact_entries(&disk, &dir, state, true)?;
-        Ok(state::replace(&*disk, &dir, &state)?)
+        disk.sync_dir(&copy)?;
+        self.discard().map(|()| copy)
+    }
+
+    /// Durably discards everything outside the kept range. By itself, it suits only a [`FrozenLog`] or another copy.
+    ///
+    /// # Errors
+    /// The disk fails or is full.
+    pub fn discard(self) -> Result<(), LogError> {
+        let (disk, dir) = (&*self.disk, &*self.dir);
+        disk.create_dir(dir)?;
+        let names = DirListing::read(disk, dir)?;
+        for (generation, first_index) in names.index_files {
+            disk.remove(dir, &index_file::file_name(generation, first_index))?;
+        }
+        if self.drops_prefix {
+            disk.remove(dir, MANIFEST_FILE)?;
+        }
+        for (generation, first_index) in names.segments.into_iter().rev() {
+            let name = segment::file_name(generation, first_index);
+            let Some(&length) = self.lengths.get(&name) else {
+                disk.remove(dir, &name)?;
+                continue;
+            };
+            let file = disk.open(dir, &name)?;
+            if file.len() > length {
+                file.truncate(length)?;
+                file.sync()?;
+            }
+        }
+        Ok(state::replace(disk, dir, &self.state)?)
     }
 }
 

@@ -6,7 +6,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use chronik_log::{Disk, FrozenLog, LogConfig, LogError, PartitionLog, ReplicaId};
+use chronik_log::{Disk, FrozenLog, LogConfig, LogError, PartitionLog, ReplicaId, SALVAGED_GENERATION_MIN};
 use chronik_metadata::unclean_election::{ReplicaStatus, RunningReplica};
 use chronik_wire::types::PartitionKey;
 
@@ -17,7 +17,9 @@ use crate::shard::directory_names::directory_name;
 impl ControllerClient {
     /// Returns the most up-to-date set-aside log of a partition, or `Down` if this node has none.
     pub(super) fn best_set_aside_copy(self: &Rc<Self>, key: PartitionKey) -> ReplicaStatus {
-        let statuses = self.set_aside.of_partition(key).into_iter().map(|(replica, copy)| {
+        let mut copies = self.set_aside.of_partition(key);
+        copies.retain(|((_, generation), _)| *generation < SALVAGED_GENERATION_MIN);
+        let statuses = copies.into_iter().map(|(replica, copy)| {
             copy.status.unwrap_or_else(|| {
                 self.set_aside.update(replica, |copy| copy.status = Some(ReplicaStatus::Unknown));
                 self.runtime.spawn(Box::pin(Rc::clone(self).inspect(replica)));

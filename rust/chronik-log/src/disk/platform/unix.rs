@@ -101,10 +101,10 @@ pub(crate) fn write_buffers_at(file: &File, buffers: &[Bytes], start: u64) -> io
     Ok(position)
 }
 
-/// Copies all of `original`, which other threads may be reading, into an empty file.
-pub(crate) fn copy_content(mut original: &File, mut copy: &File) -> io::Result<()> {
+/// Copies up to `length` bytes of `original`, which other threads may be reading, into an empty file.
+pub(crate) fn copy_content(mut original: &File, mut copy: &File, length: u64) -> io::Result<()> {
     original.rewind()?;
-    io::copy(&mut original, &mut copy).map(drop)
+    io::copy(&mut io::Read::take(original, length), &mut copy).map(drop)
 }
 
 /// Extends `buffer`, at most to its capacity, with the bytes at `position`. Returns their number.

@@ -206,11 +206,12 @@ pub(crate) fn write_buffers_at(file: &File, buffers: &[Bytes], start: u64) -> io
     Ok(start + length as u64)
 }
 
-pub(crate) fn copy_content(original: &File, copy: &File) -> io::Result<()> {
+pub(crate) fn copy_content(original: &File, copy: &File, length: u64) -> io::Result<()> {
     let mut writer = PositionedWriter { file: copy, position: 0 };
     let mut buffer = vec![0; WRITE_BUFFER_BYTES];
     loop {
-        match original.seek_read(&mut buffer, writer.position)? {
+        let rest = (length - writer.position).min(WRITE_BUFFER_BYTES as u64) as usize;
+        match original.seek_read(&mut buffer[..rest], writer.position)? {
             0 => return Ok(()),
             read => writer.write_all(&buffer[..read])?,
         }
