@@ -23,6 +23,9 @@ pub(crate) struct SetAsideOptions {
     /// Delete these directories, or all. They may hold the only copy of acknowledged records
     #[arg(long, value_name = "DIRECTORY", num_args = 1..)]
     remove: Vec<String>,
+    /// Also delete the directories of replaced replicas, which their partitions may still need
+    #[arg(long, requires = "remove")]
+    force: bool,
 }
 
 struct SetAsideDirectory {
@@ -51,12 +54,23 @@ pub(crate) fn run(options: &SetAsideOptions, data_dir: &Path) -> Result<(), Stri
     if found.is_empty() {
         return print(&format_listing(&found));
     }
-    for directory in found.iter().filter(|found| names.contains(&ALL) || names.contains(&&*found.name)) {
+    let selected = found.iter().filter(|found| names.contains(&ALL) || names.contains(&&*found.name));
+    // The node deletes a replaced directory itself as soon as its partition no longer needs it.
+    let (kept, removable): (Vec<_>, Vec<_>) =
+        selected.partition(|found| found.reason == SetAsideReason::Replaced && !options.force);
+    for directory in removable {
         let SetAsideDirectory { name, partition, bytes, .. } = directory;
         fs::remove_dir_all(data_dir.join(name)).map_err(|error| format!("cannot remove {name}: {error}"))?;
         print(&format!("Removed {name} ({partition}, {}).\n", format::size(*bytes)))?;
     }
-    Ok(())
+    if kept.is_empty() {
+        return Ok(());
+    }
+    let partitions = kept.iter().map(|found| &*found.partition).collect::<Vec<_>>().join(", ");
+    Err(format!(
+        "kept the replaced replicas of {partitions}, which may be the only copies of partitions that are not fully \
+         replicated; run `chronik-server repair`, or add --force to delete them"
+    ))
 }
 
 fn print(text: &str) -> Result<(), String> {
