@@ -72,6 +72,7 @@ impl Broker {
             replicas.set_registry(data_directory::open_replica_registry(
                 config.node,
                 membership,
+                replicas,
                 &disk,
                 sync,
             )?);
@@ -295,8 +296,7 @@ impl Broker {
         peer_messages::dispatch_node_message(&self.parts, from, message);
     }
 
-    /// Handles the result of a background task on one of this shard's logs. If the task found corruption, the
-    /// replica has stopped and is queued for replacement.
+    /// Handles the result of a background task on one of this shard's logs.
     pub fn on_log_task_done(&self, report: LogTaskReport) {
         self.parts.corrupt_replicas.on_log_task_done(report);
     }

@@ -200,6 +200,8 @@ pub const UNCLEAN_ELECTIONS_PER_COMMAND_MAX: usize = 1_000;
 pub const REPAIR_DELAY_PEER_TIMEOUTS: u64 = 20;
 /// Maximum interval between checks of whether a corrupt replica's partition works without it.
 pub const REPAIR_POLL_MS: u64 = 1_000;
+/// The rate at which a suspect or repaired file is verified. It is high, because clients may be waiting for the file.
+pub const REPAIR_BYTES_PER_SECOND: u64 = 1 << 30;
 /// The first and the longest pause between two checks of whether set-aside directories can be deleted.
 pub const SET_ASIDE_REVIEW_PAUSE_MS: (u64, u64) = (100, 5_000);
 /// Bytes of a segment that scrubbing verifies between two pauses.

@@ -142,6 +142,8 @@ pub struct ElectionPlan {
     pub election: UncleanElection,
     /// What the election keeps and may lose, for the operator.
     pub report: String,
+    /// Whether the survivor is known to have every record that was acknowledged with `acks=all`.
+    pub is_lossless: bool,
 }
 
 /// What an election can use in addition to the assigned replicas.
@@ -231,7 +233,7 @@ pub fn plan(
         term,
         first_generation,
     };
-    Ok(ElectionPlan { election, report: format_report(survivor, is_lossless, statuses) })
+    Ok(ElectionPlan { election, report: format_report(survivor, is_lossless, statuses), is_lossless })
 }
 
 /// Fails if a majority of the voters is running. Otherwise returns whether the running replicas are known to have

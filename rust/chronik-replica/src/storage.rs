@@ -3,7 +3,7 @@
 //!
 //! Raft panics when its storage fails. A failed read therefore returns a harmless result, such as no entries,
 //! and records the error as a fault. The replica checks for a fault before it sends any message that may
-//! depend on that result, and stops if there is one.
+//! depend on that result, and stops if there is one. A corrupt segment only postpones the read until its repair.
 //!
 //! Reads for a lagging follower must not block the shard. If the entries are not in the page cache, the
 //! storage reports them as temporarily unavailable and requests a *cold read*. The I/O layer prefetches the
@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use chronik_log::disk::read_non_blocking;
-use chronik_log::{ColdBytes, Index, LogError, PartitionLog, Term};
+use chronik_log::{ColdBytes, Index, LogError, PartitionLog, ScrubFile, Term};
 use chronik_mutants::{Mutant, is_injected};
 use raft::eraftpb::{Entry, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, Storage, StorageError};
@@ -33,6 +33,8 @@ pub(crate) struct LogStorage {
     /// Set when a transient error, such as running out of file descriptors, made a read return no entries.
     /// The replica retries on its next tick.
     has_postponed_read: Cell<bool>,
+    /// The corrupt file that has postponed a read, until the replica reports it.
+    pub(crate) suspect_file: Cell<Option<ScrubFile>>,
     cold: RefCell<ColdReads>,
     /// Whether Raft may read entries for a follower that are not in the log's in-memory tail (see
     /// `catch_up`).
@@ -60,6 +62,7 @@ impl LogStorage {
             members,
             fault: OnceLock::new(),
             has_postponed_read: Cell::new(false),
+            suspect_file: Cell::new(None),
             cold: RefCell::default(),
             may_read_for_follower: Cell::new(true),
             disk_read_requested: Cell::new(false),
@@ -173,15 +176,18 @@ impl Storage for LogStorage {
             }
             return Err(raft::Error::Store(StorageError::LogTemporarilyUnavailable));
         }
+        let suspect = read.as_ref().err().and_then(|error| self.log.file_at(error.corrupt_file()?));
+        self.suspect_file.set(suspect.or(self.suspect_file.get()));
+        let may_retry = |error: &LogError| error.is_transient() || suspect.is_some();
         match read {
             Ok(entries) => Ok(entries.into_iter().map(entry::to_raft_entry).collect()),
             // Raft repeats the send after the follower's next response.
-            Err(error) if error.is_transient() && context.can_async() => {
+            Err(error) if may_retry(&error) && context.can_async() => {
                 Err(raft::Error::Store(StorageError::LogTemporarilyUnavailable))
             }
             // Return no entries: Raft requests unapplied entries again later, and a replica that gets fewer
             // entries than it requested does not campaign.
-            Err(error) if error.is_transient() && !is_injected(Mutant::TransientErrorStops) => {
+            Err(error) if may_retry(&error) && !is_injected(Mutant::TransientErrorStops) => {
                 self.has_postponed_read.set(true);
                 Ok(Vec::new())
             }

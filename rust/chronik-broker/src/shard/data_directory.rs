@@ -22,8 +22,10 @@ use chronik_wire::types::{NodeId, Offset, PartitionKey};
 use crate::limits::ACCEPT_DATA_LOSS_BYTES_MAX;
 use crate::shard::directory_names::{directory_name, parse_directory_name};
 use crate::shard::partitions::corrupt_replicas::REPLICAS_MIN;
+use crate::shard::partitions::salvage::apply_and_log;
 use crate::shard::stored::read_metadata;
 use crate::state::cluster::node_membership::NodeMembership;
+use crate::state::local_replicas::LocalReplicas;
 
 /// The directory and name of the file that an operator creates to make the next start discard corrupt data.
 pub const ACCEPT_DATA_LOSS: (&str, &str) = ("node", "accept-data-loss");
@@ -132,16 +134,18 @@ pub fn check_identity_or_prepare_new_disk(disk: &Arc<dyn Disk>) -> Result<(), Lo
 pub(crate) fn open_replica_registry(
     node: NodeId,
     membership: &NodeMembership,
+    replicas: &LocalReplicas,
     disk: &Arc<dyn Disk>,
     sync: SyncMode,
 ) -> Result<ReplicaRegistry, ReplicaError> {
-    let registry = DataDirectory { node, membership, disk, sync }.open_registry();
+    let registry = DataDirectory { node, membership, replicas, disk, sync }.open_registry();
     registry.map_err(|source| ReplicaError::Log { key: PartitionKey::META, source })
 }
 
 struct DataDirectory<'a> {
     node: NodeId,
     membership: &'a NodeMembership,
+    replicas: &'a LocalReplicas,
     disk: &'a Arc<dyn Disk>,
     sync: SyncMode,
 }
@@ -153,7 +157,7 @@ impl DataDirectory<'_> {
         if let Some(accepted) = accepted
             && (accepted == AcceptedLoss::All || self.count_cluster_nodes()? < REPLICAS_MIN)
         {
-            self.salvage_replica_log(METADATA)?;
+            self.salvage_metadata()?;
         }
         let registry = match ReplicaRegistry::open(Arc::clone(self.disk)) {
             Err(error) if error.corrupt_file().is_some() => {
@@ -278,53 +282,54 @@ impl DataDirectory<'_> {
         }
     }
 
+    /// Salvages each corrupt replica that has no peer. For the others, `partitions::remedy` prefers an intact peer.
     fn salvage_partitions(&self, registry: &ReplicaRegistry, accepted: AcceptedLoss) -> Result<(), LogError> {
-        let mut replicas = &replicas_with_directory(&**self.disk)? | &registry.replicas();
-        replicas.remove(&METADATA);
-        if accepted == AcceptedLoss::Irreplaceable {
-            // A salvaged replica votes as the same Raft member despite its lost entries. Salvage only where
-            // the cluster cannot replace the replica.
-            let image = read_metadata(self.disk)?;
-            replicas.retain(|(key, _)| {
-                image.assignment(*key).is_some_and(|known| known.target_members().count() < REPLICAS_MIN)
-            });
-        }
-        let mut lost = Vec::new();
-        for (key, generation) in replicas {
+        let image = read_metadata(self.disk)?;
+        let can_survey_peers =
+            self.membership.with_bootstrap(|bootstrap| bootstrap.stored_levels().active) >= Level::V4;
+        for (key, generation) in &replicas_with_directory(&**self.disk)? | &registry.replicas() {
+            let Some(assignment) = image.assignment(key) else { continue };
             let dir = directory_name(key, generation);
-            if !self.disk.list(&dir)?.is_empty() {
-                self.salvage_replica_log((key, generation))?;
-            } else if registry.contains((key, generation)) {
-                tracing::warn!(node = self.node.0, dir, "accepting data loss: the replica restarts empty");
-                lost.push((key, generation));
+            if assignment.member(self.node).is_none_or(|own| own.generation != generation)
+                || (accepted == AcceptedLoss::Irreplaceable
+                    && assignment.target_members().count() >= REPLICAS_MIN)
+                || self.find_corruption(&dir)?.is_none()
+            {
+                continue;
+            }
+            if can_survey_peers && assignment.replicas.len() > 1 {
+                self.replicas.accept_loss(key);
+            } else {
+                apply_and_log(self.node, Salvage::plan(self.disk, &dir)?)?;
             }
         }
-        registry.remove(lost)
+        Ok(())
     }
 
-    /// Discards the corrupt part of a replica's log.
-    fn salvage_replica_log(&self, (key, generation): ReplicaId) -> Result<(), LogError> {
-        let dir = directory_name(key, generation);
-        // A log that is marked as diverged from the other replicas needs no salvage: it is intact, and its
-        // partition has a majority without it.
-        if self.disk.list(&dir)?.is_empty() || is_marked_diverged(&**self.disk, &dir)? {
+    fn salvage_metadata(&self) -> Result<(), LogError> {
+        let dir = directory_name(PartitionKey::META, 0);
+        if self.disk.list(&dir)?.is_empty() {
             return Ok(());
         }
-        let opened = PartitionLog::open_existing(Arc::clone(self.disk), &dir, Arc::new(LogConfig::default()));
-        let cause = match opened.and_then(|log| log.verify_all()) {
-            Err(error) if error.corrupt_file().is_some() => error,
-            verified => return verified,
-        };
+        let Some(cause) = self.find_corruption(&dir)? else { return Ok(()) };
         let salvage = Salvage::plan(self.disk, &dir)?;
-        let kept = salvage.kept_offsets();
-        // Fail if nothing of the metadata log would remain, because the node could then serve none of its
-        // partitions.
-        if key == PartitionKey::META && kept.end == Offset::ZERO {
+        // Without any metadata, the node could serve none of its partitions.
+        if salvage.kept_offsets().end == Offset::ZERO {
             return Err(cause);
         }
-        tracing::warn!(node = self.node.0, dir, start = kept.start.0, end = kept.end.0, %cause,
-            "accepting data loss: the replica keeps only the offsets from start to end");
-        salvage.apply().map(drop)
+        apply_and_log(self.node, salvage).map(drop)
+    }
+
+    /// Verifies every byte of a log. A diverged one is intact, and its partition has a majority without it.
+    fn find_corruption(&self, dir: &str) -> Result<Option<LogError>, LogError> {
+        if is_marked_diverged(&**self.disk, dir)? {
+            return Ok(None);
+        }
+        let opened = PartitionLog::open_existing(Arc::clone(self.disk), dir, Arc::new(LogConfig::default()));
+        match opened.and_then(|log| log.verify_all()) {
+            Err(error) if error.corrupt_file().is_some() => Ok(Some(error)),
+            verified => verified.map(|()| None),
+        }
     }
 }
 

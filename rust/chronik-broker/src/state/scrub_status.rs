@@ -2,15 +2,18 @@
 
 use std::collections::BTreeSet;
 
+use chronik_replica::SuspectFile;
 use chronik_wire::types::PartitionKey;
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 
 /// What scrubbing has done since the node started.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct ScrubStatus {
     /// Completed passes.
     pub passes: u64,
-    /// The broker clock time at which the last pass ended or, before that, at which the node started.
+    /// The broker clock time at which the last pass ended or, before that, at which the node started. It is 0 if
+    /// the node makes no passes.
     pub last_pass_ms: i64,
     /// The verified and the total bytes of the logs in the current pass; both are zero between passes.
     pub pass_bytes: (u64, u64),
@@ -32,10 +35,13 @@ pub struct SharedScrubStatus {
     status: Mutex<Option<ScrubStatus>>,
     /// The partitions whose running replicas are known to be corrupt.
     corrupt: Mutex<BTreeSet<PartitionKey>>,
+    /// The files that wait for their verification. The number of the node's files bounds its size.
+    suspects: Mutex<BTreeSet<SuspectFile>>,
+    has_suspects: Notify,
 }
 
 impl SharedScrubStatus {
-    /// Returns the status, or `None` if the node does not scrub.
+    /// Returns the status, or `None` if the node has not scrubbed or repaired anything.
     pub fn get(&self) -> Option<ScrubStatus> {
         *self.status.lock()
     }
@@ -51,5 +57,16 @@ impl SharedScrubStatus {
 
     pub(crate) fn has_finding(&self, key: PartitionKey) -> bool {
         self.corrupt.lock().contains(&key)
+    }
+
+    pub(crate) fn add_suspect(&self, suspect: SuspectFile) {
+        self.suspects.lock().insert(suspect);
+        self.has_suspects.notify_one();
+    }
+
+    /// Waits for suspect files, and takes them.
+    pub(crate) async fn take_suspects(&self) -> BTreeSet<SuspectFile> {
+        self.has_suspects.notified().await;
+        std::mem::take(&mut self.suspects.lock())
     }
 }

@@ -26,7 +26,9 @@ pub(super) fn write(out: &mut Exposition, node: &NodeState) {
     let Some(status) = node.scrub.get() else { return };
     let (done, total) = status.pass_bytes;
     out.add(PASSES, status.passes);
-    out.add(LAST_PASS, status.last_pass_ms / 1_000);
+    if status.last_pass_ms != 0 {
+        out.add(LAST_PASS, status.last_pass_ms / 1_000);
+    }
     out.add(DONE, if total > 0 { done as f64 / total as f64 } else { 1.0 });
     out.add(BYTES, status.read_bytes);
     out.add(CORRUPT_FILES, status.corrupt_files);

@@ -69,7 +69,7 @@ pub(crate) use filter::AbortedRanges;
 pub(crate) use incoming::IncomingPrefix;
 pub(crate) use job::{CompactionInput, SourceFile, job_manifest_name, write_manifest};
 pub(crate) use manifest::{
-    MANIFEST_FILE, Manifest, PrefixId, index_file_name, is_prefix_file_name, parse_segment_id,
+    MANIFEST_FILE, Manifest, PrefixId, file_name, index_file_name, is_prefix_file_name, parse_segment_id,
 };
 pub(crate) use prefix::{Prefix, PrefixCheck};
 

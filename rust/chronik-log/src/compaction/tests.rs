@@ -591,9 +591,9 @@ fn open_skips_indexed_prefix_files_and_a_background_job_verifies_them() {
 
     let victim = &prefix_file_names(&disk, ".log")[0];
     assert!(disk.flip_bit("p", victim, 130, 1));
-    assert!(log.schedule_verification(&format!("p/{victim}")));
+    let mut job = log.begin_recheck(log.file_at(&format!("p/{victim}")).unwrap()).unwrap();
     assert!(
-        matches!(run_segment_jobs(&mut log), Err(LogError::Corrupt { .. })),
+        matches!(job.step(u64::MAX), Err(LogError::Corrupt { .. })),
         "a recheck must find the corruption"
     );
     let mut log = open_log(&disk, &config);

@@ -6,7 +6,7 @@
 //! - A *torn write* is left by a power failure before the sync completed. This replica never acknowledged the
 //!   entry, so the log is truncated before it.
 //! - Anything else is *corruption*. Opening fails with [`LogError::Corrupt`], and the replica must be
-//!   restored from its peers.
+//!   restored from its peers, unless it can be [repaired](PartitionLog::open_for_replica).
 //!
 //! # Steps
 //! 1. Read the state file, the snapshot before the first entry, and the compacted prefix.
@@ -95,7 +95,7 @@ impl PartitionLog {
     /// [`LogError::Corrupt`] if synced data is corrupt or missing, or the log is [marked as
     /// diverged](crate::mark_diverged). The replica must then be restored from its peers.
     pub fn open(disk: Arc<dyn Disk>, dir: &str, config: Arc<LogConfig>) -> Result<PartitionLog, LogError> {
-        recover(disk, dir, config, false)
+        recover(disk, dir, config, OpenMode::MayCreate)
     }
 
     /// Opens a log that is [registered](crate::ReplicaRegistry::add). Unlike [`open`](Self::open), it reports
@@ -105,8 +105,26 @@ impl PartitionLog {
         dir: &str,
         config: Arc<LogConfig>,
     ) -> Result<PartitionLog, LogError> {
-        recover(disk, dir, config, true)
+        recover(disk, dir, config, OpenMode::Existing)
     }
+
+    /// Like [`open_existing`](Self::open_existing), for a replica that can be repaired from others. It accepts an entry
+    /// whose payload is corrupt, because the header has all that Raft needs in order to vote. Reading that entry fails,
+    /// and so does the background verification of its segment.
+    pub fn open_for_replica(
+        disk: Arc<dyn Disk>,
+        dir: &str,
+        config: Arc<LogConfig>,
+    ) -> Result<PartitionLog, LogError> {
+        recover(disk, dir, config, OpenMode::Repairable)
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum OpenMode {
+    MayCreate,
+    Existing,
+    Repairable,
 }
 
 const UNREADABLE: &str = "the device cannot read it";
@@ -124,8 +142,9 @@ fn recover(
     disk: Arc<dyn Disk>,
     dir: &str,
     config: Arc<LogConfig>,
-    must_exist: bool,
+    mode: OpenMode,
 ) -> Result<PartitionLog, LogError> {
+    let must_exist = mode != OpenMode::MayCreate;
     if let Some(journal) = disk.journal() {
         // This process may have had a log of the same name, whose records must not be replayed into this one.
         journal.revoke(dir)?;
@@ -152,6 +171,7 @@ fn recover(
     // A log that was never written needs no sync, because `ReplicaRegistry::add` has synced its directory.
     let is_new = state_file.file().is_none_or(|file| must_exist && file.is_empty() && !has_data);
     let mut recovery = Recovery::new(disk, dir, config, state)?;
+    recovery.accepts_corrupt_payloads = mode == OpenMode::Repairable;
     recovery.load_compacted_prefix(&names)?;
     recovery.check_no_gap_at_log_start()?;
     recovery.select_current_segments(&names);
@@ -231,6 +251,7 @@ struct Recovery {
     known_synced: Index,
     /// The first entry that a failed fsync may have left in the page cache only.
     rewrite_from: Index,
+    accepts_corrupt_payloads: bool,
     report: RecoveryReport,
 }
 
@@ -271,6 +292,7 @@ impl Recovery {
             last_term,
             known_synced: state.synced_through,
             rewrite_from: state.synced_through.next(),
+            accepts_corrupt_payloads: false,
             report: RecoveryReport::default(),
         })
     }
@@ -467,9 +489,10 @@ impl Recovery {
         let mut invalid = None;
         loop {
             let position = segment.size_bytes;
-            match self.scan_entry(&mut reader, position) {
+            match self.scan_entry(&*file, &mut reader, position) {
                 Ok(None) => break,
-                Ok(Some(header)) => {
+                Ok(Some((header, is_intact))) => {
+                    segment.unverified |= !is_intact;
                     segment.record_entry(&header, self.config.index_interval_bytes);
                     self.terms.record_entry(header.term, header.index, header.base_offset);
                     self.next_index = segment.next_index;
@@ -508,13 +531,14 @@ impl Recovery {
         Ok(invalid)
     }
 
-    /// Reads the entry at `position`, verifies its CRCs and checks that it continues the log. Returns `None`
-    /// at the end of the file.
+    /// Reads the entry at `position`, verifies its CRCs and checks that it continues the log. Returns its header
+    /// and whether its payload is intact, or `None` at the end of the file.
     fn scan_entry(
         &self,
+        file: &dyn DiskFile,
         reader: &mut SegmentReader,
         position: u64,
-    ) -> Result<Option<EntryHeader>, ReadFault> {
+    ) -> Result<Option<(EntryHeader, bool)>, ReadFault> {
         let Some(header) = reader.read_header(position)? else { return Ok(None) };
         let follows = header.index == self.next_index
             && header.base_offset == self.end_offset
@@ -523,8 +547,17 @@ impl Recovery {
         if !follows {
             return Err(ReadFault::Corrupt("entry is not contiguous with the previous entry"));
         }
-        reader.read_data(position, &header)?;
-        Ok(Some(header))
+        match reader.read_data(position, &header) {
+            Err(ReadFault::Corrupt(_))
+                if self.accepts_corrupt_payloads
+                    && position + header.stored_bytes() <= file.len()
+                    && (header.index <= self.known_synced
+                        || !torn_write::may_be_torn(file, position, header.stored_bytes())?) =>
+            {
+                Ok(Some((header, false)))
+            }
+            read => read.map(|_| Some((header, true))),
+        }
     }
 
     fn invalid_data_reason(&self, fault: ReadFault) -> Result<&'static str, LogError> {

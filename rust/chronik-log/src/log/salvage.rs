@@ -86,6 +86,11 @@ impl Salvage {
         Ok(Salvage { disk, dir, state, run, drops_prefix, old_start, drops_end, lengths })
     }
 
+    /// Returns the directory of the log.
+    pub fn dir(&self) -> &str {
+        &self.dir
+    }
+
     /// Returns the offsets that the log will keep.
     pub fn kept_offsets(&self) -> Range<Offset> {
         self.state.log_start..self.run.offsets.end

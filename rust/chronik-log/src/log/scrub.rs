@@ -5,10 +5,13 @@
 //! therefore counts only if [`PartitionLog::is_scrub_current`] holds afterwards. The caller must also repeat
 //! the job, because a read can overlap a write of the state file, the manifest or a snapshot.
 
+use std::sync::Arc;
+
 use super::PartitionLog;
 use crate::disk::uncached_view_of;
 use crate::error::LogError;
 use crate::scrub_job::{ScrubFile, ScrubJob, ScrubWork};
+use crate::{compaction, segment};
 
 impl PartitionLog {
     /// Returns the files that recovery would read now.
@@ -40,6 +43,24 @@ impl PartitionLog {
             dir: self.dir_name().into(),
             file,
             truncations: self.segments.truncation_count(),
+        })
+    }
+
+    /// Like [`begin_scrub`](Self::begin_scrub), for a file in which a read has failed. The job uses the page cache as
+    /// that read did, because the cached bytes may be the corrupt ones.
+    pub fn begin_recheck(&self, file: ScrubFile) -> Option<ScrubJob> {
+        Some(ScrubJob { disk: Arc::clone(self.dir.disk()), ..self.begin_scrub(file)? })
+    }
+
+    /// Returns the segment or compacted file that has the `path` of an error, if it still belongs to the log.
+    pub fn file_at(&self, path: &str) -> Option<ScrubFile> {
+        let name = path.rsplit(['/', '\\']).next()?;
+        self.scrub_files().into_iter().find(|file| match *file {
+            ScrubFile::Segment { generation, first_index } => {
+                segment::file_name(generation, first_index) == name
+            }
+            ScrubFile::Compacted { prefix, number } => compaction::file_name(prefix, number) == name,
+            _ => false,
         })
     }
 

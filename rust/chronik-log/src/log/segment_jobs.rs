@@ -10,9 +10,7 @@ use std::sync::Arc;
 use chronik_mutants::{Mutant, is_injected};
 
 use super::PartitionLog;
-use super::walk::EntryFiles;
 use crate::Index;
-use crate::compaction;
 use crate::entry::ENTRY_HEADER_BYTES;
 use crate::error::LogError;
 use crate::index_file::{self, SegmentSummary};
@@ -121,26 +119,15 @@ impl PartitionLog {
             || self.should_index_active_segment()
     }
 
-    /// Marks `file` for verification by a segment job, after a read found corruption in it. Returns false if
-    /// the file is neither a segment nor part of the compacted prefix.
-    pub fn schedule_verification(&mut self, file: &str) -> bool {
-        // Errors contain the path, not only the file name.
-        let name = file.rsplit('/').next();
-        if let Some(id) = name.and_then(compaction::parse_segment_id) {
-            return self.compacted.set_unverified(id, true);
-        }
-        let segments = &mut self.segments;
-        let ordinal = (0..segments.all().len()).find(|ordinal| name == Some(&segments.name(*ordinal)));
-        ordinal.map(|ordinal| segments.set_unverified(ordinal, true)).is_some()
-    }
-
     /// Applies the result of a segment job.
     ///
     /// # Errors
     /// The job's error, which is [`LogError::Corrupt`] if it found corruption.
     pub fn finish_segment_job(&mut self, report: SegmentJobReport) -> Result<(), LogError> {
         self.dir.check_writable()?;
-        if self.compacted.set_unverified(report.id, report.result.is_err()) {
+        // The caller has a corrupt file repaired, which verifies it.
+        let must_retry = report.result.as_ref().is_err_and(|error| error.corrupt_file().is_none());
+        if self.compacted.set_unverified(report.id, must_retry) {
             return report.result.map(drop);
         }
         if let Some(state) = report.replica_snapshot {
@@ -155,6 +142,9 @@ impl PartitionLog {
             // The segment was dropped, or the log was truncated or replaced, while the job ran.
             return self.dir.remove_if_exists(&temporary);
         };
+        if report.result.is_err() && !must_retry {
+            self.segments.set_unverified(ordinal, false);
+        }
         match report.result? {
             SegmentOutcome::Indexed(file, indexed_bytes) => {
                 self.dir.rename(&temporary, &index_file::file_name(generation, first_index))?;
@@ -318,15 +308,16 @@ mod tests {
     }
 
     #[test]
-    fn corruption_found_by_a_read_schedules_verification() {
+    fn corruption_found_by_a_read_is_confirmed_by_a_recheck() {
         let disk = MemDisk::new();
         let mut log = indexed_log(&disk);
         assert!(log.begin_segment_job().is_none());
         assert!(disk.flip_bit(DIR, &file_names_with_suffix(&disk, ".log")[1], 300, 2));
         let read = log.entries(Index(1), Index(LAST), u64::MAX);
         let Err(LogError::Corrupt { file, .. }) = read else { panic!("{read:?}") };
-        assert!(log.schedule_verification(&file) && !log.schedule_verification("partition/state"));
-        assert!(matches!(run_segment_jobs(&mut log), Err(LogError::Corrupt { .. })));
+        assert_eq!(log.file_at("partition/state"), None);
+        let mut job = log.begin_recheck(log.file_at(&file).unwrap()).unwrap();
+        assert!(matches!(job.step(u64::MAX), Err(LogError::Corrupt { .. })));
     }
 
     #[test]

@@ -57,7 +57,7 @@ impl PartitionLog {
     }
 }
 
-/// Rewrites in place the entries of a segment, starting at or shortly before the index `from`. The segment
+/// Rewrites in place the entries of a segment, starting at the index `from`. The segment
 /// header is rewritten too if all of the segment's entries are at or after `from`.
 fn rewrite_entries(
     segments: &Segments,
@@ -83,6 +83,9 @@ fn rewrite_entries(
     segments.walk(ordinal, position, SCAN_WINDOW_BYTES, dir, |entry| {
         if entry.header.index >= segment.next_index {
             return Ok(ControlFlow::Break(()));
+        }
+        if entry.header.index < from {
+            return Ok(ControlFlow::Continue(()));
         }
         let data = entry.read_data()?;
         encoded.clear();

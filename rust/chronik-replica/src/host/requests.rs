@@ -216,21 +216,14 @@ impl Host {
         self.check_for_corruption(key, read)
     }
 
-    /// Returns the result of a read unchanged. If the read found a corrupt or missing file, schedules a
-    /// background check of that file. If the check confirms the corruption, the replica stops and is
-    /// replaced.
+    /// Returns the result of a read unchanged. If the read found a corrupt or missing file, reports it for repair.
     fn check_for_corruption<T>(
         &mut self,
         key: PartitionKey,
         read: Result<T, ReadError>,
     ) -> Result<T, ReadError> {
-        if let Err(ReadError::Storage(error)) = &read
-            && let Some(file) = error.corrupt_file()
-        {
-            self.replicas.shared.env.counters.damage_refusals.increment();
-            self.replicas.with_replica(key, |replica, shared| {
-                replica.schedule_segment_verification(file, &mut shared.queues)
-            });
+        if let Err(ReadError::Storage(error)) = &read {
+            self.replicas.with_replica(key, |replica, shared| replica.report_if_suspect(error, shared));
         }
         read
     }

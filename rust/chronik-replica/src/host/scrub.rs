@@ -1,12 +1,18 @@
-//! The actions that the broker takes on a replica in which scrubbing has found a corrupt file.
+//! The actions that the broker takes on a replica that has a corrupt file.
 
 use bytes::Bytes;
 use chronik_log::{CorruptPart, LogError, PartitionLog, ScrubFile, ScrubJob};
 use chronik_wire::types::PartitionKey;
 
 use super::Host;
+use crate::shared::SuspectFile;
 
 impl Host {
+    /// Takes the files in which reads have failed since the last call.
+    pub fn take_suspect_files(&mut self) -> impl Iterator<Item = SuspectFile> + use<> {
+        std::mem::take(&mut self.replicas.shared.outbox.suspect_files).into_iter()
+    }
+
     /// Repairs the `fault` in `file` if that needs no other replica, and returns whether it did. The replica
     /// stops if a write fails permanently.
     pub fn repair_file(&mut self, key: PartitionKey, file: ScrubFile, fault: &LogError) -> bool {

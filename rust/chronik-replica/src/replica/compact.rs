@@ -48,8 +48,8 @@ impl Replica {
         }
     }
 
-    /// Installs the result of a compaction job. If the disk was full, the periodic check retries the job. Any
-    /// other error stops the replica, except for a missing file.
+    /// Installs the result of a compaction job. If the disk was full or a file needs repair, the periodic check
+    /// retries the job. Any other error stops the replica.
     pub(crate) fn on_compaction_done(
         &mut self,
         result: Result<CompactionDone, LogError>,
@@ -68,15 +68,17 @@ impl Replica {
             }
             // The log changed while the job ran, so the result was discarded.
             Ok(false) => {}
-            // The log may have dropped the file since the job began. Verify the file only if it still belongs
-            // to the log.
-            Err(LogError::Disk(DiskError::NotFound { file })) => {
-                self.schedule_segment_verification(&file, &mut shared.queues)
-            }
             Err(error) if is_disk_full_or_transient(&error) => {
                 member.disk_budget.record_disk_full(&shared.env)
             }
-            Err(error) => self.stop_on_log_error("background log task failed", &error, shared),
+            Err(error) => {
+                // The log may have dropped a missing file since the job began.
+                if !self.report_if_suspect(&error, shared)
+                    && !matches!(error, LogError::Disk(DiskError::NotFound { .. }))
+                {
+                    self.stop_on_log_error("background log task failed", &error, shared);
+                }
+            }
         }
     }
 

@@ -1,18 +1,19 @@
 //! Schedules the background jobs that write the index files of segments and verify the segments that recovery
 //! skipped (see `host/log_tasks`).
 //!
-//! A replica that finds corrupt data stops, and the broker replaces it with a new one.
+//! A replica that finds corrupt records reports their file and keeps running. The broker has the file repaired, or
+//! stops the replica in order to replace it.
 
 use std::fmt::Display;
 
-use chronik_log::{Index, LogError, PartitionLog, SegmentJob, SegmentJobReport};
+use chronik_log::{Index, LogError, PartitionLog, ScrubFile, SegmentJob, SegmentJobReport};
 use chronik_wire::level::Level;
 
 use super::Replica;
 use super::disk_budget::is_disk_full_or_transient;
 use super::raft_member::RaftMember;
 use crate::limits;
-use crate::shared::{Environment, Shared, WorkQueues};
+use crate::shared::{Environment, Shared, SuspectFile, WorkQueues};
 
 /// The log's last index at the time `since_ms`. A later check uses it to find the entries that are old enough
 /// to be written to a segment's index file.
@@ -101,16 +102,26 @@ impl Replica {
             Err(error) if is_disk_full_or_transient(&error) => {
                 member.disk_budget.record_disk_full(&shared.env)
             }
-            Err(error) => self.stop_on_log_error("maintenance of a closed segment failed", &error, shared),
+            Err(error) => {
+                if !self.report_if_suspect(&error, shared) {
+                    self.stop_on_log_error("maintenance of a closed segment failed", &error, shared);
+                }
+            }
         }
     }
 
-    /// Schedules the verification of a file that a read found corrupt or missing, if the file still belongs
-    /// to the log.
-    pub(crate) fn schedule_segment_verification(&mut self, file: &str, queues: &mut WorkQueues) {
-        if !self.member.is_stopped() && self.member.log_mut().schedule_verification(file) {
-            queues.closed_segments.insert(self.key());
-        }
+    /// Reports the file of `error` for repair, if it is one of the log's files with records. Returns whether it is.
+    pub(crate) fn report_if_suspect(&mut self, error: &LogError, shared: &mut Shared) -> bool {
+        let Some(file) = error.corrupt_file().and_then(|path| self.log().file_at(path)) else { return false };
+        self.report_suspect(file, false, shared);
+        // The broker collects reports after a turn.
+        shared.queues.mark_dirty(self.key());
+        true
+    }
+
+    pub(super) fn report_suspect(&self, file: ScrubFile, blocks_raft: bool, shared: &mut Shared) {
+        shared.env.counters.damage_refusals.increment();
+        shared.outbox.suspect_files.insert(SuspectFile { key: self.key(), file, blocks_raft });
     }
 
     /// Repairs a `fault` that scrubbing found if that needs no other replica, and returns whether it did.

@@ -43,6 +43,9 @@ impl Replica {
         self.review_hibernation(&shared.env, &mut shared.queues);
         self.resume_isr_timers(&shared.env);
         self.drain_readies(shared);
+        if let Some(file) = self.member.storage().suspect_file.take() {
+            self.report_suspect(file, true, shared);
+        }
         // Raft's last log read may have failed without producing a `Ready`, so check once more.
         let readable = !self.stop_if_unreadable(shared);
         if readable && !self.readies.is_stalled(&self.member) {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use chronik_log::ScrubFile;
 use chronik_wire::coded::coded_struct;
 use chronik_wire::coded::formats::{OrMinusOne, Short};
 use chronik_wire::level::Level;
@@ -40,6 +41,15 @@ pub struct DiskActivity {
     pub has_lost_entries: bool,
 }
 
+/// A file in which a read has failed. Its replica keeps running, and the broker has the file repaired.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct SuspectFile {
+    pub key: PartitionKey,
+    pub file: ScrubFile,
+    /// Whether the replica cannot apply or replicate entries without the file. It then repeats the report.
+    pub blocks_raft: bool,
+}
+
 /// Messages and reports that have not been collected yet.
 pub(crate) struct Outbox {
     messages: Vec<(NodeId, PartitionKey, ReplicaMessage)>,
@@ -48,6 +58,7 @@ pub(crate) struct Outbox {
     pub(crate) completed_reassignments: BTreeSet<PartitionKey>,
     /// The replicas that have stopped because their data is corrupt or has diverged.
     pub(crate) corrupt_replicas: Vec<PartitionKey>,
+    pub(crate) suspect_files: BTreeSet<SuspectFile>,
     pub(crate) disk_activity: DiskActivity,
     signal: Arc<TurnSignal>,
 }
@@ -59,6 +70,7 @@ impl Outbox {
             leader_changes: BTreeMap::new(),
             completed_reassignments: BTreeSet::new(),
             corrupt_replicas: Vec::new(),
+            suspect_files: BTreeSet::new(),
             disk_activity: DiskActivity::default(),
             signal,
         }
@@ -92,11 +104,12 @@ impl Outbox {
         self.leader_changes.insert(change.key, change);
     }
 
-    /// Whether there is a leader change, a completed reassignment or a corrupt replica to collect.
+    /// Whether there is a leader change, a completed reassignment or corruption to collect.
     pub(crate) fn has_reports(&self) -> bool {
         !(self.leader_changes.is_empty()
             && self.completed_reassignments.is_empty()
-            && self.corrupt_replicas.is_empty())
+            && self.corrupt_replicas.is_empty()
+            && self.suspect_files.is_empty())
     }
 
     pub(crate) fn take_leader_changes(&mut self) -> Vec<LeaderChange> {

@@ -11,31 +11,27 @@
 //! 4. The new replica starts empty on the same disk and catches up from the leader. The corrupt files are
 //!    set aside until it votes (see `unused_data`).
 //!
-//! A partition with fewer than three replicas has no majority without the corrupt one, so its replica is not
-//! replaced.
+//! If the partition has no majority without the corrupt replica, `remedy` decides how it continues.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
-use std::sync::Arc;
 
+use chronik_log::ReplicaId;
 use chronik_metadata::{Action, DamagedReplica, MetaImage};
 use chronik_replica::LogTaskReport;
 use chronik_wire::types::{LeaderEpoch, PartitionKey};
 use futures_util::{StreamExt, stream};
 
+use super::remedy::{Remedy, choose_remedy};
+use super::salvage;
 use crate::limits;
 use crate::shard::context::ShardContext;
 use crate::shard::internal_rpc::controller::ControllerClient;
 use crate::shard::internal_rpc::peer_requests::PeerRequests;
 use crate::shard::single_task::SingleTask;
-use crate::state::cluster::node_membership::NodeMembership;
-use crate::state::cluster::shared_view::SharedView;
-use crate::state::config::BrokerConfig;
-use crate::state::counters::{BrokerCounters, increment};
-use crate::state::hosts::Hosts;
-use crate::state::metadata::MetadataState;
-use crate::state::runtime::{Runtime, timeout_at};
+use crate::state::counters::increment;
+use crate::state::runtime::timeout_at;
 
 /// The smallest replication factor at which a majority remains without one replica.
 pub(crate) const REPLICAS_MIN: usize = 3;
@@ -52,13 +48,7 @@ struct PendingReplacement {
 
 /// The corrupt replicas of one shard, and the task that replaces them.
 pub(crate) struct CorruptReplicas {
-    config: Arc<BrokerConfig>,
-    counters: Arc<BrokerCounters>,
-    metadata: Arc<MetadataState>,
-    view: Arc<SharedView>,
-    membership: Arc<NodeMembership>,
-    hosts: Hosts,
-    runtime: Rc<dyn Runtime>,
+    context: ShardContext,
     controller: Rc<ControllerClient>,
     peers: Rc<PeerRequests>,
     pending: RefCell<BTreeMap<PartitionKey, PendingReplacement>>,
@@ -71,21 +61,8 @@ impl CorruptReplicas {
         controller: Rc<ControllerClient>,
         peers: Rc<PeerRequests>,
     ) -> Rc<CorruptReplicas> {
-        let ShardContext { node, hosts, runtime } = context;
         let (pending, task) = (RefCell::default(), SingleTask::default());
-        Rc::new(CorruptReplicas {
-            config: Arc::clone(&node.config),
-            counters: Arc::clone(&node.counters),
-            metadata: Arc::clone(&node.metadata),
-            view: Arc::clone(&node.view),
-            membership: Arc::clone(&node.membership),
-            hosts,
-            runtime,
-            controller,
-            peers,
-            pending,
-            task,
-        })
+        Rc::new(CorruptReplicas { context, controller, peers, pending, task })
     }
 
     /// Records that a replica is corrupt and must be replaced.
@@ -97,35 +74,40 @@ impl CorruptReplicas {
         }
     }
 
+    /// Forgets a corrupt replica, and returns whether it was waiting for its replacement.
+    pub(super) fn cancel_replacement(&self, (key, generation): ReplicaId) -> bool {
+        let mut pending = self.pending.borrow_mut();
+        pending.get(&key).is_some_and(|known| known.generation == generation)
+            && pending.remove(&key).is_some()
+    }
+
     /// Logs instructions for the operator if the cluster cannot replace the replica.
     fn log_if_irreplaceable(&self, key: PartitionKey) {
-        let (node, image) = (self.config.node.0, self.metadata.image());
+        let (node, image) = (self.context.node.config.node.0, self.context.node.image());
         if let (Some(topic), Some(assignment)) = (image.topic_by_id(key.topic), image.assignment(key))
             && assignment.target_members().count() < REPLICAS_MIN
         {
             tracing::error!(node, topic = %topic.name, partition = key.partition.0,
-                "cannot replace the corrupt replica, because the partition has fewer than {REPLICAS_MIN} replicas; \
-                 if another replica is intact, run `chronik-server cluster elect --unclean`; otherwise \
-                 restore its files from a backup, or run `chronik-server accept-data-loss` to keep what is readable, \
-                 and restart the node");
+                "cannot replace the corrupt replica without a majority of others; unless this node logs that it has \
+                 rebuilt the partition, run `chronik-server repair`");
         }
     }
 
-    /// Handles the completion of a log task on this shard. If the task found corruption, the replica has
-    /// stopped and is scheduled for replacement.
+    /// Handles the completion of a log task on this shard. Any corruption that it has found is repaired.
     pub(crate) fn on_log_task_done(self: &Rc<Self>, report: LogTaskReport) {
-        self.hosts.own_host().borrow_mut().on_log_task_done(report);
+        self.context.hosts.own_host().borrow_mut().on_log_task_done(report);
         self.replace_newly_corrupt();
     }
 
-    /// Schedules the replacement of the replicas that have stopped because of corruption since the last call.
+    /// Schedules the repair of suspect files, and the replacement of the replicas that corruption has stopped.
     pub(crate) fn replace_newly_corrupt(self: &Rc<Self>) {
-        let mut host = self.hosts.own_host().borrow_mut();
+        let mut host = self.context.hosts.own_host().borrow_mut();
         for key in host.take_corrupt_replicas() {
             if let Some(replica) = host.replica(key) {
                 self.mark_for_replacement(key, replica.member_id().generation);
             }
         }
+        host.take_suspect_files().for_each(|suspect| self.context.node.scrub.add_suspect(suspect));
         drop(host);
         self.start_replacement_task();
     }
@@ -134,19 +116,22 @@ impl CorruptReplicas {
     /// running.
     pub(crate) fn start_replacement_task(self: &Rc<Self>) {
         if !self.pending.borrow().is_empty() {
-            self.task.spawn_if_idle(&*self.runtime, Rc::clone(self).replace_until_done());
+            self.task.spawn_if_idle(&*self.context.runtime, Rc::clone(self).replace_until_done());
         }
     }
 
     async fn replace_until_done(self: Rc<Self>) {
-        let mut view_changes = self.view.subscribe();
+        let mut view_changes = self.context.node.view.subscribe();
         loop {
             view_changes.borrow_and_update();
-            let image = self.metadata.image();
-            let is_still_assigned = |key: &PartitionKey, replacement: &mut PendingReplacement| {
-                self.is_still_assigned(&image, *key, replacement.generation)
-            };
-            self.pending.borrow_mut().retain(is_still_assigned);
+            let image = self.context.node.image();
+            self.pending.borrow_mut().retain(|key, old| {
+                let is_pending = self.is_still_assigned(&image, *key, old.generation);
+                if !is_pending {
+                    self.context.node.replicas.forget_accepted_loss(*key);
+                }
+                is_pending
+            });
             if self.pending.borrow().is_empty() {
                 return;
             }
@@ -159,27 +144,67 @@ impl CorruptReplicas {
                 .await;
             if !replicas.is_empty() {
                 let replaced = replicas.len();
-                let deadline_ms = self.runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS;
-                let action = Action::ReplaceReplicas { broker: self.config.node, replicas };
+                let deadline_ms = self.context.runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS;
+                let action = Action::ReplaceReplicas { broker: self.context.node.config.node, replicas };
                 if let Ok(reply) = self.controller.call(action, deadline_ms).await {
                     self.controller.await_image(deadline_ms, |image| image.offset >= reply.offset).await;
                     tracing::warn!(
-                        node = self.config.node.0,
+                        node = self.context.node.config.node.0,
                         replaced,
                         "replacing corrupt replicas with empty ones, which will catch up from their leaders"
                     );
-                    increment(&self.counters.replicas_replaced);
+                    increment(&self.context.node.counters.replicas_replaced);
                 }
             }
-            let pause_ms = self.runtime.now_ms() + limits::REPAIR_POLL_MS;
-            timeout_at(&*self.runtime, pause_ms, view_changes.changed()).await;
+            let keys: Vec<_> = self.pending.borrow().keys().copied().collect();
+            stream::iter(keys)
+                .for_each_concurrent(limits::REPLICAS_RECOVERING_MAX, |key| self.apply_remedy(key))
+                .await;
+            let pause_ms = self.context.runtime.now_ms() + limits::REPAIR_POLL_MS;
+            timeout_at(&*self.context.runtime, pause_ms, view_changes.changed()).await;
+        }
+    }
+
+    async fn apply_remedy(&self, key: PartitionKey) {
+        let ShardContext { node, runtime, .. } = &self.context;
+        match choose_remedy(&self.context, &self.controller, key).await {
+            Remedy::Wait => {}
+            Remedy::Salvage => {
+                if let Err(error) = salvage::apply(&self.context, key).await {
+                    tracing::error!(node = node.config.node.0, %error, "cannot salvage a replica; run `chronik-server repair`");
+                }
+                node.replicas.forget_accepted_loss(key);
+            }
+            Remedy::Elect(command, report) => {
+                let deadline_ms = runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS;
+                let Ok(reply) = self.controller.call(Action::ElectUnclean(command), deadline_ms).await else {
+                    return;
+                };
+                self.controller.await_image(deadline_ms, |image| image.offset >= reply.offset).await;
+                let image = node.image();
+                if self
+                    .pending
+                    .borrow()
+                    .get(&key)
+                    .is_some_and(|old| !self.is_still_assigned(&image, key, old.generation))
+                {
+                    let topic = image.topic_by_id(key.topic).map(|topic| &*topic.name);
+                    tracing::warn!(
+                        node = node.config.node.0,
+                        topic,
+                        partition = key.partition.0,
+                        "rebuilt the partition of a corrupt replica: {report}"
+                    );
+                    increment(&node.counters.replicas_replaced);
+                }
+            }
         }
     }
 
     /// Returns `replica` if its partition proves that it has a majority without it.
     async fn confirm_majority(&self, replica: DamagedReplica, image: &MetaImage) -> Option<DamagedReplica> {
         let key = PartitionKey::new(replica.topic, replica.partition);
-        let (leader, _) = self.view.with(|view| view.live_leader(key))?;
+        let (leader, _) = self.context.node.view.with(|view| view.live_leader(key))?;
         let topic = &image.topic_by_id(key.topic)?.name;
         self.peers
             .passes_read_gate(leader, topic, key, limits::INTERNAL_CALL_TIMEOUT_MS)
@@ -189,8 +214,9 @@ impl CorruptReplicas {
 
     /// Whether `image` still assigns this generation of the replica to this node's disk.
     fn is_still_assigned(&self, image: &MetaImage, key: PartitionKey, generation: u32) -> bool {
-        let member = image.assignment(key).and_then(|assignment| assignment.member(self.config.node));
-        let own_directory = self.membership.directory();
+        let member =
+            image.assignment(key).and_then(|assignment| assignment.member(self.context.node.config.node));
+        let own_directory = self.context.node.membership.directory();
         member
             .is_some_and(|member| member.generation == generation && Some(member.directory) == own_directory)
     }
@@ -200,16 +226,20 @@ impl CorruptReplicas {
     /// leader on another node for long enough. Returns nothing until `image` contains this node's
     /// registration.
     fn find_replaceable(&self, image: &MetaImage) -> Vec<DamagedReplica> {
-        let own_id = self.config.node;
-        if !self.membership.startup.is_registered_as_of(image.offset) {
+        let own_id = self.context.node.config.node;
+        if !self.context.node.membership.startup.is_registered_as_of(image.offset) {
             return Vec::new();
         }
-        let now_ms = self.runtime.now_ms();
-        let stable_leader_ms = limits::REPAIR_DELAY_PEER_TIMEOUTS * self.config.peer_timeout_ms;
+        let now_ms = self.context.runtime.now_ms();
+        let stable_leader_ms = limits::REPAIR_DELAY_PEER_TIMEOUTS * self.context.node.config.peer_timeout_ms;
         let mut pending = self.pending.borrow_mut();
         for (key, replacement) in pending.iter_mut() {
-            let leader =
-                self.view.with(|view| view.live_leader(*key)).filter(|(leader, _)| *leader != own_id);
+            let leader = self
+                .context
+                .node
+                .view
+                .with(|view| view.live_leader(*key))
+                .filter(|(leader, _)| *leader != own_id);
             replacement.leader_since = leader.map(|(_, epoch)| match replacement.leader_since {
                 Some((known, since_ms)) if known == epoch => (epoch, since_ms),
                 _ => (epoch, now_ms),

@@ -9,6 +9,8 @@ mod opening;
 pub(crate) mod reassignment_reports;
 pub(crate) mod reconcile;
 mod registry;
+pub(crate) mod remedy;
+pub(crate) mod salvage;
 mod settings;
 pub(crate) mod unused_data;
 

@@ -111,6 +111,9 @@ impl Partitions {
                 self.corrupt_replicas.start_replacement_task();
             }
         }
+        if created.is_ok() {
+            self.corrupt_replicas.cancel_replacement((key, generation));
+        }
         if let Some(fence) = fence {
             host.set_fence(key, fence);
         }

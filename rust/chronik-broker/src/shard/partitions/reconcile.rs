@@ -20,10 +20,13 @@ use chronik_wire::types::{PartitionIndex, PartitionKey, TopicId};
 
 use super::Partitions;
 use super::opening::{LogOpenQueue, NewReplica};
+use super::salvage::apply_and_log;
 use super::settings::{log_config, topic_settings};
 use crate::limits;
+use crate::shard::blocking;
 use crate::shard::directory_names::{directory_name, parse_directory_name};
 use crate::state::hosts::Hosts;
+use crate::state::local_replicas::SalvageRequest;
 
 /// The state that is kept between reconciliation passes to detect changes.
 #[derive(Default)]
@@ -38,7 +41,7 @@ pub(crate) struct ReconcileState {
     overrides: [BTreeMap<String, String>; 2],
     /// Topics with a local replica that failed to open with a transient error and will be retried.
     failed_to_open: BTreeSet<TopicId>,
-    /// The directories that existed on the disk at startup.
+    /// The directories that existed on the disk at startup, or have been salvaged since.
     startup_directories: BTreeSet<String>,
     /// Whether the image contains the registration of this incarnation.
     is_current: bool,
@@ -51,6 +54,7 @@ impl Partitions {
     /// Reconciles the replicas with each new image until the node stops.
     pub(crate) async fn reconcile_forever(self: Rc<Self>) {
         let mut images = self.metadata.subscribe();
+        let mut salvages = self.replicas.open_salvage_queue(self.shard);
         let startup_directories = self.list_directories();
         let keys = startup_directories
             .iter()
@@ -92,6 +96,7 @@ impl Partitions {
                         if registered { break } else { return }
                     }
                     Some(opened) = state.open_queue.next(&*self.runtime) => opened,
+                    Some(request) = salvages.recv(), if state.is_current => break self.salvage(request, &mut state).await,
                     () = self.runtime.sleep_until(retry_at_ms), if !state.failed_to_open.is_empty() => break,
                 };
                 self.on_log_recovered(&image, new_replica, log, &mut state);
@@ -125,6 +130,28 @@ impl Partitions {
         self.background_tasks.record_opened_replicas(self.shard, 1);
         if state.open_queue.is_empty() {
             self.report_progress(state);
+        }
+    }
+
+    /// Salvages a replica that has stopped or cannot be opened, and makes the next pass open it.
+    async fn salvage(
+        &self,
+        SalvageRequest { key, salvage, done }: SalvageRequest,
+        state: &mut ReconcileState,
+    ) {
+        let (node, dir) = (self.config.node, salvage.dir().to_owned());
+        self.corrupt_replicas.replace_newly_corrupt();
+        let replica = parse_directory_name(&dir).filter(|_| !state.open_queue.contains_directory(&dir));
+        if !replica.is_some_and(|replica| self.corrupt_replicas.cancel_replacement(replica)) {
+            return;
+        }
+        self.coordinators.remove_partition(key);
+        self.hosts.own_host().borrow_mut().close_replica(key);
+        state.startup_directories.insert(dir);
+        state.retries.insert(key.topic);
+        if let Some(copy) = blocking::run(&*self.runtime, move || apply_and_log(node, salvage)).await {
+            // The caller may have stopped waiting.
+            let _ = done.send(copy.map(|copy| self.closed_directories.borrow_mut().push(copy)));
         }
     }
 

@@ -1,13 +1,15 @@
-//! Tracks the replicas in which scrubbing has found corruption. It has their files repaired from other replicas
+//! Tracks the replicas that have corrupt files. It has their files repaired from other replicas
 //! (`repair`). A replica that cannot be repaired is stopped when the cluster can replace it (see
 //! `partitions::corrupt_replicas`).
 //!
 //! A running replica has forgotten no vote and serves no corrupt byte, so it may safely continue. Stopping it
 //! while the partition has no majority without it would turn an unread byte into an outage. It therefore only
 //! gives up its leadership, and keeps running until a majority of other voters has passed the read gate and the
-//! leader, which must send the copy, has no finding. With fewer than three replicas, the operator must act.
+//! leader, which must send the copy, has no finding. One of two replicas stops if the other is known to have every
+//! acknowledged record. A replica that cannot apply or replicate entries is of no use, and stops if no other replica
+//! has a copy of them.
 //!
-//! The metadata replica is never stopped. Its whole state is in memory, so a snapshot replaces its corrupt files.
+//! The metadata replica stops only in that case. Its whole state is in memory, so a snapshot replaces its corrupt files.
 //!
 //! Two corrupt replicas of a partition must not both stop, each relying on the other. The replicas therefore
 //! take turns by the clock: each checks the others and stops only within its own time slot. Clock skew can
@@ -28,6 +30,7 @@ use crate::limits;
 use crate::shard::context::ShardContext;
 use crate::shard::internal_rpc::peer_requests::PeerRequests;
 use crate::shard::partitions::corrupt_replicas::REPLICAS_MIN;
+use crate::shard::partitions::remedy::{Remedy, choose_remedy};
 use crate::shard::single_task::SingleTask;
 
 struct CorruptFile {
@@ -43,6 +46,8 @@ struct Finding {
     files: BTreeMap<ScrubFile, CorruptFile>,
     /// The nodes to which the replica has transferred its leadership.
     successors: Vec<NodeId>,
+    /// Whether one of Raft's reads has failed since the last attempt to resolve the finding.
+    is_blocked: bool,
 }
 
 /// The corrupt replicas of a node that are still running, and the task that repairs or stops them.
@@ -84,6 +89,14 @@ impl Findings {
         self.task.spawn_if_idle(&*self.context.runtime, Rc::clone(self).resolve_until_done());
     }
 
+    pub(super) fn contains(&self, replica: &ScrubbedReplica, file: ScrubFile) -> bool {
+        self.corrupt.borrow().get(replica).is_some_and(|finding| finding.files.contains_key(&file))
+    }
+
+    pub(super) fn mark_blocked(&self, replica: &ScrubbedReplica) {
+        self.corrupt.borrow_mut().entry(replica.clone()).and_modify(|finding| finding.is_blocked = true);
+    }
+
     /// Records that `file` is intact or gone. Returns its path if it was corrupt.
     pub(super) fn remove(&self, replica: &ScrubbedReplica, file: ScrubFile) -> Option<String> {
         self.corrupt.borrow_mut().get_mut(replica)?.files.remove(&file)?.name
@@ -114,18 +127,10 @@ impl Findings {
                 "the metadata log will be repaired from another node or from memory; do not restart this node until \
                  it logs the repair"
             }
-            1 => {
-                "the partition has no other replica; this one keeps running until the corrupt data is read; delete \
-                 the corrupt records, or run `chronik-server accept-data-loss` and restart the node to keep what is \
-                 readable"
-            }
-            2 => {
-                "the corrupt records will be copied from the other replica; if no repair is logged, reassign the \
-                 partition to three nodes before you restart this one"
-            }
+            1 => "the partition has no other replica; run `chronik-server repair` to see what can be kept",
             _ => {
                 "the corrupt records will be copied from another replica; if that fails, the replica will be \
-                 replaced as soon as the others form a majority without it"
+                 replaced as soon as that loses nothing"
             }
         };
         let topic = image.topic_by_id(key.topic).map(|topic| &*topic.name);
@@ -136,17 +141,20 @@ impl Findings {
     async fn resolve_until_done(self: Rc<Self>) {
         let runtime = &self.context.runtime;
         while !self.corrupt.borrow().is_empty() {
-            runtime.sleep_until(runtime.now_ms() + limits::REPAIR_POLL_MS).await;
             let replicas: Vec<ScrubbedReplica> = self.corrupt.borrow().keys().cloned().collect();
             for replica in replicas {
-                for file in self.files_of(&replica) {
-                    self.repair(&replica, file).await;
+                let is_last_attempt = self.is_last_attempt(&replica).await;
+                let mut files = self.files_of(&replica);
+                for file in &files {
+                    self.repair(&replica, *file).await;
                 }
-                // The pass may add other files meanwhile.
-                let files = self.files_of(&replica);
-                if self.resolve(&replica, files.clone()).await {
+                files.retain(|file| self.contains(&replica, *file));
+                if files.is_empty() {
+                    self.context.node.replicas.forget_accepted_loss(replica.key);
+                }
+                if self.resolve(&replica, files.clone(), is_last_attempt).await {
                     for name in files.into_iter().filter_map(|file| self.remove(&replica, file)) {
-                        if replica.key == PartitionKey::META {
+                        if replica.key == PartitionKey::META && !is_last_attempt {
                             self.report_repair(Some(&name));
                         }
                     }
@@ -154,11 +162,37 @@ impl Findings {
             }
             self.corrupt.borrow_mut().retain(|_, finding| !finding.files.is_empty());
             self.publish();
+            runtime.sleep_until(runtime.now_ms() + limits::REPAIR_POLL_MS).await;
         }
     }
 
     fn files_of(&self, replica: &ScrubbedReplica) -> Vec<ScrubFile> {
         self.corrupt.borrow()[replica].files.keys().copied().collect()
+    }
+
+    /// Whether the replica must stop unless the next repair succeeds. That requires that it is blocked, or that the
+    /// operator has accepted the loss. Only a blocked leader does not wait until all other replicas can offer their copies.
+    async fn is_last_attempt(&self, replica: &ScrubbedReplica) -> bool {
+        let (ShardContext { node, hosts, .. }, key) = (&self.context, replica.key);
+        let is_blocked = self
+            .corrupt
+            .borrow_mut()
+            .get_mut(replica)
+            .is_some_and(|finding| std::mem::take(&mut finding.is_blocked));
+        if !is_blocked && !node.replicas.is_loss_accepted(key) {
+            return false;
+        }
+        if node.membership.active_level() < Level::V6
+            || (is_blocked && replica.query(hosts, Replica::is_leader).await == Some(true))
+        {
+            return true;
+        }
+        for holder in node.image().assignment(key).iter().flat_map(|known| &known.replicas) {
+            if self.repairer.controller.request_standing(*holder, key).await.is_err() {
+                return false;
+            }
+        }
+        true
     }
 
     async fn repair(&self, replica: &ScrubbedReplica, file: ScrubFile) {
@@ -176,21 +210,22 @@ impl Findings {
 
     /// Stops the replica if it can be replaced. Returns true if it is no longer running, or no longer has any
     /// of the corrupt `files`, for example because of retention.
-    async fn resolve(&self, replica: &ScrubbedReplica, files: Vec<ScrubFile>) -> bool {
+    async fn resolve(&self, replica: &ScrubbedReplica, files: Vec<ScrubFile>, must_stop: bool) -> bool {
         let hosts = &self.context.hosts;
         let voters_if_corrupt = move |replica: &Replica| {
             files.iter().any(|file| replica.log().has_file(*file)).then(|| replica.membership().voters)
         };
         let Some(voters) = replica.query(hosts, voters_if_corrupt).await.flatten() else { return true };
-        if replica.key == PartitionKey::META {
+        if replica.key == PartitionKey::META && !must_stop {
             replica.on_host(hosts, Host::replace_entries_with_snapshot).await;
             return false;
         }
-        if self.give_up_leadership(replica).await || !self.may_stop(replica.key, &voters).await {
+        if self.give_up_leadership(replica).await || !(must_stop || self.may_stop(replica.key, &voters).await)
+        {
             return false;
         }
         replica
-            .on_host(hosts, |host, key| host.stop_corrupt_replica(key, "scrubbing found corrupt data"))
+            .on_host(hosts, |host, key| host.stop_corrupt_replica(key, "a corrupt file cannot be repaired"))
             .await;
         true
     }
@@ -220,7 +255,7 @@ impl Findings {
             .unwrap_or_default()
     }
 
-    /// Whether it is this node's turn, and a majority of `voters` is running and up to date without it.
+    /// Whether it is this node's turn, and the other `voters` can continue without it.
     async fn may_stop(&self, key: PartitionKey, voters: &[MemberId]) -> bool {
         let ShardContext { node, runtime, .. } = &self.context;
         let (image, own_id) = (node.image(), node.config.node);
@@ -229,10 +264,12 @@ impl Findings {
         };
         let current_slot = || runtime.wall_ms().unsigned_abs() / limits::SCRUB_STOP_SLOT_MS;
         let (slot, replicas) = (current_slot(), &assignment.replicas);
-        if assignment.target_members().count() < REPLICAS_MIN
-            || replicas[(slot % replicas.len() as u64) as usize] != own_id
-        {
+        if replicas[(slot % replicas.len() as u64) as usize] != own_id {
             return false;
+        }
+        if assignment.target_members().count() < REPLICAS_MIN {
+            let remedy = choose_remedy(&self.context, &self.repairer.controller, key).await;
+            return matches!(remedy, Remedy::Elect(..)) && current_slot() == slot;
         }
         let isr = self.isr(key);
         let mut healthy = 0;

@@ -1,10 +1,10 @@
-//! The task that verifies a node's files, one at a time and at a limited rate.
+//! The tasks that verify a node's files, one at a time and at a limited rate.
 
 use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use chronik_log::{LogError, ScrubFile, verify_identity};
+use chronik_log::{LogError, PartitionLog, ScrubFile, ScrubJob, verify_identity};
 
 use super::findings::Findings;
 use super::reader::run_job;
@@ -16,25 +16,29 @@ use crate::shard::context::ShardContext;
 use crate::shard::internal_rpc::controller::ControllerClient;
 use crate::shard::internal_rpc::peer_requests::PeerRequests;
 
-/// Starts scrubbing, unless it is disabled or the node's data is in memory.
+/// Starts the verification of suspect files, and the periodic passes unless they are disabled or the data is in memory.
 pub(crate) fn start_scrubbing(
     context: ShardContext,
     peers: Rc<PeerRequests>,
     controller: Rc<ControllerClient>,
 ) {
-    if !context.node.config.has_data_directory() {
-        return;
+    let ShardContext { node, runtime, .. } = &context;
+    let findings = Findings::new(peers, Repairer { context: context.clone(), controller });
+    let scrubber = |bytes_per_second, begin_job| Scrubber {
+        context: context.clone(),
+        findings: Rc::clone(&findings),
+        bytes_per_second,
+        begin_job,
+    };
+    runtime.spawn(Box::pin(
+        scrubber(limits::REPAIR_BYTES_PER_SECOND, PartitionLog::begin_recheck).recheck_forever(),
+    ));
+    let settings = node.settings();
+    if node.config.has_data_directory() && settings.scrub_bytes_per_second > 0 {
+        node.scrub.update(|status| status.last_pass_ms = runtime.wall_ms());
+        let scrubber = scrubber(settings.scrub_bytes_per_second, PartitionLog::begin_scrub);
+        runtime.spawn(Box::pin(scrubber.scrub_forever(settings.scrub_interval_ms)));
     }
-    let settings = context.node.settings();
-    if settings.scrub_bytes_per_second == 0 {
-        return;
-    }
-    let runtime = Rc::clone(&context.runtime);
-    context.node.scrub.update(|status| status.last_pass_ms = runtime.wall_ms());
-    let bytes_per_second = settings.scrub_bytes_per_second;
-    let findings = Findings::new(peers, Repairer { context: context.clone(), controller, bytes_per_second });
-    let scrubber = Scrubber { context, findings, bytes_per_second };
-    runtime.spawn(Box::pin(scrubber.scrub_forever(settings.scrub_interval_ms)));
 }
 
 /// The result of verifying a file. `None` if the file or its replica was changed or removed meanwhile.
@@ -44,9 +48,25 @@ struct Scrubber {
     context: ShardContext,
     findings: Rc<Findings>,
     bytes_per_second: u64,
+    begin_job: fn(&PartitionLog, ScrubFile) -> Option<ScrubJob>,
 }
 
 impl Scrubber {
+    async fn recheck_forever(self) {
+        let ShardContext { node, hosts, .. } = &self.context;
+        loop {
+            for suspect in node.scrub.take_suspects().await {
+                let Some(replica) = ScrubbedReplica::find(hosts, suspect.key).await else { continue };
+                if !self.findings.contains(&replica, suspect.file) {
+                    self.scrub_file(&replica, suspect.file, 0).await;
+                }
+                if suspect.blocks_raft {
+                    self.findings.mark_blocked(&replica);
+                }
+            }
+        }
+    }
+
     /// The first pass waits for one interval too, because a node verifies all its files after it starts.
     async fn scrub_forever(self, interval_ms: u64) {
         let runtime = &self.context.runtime;
@@ -96,9 +116,9 @@ impl Scrubber {
     /// Verifies a file and handles the result. The progress of the pass advances at most to `done_max`,
     /// because the log may have grown since the pass began.
     async fn scrub_file(&self, replica: &ScrubbedReplica, file: ScrubFile, done_max: u64) {
-        let (hosts, last_job) = (&self.context.hosts, Cell::new(None));
+        let (hosts, begin_job, last_job) = (&self.context.hosts, self.begin_job, Cell::new(None));
         let verify = async || {
-            let job = replica.query(hosts, move |replica| replica.log().begin_scrub(file)).await??;
+            let job = replica.query(hosts, move |replica| begin_job(replica.log(), file)).await??;
             let (job, result) = run_job(&self.context, self.bytes_per_second, job, done_max).await?;
             let (is_current, job) =
                 replica.query(hosts, move |replica| (replica.log().is_scrub_current(&job), job)).await?;

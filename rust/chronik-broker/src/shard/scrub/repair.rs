@@ -14,6 +14,7 @@ use chronik_wire::types::{NodeId, PartitionKey};
 
 use super::reader::run_job;
 use super::replica::ScrubbedReplica;
+use crate::limits;
 use crate::shard::blocking;
 use crate::shard::context::ShardContext;
 use crate::shard::internal_rpc::controller::ControllerClient;
@@ -30,7 +31,6 @@ pub(super) enum RepairOutcome {
 pub(super) struct Repairer {
     pub(super) context: ShardContext,
     pub(super) controller: Rc<ControllerClient>,
-    pub(super) bytes_per_second: u64,
 }
 
 impl Repairer {
@@ -62,7 +62,7 @@ impl Repairer {
                 move |host: &mut Host, key| host.overwrite(key, &job, &part, &copy).then_some(job);
             job = replica.on_host(hosts, overwrite).await??;
             job.resume();
-            (job, result) = run_job(&self.context, self.bytes_per_second, job, 0).await?;
+            (job, result) = run_job(&self.context, limits::REPAIR_BYTES_PER_SECOND, job, 0).await?;
             if result.is_ok() {
                 return Some(RepairOutcome::Repaired);
             }

@@ -27,6 +27,12 @@ impl ScrubbedReplica {
         replicas
     }
 
+    /// Returns the open replica of a partition.
+    pub(super) async fn find(hosts: &Hosts, key: PartitionKey) -> Option<ScrubbedReplica> {
+        let dir = hosts.run_on_host(key, move |host| Some(host.replica(key)?.log().dir_name().to_owned()));
+        Some(ScrubbedReplica { key, dir: dir.await.ok()?? })
+    }
+
     /// Runs `task` on the replica's host. Returns `None` if the replica is no longer running.
     pub(super) async fn on_host<R: Send + 'static>(
         &self,
