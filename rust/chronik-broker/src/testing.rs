@@ -136,6 +136,7 @@ pub fn broker_config(node: NodeId, voters: &[NodeId], incarnation: u64, gate_cap
         interceptions: Arc::default(),
         ages_from_ms: None,
         is_default_retention_on_request: false,
+        defaulted_keys: Vec::new(),
         subscriptions: None,
         timeline: Some(Arc::default()),
         producer_id_base: Arc::default(),

@@ -13,6 +13,7 @@ use chronik_wire::level::Level;
 use chronik_wire::types::{DirectoryId, NodeId, PartitionIndex, TopicId};
 
 use crate::limits;
+use crate::policy::PolicyDeclaration;
 
 pub mod acls;
 mod delegation_tokens;
@@ -154,6 +155,8 @@ pub enum Action {
     },
     /// Sets the advertised addresses of a broker's named listeners.
     NameListeners(BrokerListeners),
+    /// Records the cluster settings with which a node has started.
+    DeclarePolicy(PolicyDeclaration),
     /// Sets and removes SCRAM credentials of users.
     AlterScramCredentials(AlterScramCredentials),
     CreateDelegationToken(CreateDelegationToken),
@@ -196,6 +199,7 @@ impl Action {
             | Action::AlterScramCredentials(_)
             | Action::CreateDelegationToken(_)
             | Action::ExpireDelegationToken { .. } => Level::V1,
+            Action::DeclarePolicy(_) => Level::V7,
             Action::ElectUnclean(_) => Level::V4,
             Action::CancelRemoval { .. } => Level::V2,
             Action::RaiseLevel { level } => Level::V2.max(*level),
@@ -284,6 +288,10 @@ impl Coded for Action {
                 out.push(30);
                 elect.put(out);
             }
+            Action::DeclarePolicy(declaration) => {
+                out.push(31);
+                declaration.put(out);
+            }
             Action::NameListeners(listeners) => {
                 out.push(16);
                 listeners.put(out);
@@ -334,6 +342,7 @@ impl Coded for Action {
             21 => Action::RaiseLevel { level: Coded::get(from)? },
             24 => Action::CancelRemoval { id: Coded::get(from)? },
             30 => Action::ElectUnclean(Coded::get(from)?),
+            31 => Action::DeclarePolicy(Coded::get(from)?),
             value => return Err(DecodeError::unknown("action", value)),
         })
     }

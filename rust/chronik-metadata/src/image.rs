@@ -19,6 +19,7 @@ use crate::command::{
     ScramMechanism,
 };
 use crate::limits;
+use crate::policy::ClusterPolicy;
 use crate::quorum::{self, QuorumMember, derive_member_generation};
 use crate::shared_map::SharedMap;
 
@@ -92,6 +93,8 @@ pub struct MetaImage {
     pub delegation_tokens: Arc<BTreeMap<String, DelegationToken>>,
     /// The advertised addresses of named listeners, by broker and listener name.
     listeners: Arc<BTreeMap<NodeId, BTreeMap<String, Endpoint>>>,
+    /// The startup settings that belong to the cluster.
+    pub policy: Arc<ClusterPolicy>,
     partition_count: usize,
     topic_config_bytes: usize,
 }
@@ -115,6 +118,7 @@ impl Default for MetaImage {
             scram_credentials: Arc::default(),
             delegation_tokens: Arc::default(),
             listeners: Arc::default(),
+            policy: Arc::default(),
             partition_count: 0,
             topic_config_bytes: 0,
         }
@@ -227,7 +231,7 @@ impl MetaImage {
 
     /// Whether both images result in the same broker settings on every node.
     pub fn has_same_broker_overrides(&self, other: &MetaImage) -> bool {
-        self.broker_configs == other.broker_configs
+        self.broker_configs == other.broker_configs && self.policy == other.policy
     }
 
     /// Returns the configuration overrides of one group.

@@ -25,6 +25,7 @@ pub mod limits;
 mod new_cluster;
 mod placement;
 pub mod planner;
+mod policy;
 mod quorum;
 pub mod removal;
 mod reply;
@@ -52,6 +53,7 @@ pub use command::{ElectUnclean, UncleanElection};
 pub use controller::Controller;
 pub use describe::describe_command;
 pub use image::{Broker, MetaImage, Topic};
+pub use policy::{ClusterPolicy, Disagreement, PolicyDeclaration};
 pub use quorum::derive_member_generation;
 pub use reply::{CommandReply, CreatedTopic, DeletedTopic, ItemError, ReplyBody};
 pub use resolve::{

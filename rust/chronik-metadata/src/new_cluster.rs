@@ -51,6 +51,7 @@ impl MetaImage {
         let mut image = self.clone();
         image.level = Level::LATEST;
         image.brokers = Arc::default();
+        image.policy = Arc::new(self.policy.without_members());
         image.restore_quorum(BTreeMap::new(), BTreeSet::new());
         self.brokers.keys().for_each(|id| image.set_listeners(*id, BTreeMap::new()));
         for topic in self.topics() {

@@ -1,6 +1,6 @@
 //! Resolves the effective value of a configuration key. In order of precedence, the sources are the topic or
-//! group override, the per-broker override, the cluster-wide override, the node's static configuration and
-//! the default.
+//! group override, the per-broker override, the cluster-wide override, the static configuration and the default. The
+//! static value of a cluster setting comes from the cluster's policy.
 //!
 //! The result depends only on an image and the node's static configuration. [`TopicConfig`] and
 //! [`BrokerSettings`] hold typed values for the code that acts on them. [`ResolvedConfig`] holds the text and
@@ -12,8 +12,9 @@ use chronik_wire::batch::Compression;
 use chronik_wire::types::NodeId;
 
 use crate::broker_settings::BrokerSettings;
-use crate::config_catalogue::{self, ConfigKey, UnitConversion};
+use crate::config_catalogue::{self, ConfigKey, ConfigOwner, ConflictRule, UnitConversion};
 use crate::image::{MetaImage, Topic};
+use crate::policy::choose_value;
 use crate::schema_validation::SchemaValidation;
 
 /// The source of a configuration value. The discriminants are Kafka's codes.
@@ -143,7 +144,7 @@ impl MetaImage {
             })
             .map_or(UnitConversion::Same, |broker_synonym| broker_synonym.conversion);
         if conversion != UnitConversion::Same {
-            resolved.value = resolved.value.map(|value| convert_to_ms(&value, conversion));
+            resolved.value = resolved.value.map(|value| conversion.apply(&value));
         }
         // As in Kafka, the default is listed as a synonym only if the broker key has a default of its own.
         let broker_key = broker_synonyms
@@ -163,13 +164,13 @@ impl MetaImage {
         static_config: &'a StaticConfig,
     ) -> impl Iterator<Item = ConfigSynonym> + 'a {
         [
-            (self.broker_overrides(Some(node)), ConfigSource::DynamicBroker),
-            (self.broker_overrides(None), ConfigSource::DynamicDefaultBroker),
-            (static_config, ConfigSource::StaticBroker),
+            (self.broker_overrides(Some(node)).get(name), ConfigSource::DynamicBroker),
+            (self.broker_overrides(None).get(name), ConfigSource::DynamicDefaultBroker),
+            (self.policy.value(name, node, static_config.get(name)), ConfigSource::StaticBroker),
         ]
         .into_iter()
-        .filter_map(move |(configs, source)| {
-            let value = configs.get(name)?.clone();
+        .filter_map(move |(value, source)| {
+            let value = value?.clone();
             Some(ConfigSynonym { name: name.to_owned(), value: Some(value), source })
         })
     }
@@ -179,6 +180,37 @@ impl MetaImage {
         BrokerSettings::resolve(self, node, static_config)
     }
 
+    /// Returns the value of a topic key on which `node` acts. A leader deletes on all replicas, so the override of one
+    /// broker must not make it delete more than the others would.
+    fn effective_topic_value(
+        &self,
+        topic: &Topic,
+        name: &str,
+        node: NodeId,
+        static_config: &StaticConfig,
+    ) -> Option<String> {
+        let own = self.resolve_topic_config(topic, name, node, static_config)?;
+        let Some(key) = config_catalogue::synonyms(name)
+            .first()
+            .and_then(|synonym| config_catalogue::broker_key(synonym.name))
+        else {
+            return own.value;
+        };
+        let overridden = |broker: &NodeId| self.broker_overrides(Some(*broker)).contains_key(key.name);
+        match key.owner {
+            ConfigOwner::Cluster(rule @ (ConflictRule::Largest | ConflictRule::Intersection))
+                if self.brokers.keys().any(overridden) =>
+            {
+                let value_at = |broker: &NodeId| {
+                    let declared = self.policy.declared_by(*broker).unwrap_or(static_config);
+                    self.resolve_topic_config(topic, name, *broker, declared)?.value
+                };
+                choose_value(rule, &self.brokers.keys().filter_map(value_at).collect::<Vec<_>>())
+            }
+            _ => own.value,
+        }
+    }
+
     /// Returns the typed effective configuration of a topic on `node`.
     pub fn effective_topic_config(
         &self,
@@ -186,9 +218,7 @@ impl MetaImage {
         node: NodeId,
         static_config: &StaticConfig,
     ) -> TopicConfig {
-        let text = |name: &str| {
-            self.resolve_topic_config(topic, name, node, static_config).and_then(|resolved| resolved.value)
-        };
+        let text = |name: &str| self.effective_topic_value(topic, name, node, static_config);
         let number = |name: &str| text(name).and_then(|value| value.trim().parse::<i64>().ok());
         let size = |name: &str| number(name).and_then(|value| usize::try_from(value).ok());
         let limit = |name: &str| number(name).filter(|value| *value >= 0);
@@ -233,19 +263,6 @@ fn default_synonym(key: &ConfigKey) -> ConfigSynonym {
 fn resolve_from_synonyms(synonyms: Vec<ConfigSynonym>, key: &ConfigKey) -> ResolvedConfig {
     let winner = synonyms.first().cloned().unwrap_or_else(|| default_synonym(key));
     ResolvedConfig { value: winner.value, source: winner.source, synonyms }
-}
-
-fn convert_to_ms(value: &str, conversion: UnitConversion) -> String {
-    let unit_ms = match conversion {
-        UnitConversion::Same => return value.to_owned(),
-        UnitConversion::Minutes => 60_000,
-        UnitConversion::Hours => 3_600_000,
-    };
-    match value.trim().parse::<i64>() {
-        Ok(count) if count < 0 => "-1".to_owned(),
-        Ok(count) => count.saturating_mul(unit_ms).to_string(),
-        Err(_) => value.to_owned(),
-    }
 }
 
 /// The effective configuration of a topic, parsed into typed values.

@@ -20,6 +20,7 @@ use crate::command::{
 };
 use crate::image::{MetaImage, Topic};
 use crate::limits;
+use crate::policy::ClusterPolicy;
 use crate::quorum::QuorumMember;
 use crate::reply::CommandReply;
 
@@ -36,6 +37,8 @@ const SNAPSHOT_VERSION_WITH_TOKENS: u8 = 9;
 const SNAPSHOT_VERSION_OF_LEVEL_2: u8 = 10;
 /// The version that appends unclean elections, which exist from cluster level 4 on.
 const SNAPSHOT_VERSION_WITH_ELECTIONS: u8 = 11;
+/// The version that appends the cluster's policy, which exists from cluster level 7 on.
+const SNAPSHOT_VERSION_WITH_POLICY: u8 = 12;
 
 /// Advertised addresses by broker and listener name.
 type Listeners = BTreeMap<NodeId, BTreeMap<String, Endpoint>>;
@@ -49,6 +52,7 @@ pub(crate) fn encode(image: &MetaImage, cursor: u64, replies: Vec<(CommandId, Co
     let (listeners, credentials) = (image.listeners(), &*image.scram_credentials);
     let elections = collect_elections(image);
     let version = match (listeners.is_empty(), credentials.is_empty()) {
+        _ if *image.policy != ClusterPolicy::default() => SNAPSHOT_VERSION_WITH_POLICY,
         _ if !elections.is_empty() => SNAPSHOT_VERSION_WITH_ELECTIONS,
         _ if image.level >= Level::V2 => SNAPSHOT_VERSION_OF_LEVEL_2,
         _ if !image.delegation_tokens.is_empty() => SNAPSHOT_VERSION_WITH_TOKENS,
@@ -72,6 +76,9 @@ pub(crate) fn encode(image: &MetaImage, cursor: u64, replies: Vec<(CommandId, Co
     }
     if version >= SNAPSHOT_VERSION_WITH_ELECTIONS {
         elections.put(&mut out);
+    }
+    if version >= SNAPSHOT_VERSION_WITH_POLICY {
+        ClusterPolicy::put(&image.policy, &mut out);
     }
     out
 }
@@ -150,8 +157,20 @@ pub(crate) fn decode(bytes: &Bytes) -> Result<DecodedSnapshot, DecodeError> {
     let version = bytes.first().copied().unwrap_or(SNAPSHOT_VERSION);
     let mut stored: BaseFields;
     let (mut listeners, mut credentials, mut tokens) = (Listeners::new(), Credentials::new(), Tokens::new());
-    let mut level_2 = None;
+    let (mut level_2, mut policy) = (None, ClusterPolicy::default());
     match version {
+        SNAPSHOT_VERSION_WITH_POLICY => {
+            let (fields, elections): (Level2Fields, UncleanElections);
+            ((((((stored, listeners), credentials), tokens), fields), elections), policy) =
+                coded::decode_versioned(bytes, version, label, bytes_max)?;
+            if policy == ClusterPolicy::default() {
+                return Err(DecodeError::inconsistent("the policy is empty"));
+            }
+            if !elections.is_empty() {
+                restore_elections(&mut stored.topics, elections)?;
+            }
+            level_2 = Some(fields);
+        }
         SNAPSHOT_VERSION_WITH_ELECTIONS => {
             let (fields, elections): (Level2Fields, UncleanElections);
             (((((stored, listeners), credentials), tokens), fields), elections) =
@@ -196,6 +215,7 @@ pub(crate) fn decode(bytes: &Bytes) -> Result<DecodedSnapshot, DecodeError> {
         }
         image.set_listeners(node, endpoints);
     }
+    image.policy = Arc::new(policy);
     image.scram_credentials = Arc::new(credentials);
     image.delegation_tokens = Arc::new(tokens);
     if let Some(fields) = level_2 {

@@ -371,6 +371,8 @@ MissingVoterHibernates = "missing-voter-hibernates",
     VoteFloorIgnored = "vote-floor-ignored",
     /// Scrubbing does not copy a corrupt entry from another replica. Caught by: replicas that stay corrupt.
     CorruptEntryNotRepaired = "corrupt-entry-not-repaired",
+    /// Each node applies its own retention instead of the cluster's. Caught by: records that expire early.
+    OwnPolicyApplies = "own-policy-applies",
 
     // The Schema Registry.
     /// A replica of `__schemas` serves reads without passing the read gate. Caught by: an acknowledged schema that is
@@ -428,6 +430,7 @@ impl Mutant {
                 | Mutant::ReplacedDataDeleted
                 | Mutant::UncleanStopIgnored
                 | Mutant::VoteFloorIgnored
+                | Mutant::OwnPolicyApplies
                 | Mutant::CorruptEntryNotRepaired
                 | Mutant::OldMembersUnfenced
                 | Mutant::StaleMembersCampaign

@@ -76,6 +76,8 @@ pub(crate) struct NodeSetup {
     pub(crate) ages_from_ms: Option<i64>,
     /// See [`BrokerConfig::is_default_retention_on_request`].
     pub(crate) is_default_retention_on_request: bool,
+    /// See [`BrokerConfig::defaulted_keys`].
+    pub(crate) defaulted_keys: Vec<String>,
     pub(crate) subscriptions: Option<Arc<chronik_broker::Subscriptions>>,
     pub(crate) timeline: Option<Arc<Timeline>>,
 }
@@ -133,6 +135,7 @@ impl NodeSetup {
             rack: self.rack.clone(),
             cluster_id_proposal: new_cluster_id(),
             broker_config: self.config.clone(),
+            defaulted_keys: self.defaulted_keys.clone(),
             fetch_from_followers: self.fetch_from_followers,
             gate_cap_ms: self.gate_cap_ms,
             peer_timeout_ms: self.profile.peer_timeout_ms,
@@ -356,6 +359,7 @@ mod tests {
             timeline: None,
             ages_from_ms: None,
             is_default_retention_on_request: false,
+            defaulted_keys: Vec::new(),
             subscriptions: None,
             producer_id_base: Arc::default(),
         };

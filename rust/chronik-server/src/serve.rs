@@ -11,6 +11,7 @@ use thiserror::Error;
 use tokio::sync::oneshot;
 
 use crate::health::Target;
+use crate::layers::Source;
 use crate::platform::Signals;
 use crate::settings::Settings;
 use crate::settings::replication::{KAFKA_MIN_INSYNC_REPLICAS, KAFKA_REPLICATION_FACTOR};
@@ -352,6 +353,14 @@ pub(crate) fn node_options(settings: &Settings) -> NodeOptions {
         durability: settings.durability.value,
         shards: Some(settings.shards.value),
         config,
+        defaulted_keys: [
+            (KAFKA_MIN_INSYNC_REPLICAS, &settings.min_insync_replicas.source),
+            (KAFKA_SEGMENT_BYTES, &settings.segment_bytes.source),
+        ]
+        .into_iter()
+        .filter(|(_, source)| matches!(source, Source::Default | Source::Derived(_)))
+        .map(|(name, _)| name.to_owned())
+        .collect(),
         fetch_from_followers: settings.fetch_from_followers.value,
         gate_cap_ms: settings.gate_cap_ms.value,
         ..NodeOptions::new(NodeId(own_id))

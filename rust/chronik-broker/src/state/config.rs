@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use chronik_metadata::{BrokerSettings, Endpoint, MetaImage};
+use chronik_metadata::{BrokerSettings, ClusterPolicy, Endpoint, MetaImage};
 use chronik_security::SecurityProtocol;
 use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
@@ -57,6 +57,8 @@ pub struct BrokerConfig {
     /// The static broker configuration by Kafka's key names, already validated against the configuration
     /// catalogue.
     pub broker_config: BTreeMap<String, String>,
+    /// The keys of `broker_config` whose values are only the server's defaults, which yield to the cluster's policy.
+    pub defaulted_keys: Vec<String>,
     /// Whether followers serve fetches (`CHRONIK_FETCH_FROM_FOLLOWERS`).
     pub fetch_from_followers: bool,
     /// The maximum time that a request waits at the read gate (`CHRONIK_FETCH_FOLLOWER_MAX_WAIT_MS`).
@@ -91,6 +93,17 @@ impl BrokerConfig {
     /// `image`.
     pub(crate) fn settings(&self, image: &MetaImage) -> BrokerSettings {
         image.broker_settings(self.node, &self.broker_config)
+    }
+
+    /// Returns the cluster settings that the operator has given this node.
+    pub(crate) fn cluster_settings(&self) -> BTreeMap<String, String> {
+        let mut settings = self.broker_config.clone();
+        settings.retain(|name, _| ClusterPolicy::covers(name) && !self.defaulted_keys.contains(name));
+        // The default depends on the listeners, so a node without TLS or SASL would not apply ACLs to its clients.
+        if settings.contains_key("authorizer.class.name") && !self.anonymous_is_super_user {
+            settings.insert("chronik.anonymous.super.user".to_owned(), "false".to_owned());
+        }
+        settings
     }
 
     /// Whether the node stores its data in files. The I/O layer sets `log.dirs` only in that case.

@@ -9,6 +9,7 @@ use super::reassignments::{fill_vacancies, prune_displaced_replicas};
 use crate::command::{BrokerListeners, BrokerRegistration, Endpoint};
 use crate::controller::ControllerState;
 use crate::limits;
+use crate::policy::PolicyDeclaration;
 use crate::reply::{ItemError, ReplyBody};
 use chronik_wire::error_code::ErrorCode;
 
@@ -62,6 +63,22 @@ pub(crate) fn register(
     Arc::make_mut(&mut state.image.brokers).insert(registration.id, Arc::new(registration.clone()));
     state.image.join_quorum(registration);
     fill_vacancies(&mut state.image, registration.id);
+    Ok(ReplyBody::Done)
+}
+
+/// Records a node's cluster settings. It ignores those of a node whose registration will be rejected.
+pub(crate) fn declare_policy(
+    state: &mut ControllerState,
+    declaration: &PolicyDeclaration,
+) -> Result<ReplyBody, ItemError> {
+    let image = &mut state.image;
+    if !image.has_left_with_directory(declaration.node, declaration.directory)
+        && !image.policy.is_full_without(declaration.node, limits::BROKERS_MAX)
+    {
+        let declared =
+            Arc::make_mut(&mut image.policy).declare(declaration, &image.brokers.keys().copied().collect());
+        declared.map_err(|message| ItemError::new(ErrorCode::INVALID_CONFIG, message))?;
+    }
     Ok(ReplyBody::Done)
 }
 
@@ -136,6 +153,7 @@ pub(crate) fn unregister(state: &mut ControllerState, id: NodeId) -> Result<Repl
     Arc::make_mut(&mut state.image.brokers).remove(&id);
     state.image.set_broker_overrides(Some(id), Default::default());
     state.image.set_listeners(id, Default::default());
+    Arc::make_mut(&mut state.image.policy).remove(id, &state.image.brokers.keys().copied().collect());
     state.image.record_removed_broker(&broker);
     prune_displaced_replicas(&mut state.image);
     Ok(ReplyBody::Done)

@@ -32,6 +32,7 @@ pub(crate) fn apply_action(state: &mut ControllerState, action: &Action) -> Repl
         Action::RaiseLevel { level } => Ok(levels::raise(state, *level)),
         Action::SetClusterId { cluster_id } => brokers::set_cluster_id(state, cluster_id),
         Action::RegisterBroker(registration) => brokers::register(state, registration),
+        Action::DeclarePolicy(declaration) => brokers::declare_policy(state, declaration),
         Action::NameListeners(listeners) => brokers::set_listeners(state, listeners),
         Action::UnregisterBroker { id } => brokers::unregister(state, *id),
         Action::CreateTopics(create) => check_item_count(create.topics.len())

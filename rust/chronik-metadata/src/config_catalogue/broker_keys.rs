@@ -3,6 +3,7 @@
 use chronik_wire::level::Level;
 
 use super::allowed_values;
+use super::key::ConflictRule::{False, Intersection, Largest, MostCommon, Own};
 use super::key::{
     ConfigKey, ConfigKind, boolean, class, double, int, list, long, short, string, without_default,
 };
@@ -30,7 +31,7 @@ pub(super) static BROKER_KEYS: &[&[ConfigKey]] = &[
 ];
 
 static CHRONIK: &[ConfigKey] = &[
-    without_default("chronik.anonymous.super.user", ConfigKind::Boolean).implemented(),
+    without_default("chronik.anonymous.super.user", ConfigKind::Boolean).policy(Own).implemented(),
     boolean("chronik.auto.replica.rebalance.enable", "false")
         .cluster_wide()
         .needs_level(Level::V4)
@@ -81,10 +82,12 @@ static CHRONIK: &[ConfigKey] = &[
     string("chronik.read.consistency", "linearizable")
         .one_of(allowed_values::READ_CONSISTENCY)
         .cluster_wide()
+        .policy(MostCommon)
         .implemented(),
     boolean("chronik.replication.factor.round.up", "false")
         .cluster_wide()
         .needs_level(Level::V6)
+        .policy(MostCommon)
         .implemented(),
     boolean("chronik.replication.throttled.all.topics", "false")
         .cluster_wide()
@@ -167,21 +170,25 @@ static NETWORK: &[ConfigKey] = &[
 
 static TOPICS: &[ConfigKey] = &[
     without_default("alter.config.policy.class.name", ConfigKind::Class),
-    boolean("auto.create.topics.enable", "true").implemented(),
+    boolean("auto.create.topics.enable", "true").policy(MostCommon).implemented(),
     int("compression.gzip.level", "-1").minus_one_or_at_least(1).cluster_wide(),
     int("compression.lz4.level", "9").between(1, 17).cluster_wide(),
-    string("compression.type", "producer").one_of(allowed_values::COMPRESSION).cluster_wide().implemented(),
+    string("compression.type", "producer")
+        .one_of(allowed_values::COMPRESSION)
+        .cluster_wide()
+        .policy(MostCommon)
+        .implemented(),
     int("compression.zstd.level", "3").between(-131_072, 22).cluster_wide(),
     without_default("create.topic.policy.class.name", ConfigKind::Class),
     // Kafka's default is 1. In chronik, -1 means 3, or the number of brokers if there are fewer.
-    short("default.replication.factor", "-1").minus_one_or_at_least(1).implemented(),
-    boolean("delete.topic.enable", "true").implemented(),
+    short("default.replication.factor", "-1").minus_one_or_at_least(1).policy(MostCommon).implemented(),
+    boolean("delete.topic.enable", "true").policy(False).implemented(),
     int("fetch.max.bytes", "57671680").at_least(1_024).implemented(),
     int("max.incremental.fetch.session.cache.slots", "1000").at_least(0).implemented(),
     int("max.request.partition.size.limit", "2000").at_least(1).implemented(),
-    int("message.max.bytes", "1048588").at_least(0).cluster_wide().implemented(),
-    int("min.insync.replicas", "1").at_least(1).cluster_wide().implemented(),
-    int("num.partitions", "1").at_least(1).implemented(),
+    int("message.max.bytes", "1048588").at_least(0).cluster_wide().policy(MostCommon).implemented(),
+    int("min.insync.replicas", "1").at_least(1).cluster_wide().policy(MostCommon).implemented(),
+    int("num.partitions", "1").at_least(1).policy(MostCommon).implemented(),
     boolean("unclean.leader.election.enable", "false")
         .only_false(allowed_values::NO_UNCLEAN_ELECTIONS)
         .cluster_wide(),
@@ -189,7 +196,11 @@ static TOPICS: &[ConfigKey] = &[
 
 static LOG: &[ConfigKey] = &[
     list("cordoned.log.dirs", ""),
-    list("log.cleanup.policy", "delete").list_of(allowed_values::CLEANUP_POLICY).cluster_wide().implemented(),
+    list("log.cleanup.policy", "delete")
+        .list_of(allowed_values::CLEANUP_POLICY)
+        .cluster_wide()
+        .policy(Intersection)
+        .implemented(),
     long("log.dir.failure.timeout.ms", "30000").at_least(1),
     string("log.dir", "/tmp/kafka-logs").implemented(),
     without_default("log.dirs", ConfigKind::List).implemented(),
@@ -198,45 +209,67 @@ static LOG: &[ConfigKey] = &[
     int("log.flush.offset.checkpoint.interval.ms", "60000").at_least(0),
     long("log.flush.scheduler.interval.ms", "9223372036854775807"),
     int("log.flush.start.offset.checkpoint.interval.ms", "60000").at_least(0),
-    int("log.index.interval.bytes", "4096").at_least(0).cluster_wide().implemented(),
+    int("log.index.interval.bytes", "4096").at_least(0).cluster_wide().policy(MostCommon).implemented(),
     int("log.index.size.max.bytes", "10485760").at_least(4).cluster_wide(),
     long("log.initial.task.delay.ms", "30000").at_least(0),
     long("log.local.retention.bytes", "-2").at_least(-2).cluster_wide(),
     long("log.local.retention.ms", "-2").at_least(-2).cluster_wide(),
-    long("log.message.timestamp.after.max.ms", "3600000").at_least(0).cluster_wide().implemented(),
+    long("log.message.timestamp.after.max.ms", "3600000")
+        .at_least(0)
+        .cluster_wide()
+        .policy(MostCommon)
+        .implemented(),
     long("log.message.timestamp.before.max.ms", "9223372036854775807")
         .at_least(0)
         .cluster_wide()
+        .policy(MostCommon)
         .implemented(),
     string("log.message.timestamp.type", "CreateTime")
         .one_of(allowed_values::TIMESTAMP_TYPE)
         .cluster_wide()
+        .policy(MostCommon)
         .implemented(),
     boolean("log.preallocate", "false").cluster_wide(),
-    long("log.retention.bytes", "-1").at_least(-1).cluster_wide().implemented(),
+    long("log.retention.bytes", "-1").at_least(-1).cluster_wide().policy(Largest).implemented(),
     long("log.retention.check.interval.ms", "300000").at_least(1).implemented(),
-    int("log.retention.hours", "168").implemented(),
-    without_default("log.retention.minutes", ConfigKind::Int).implemented(),
-    without_default("log.retention.ms", ConfigKind::Long).at_least(-1).cluster_wide().implemented(),
-    int("log.roll.hours", "168").at_least(1).implemented(),
+    int("log.retention.hours", "168").policy(Largest).implemented(),
+    without_default("log.retention.minutes", ConfigKind::Int).policy(Largest).implemented(),
+    without_default("log.retention.ms", ConfigKind::Long)
+        .at_least(-1)
+        .cluster_wide()
+        .policy(Largest)
+        .implemented(),
+    int("log.roll.hours", "168").at_least(1).policy(Largest).implemented(),
     int("log.roll.jitter.hours", "0").at_least(0),
     without_default("log.roll.jitter.ms", ConfigKind::Long).at_least(0).cluster_wide(),
-    without_default("log.roll.ms", ConfigKind::Long).at_least(1).cluster_wide().implemented(),
-    int("log.segment.bytes", "1073741824").at_least(1_048_576).cluster_wide().implemented(),
+    without_default("log.roll.ms", ConfigKind::Long).at_least(1).cluster_wide().policy(Largest).implemented(),
+    int("log.segment.bytes", "1073741824")
+        .at_least(1_048_576)
+        .cluster_wide()
+        .policy(MostCommon)
+        .implemented(),
     long("log.segment.delete.delay.ms", "60000").at_least(0).cluster_wide(),
 ];
 
 static LOG_CLEANER: &[ConfigKey] = &[
     long("log.cleaner.backoff.ms", "15000").at_least(0).cluster_wide().implemented(),
     long("log.cleaner.dedupe.buffer.size", "134217728").cluster_wide(),
-    long("log.cleaner.delete.retention.ms", "86400000").at_least(0).cluster_wide().implemented(),
+    long("log.cleaner.delete.retention.ms", "86400000")
+        .at_least(0)
+        .cluster_wide()
+        .policy(Largest)
+        .implemented(),
     boolean("log.cleaner.enable", "true"),
     double("log.cleaner.io.buffer.load.factor", "0.9").cluster_wide(),
     int("log.cleaner.io.buffer.size", "524288").at_least(0).cluster_wide(),
     double("log.cleaner.io.max.bytes.per.second", "1.7976931348623157E308").cluster_wide(),
-    long("log.cleaner.max.compaction.lag.ms", "9223372036854775807").at_least(1).cluster_wide().implemented(),
-    double("log.cleaner.min.cleanable.ratio", "0.5").fraction().cluster_wide().implemented(),
-    long("log.cleaner.min.compaction.lag.ms", "0").at_least(0).cluster_wide().implemented(),
+    long("log.cleaner.max.compaction.lag.ms", "9223372036854775807")
+        .at_least(1)
+        .cluster_wide()
+        .policy(Largest)
+        .implemented(),
+    double("log.cleaner.min.cleanable.ratio", "0.5").fraction().cluster_wide().policy(Largest).implemented(),
+    long("log.cleaner.min.compaction.lag.ms", "0").at_least(0).cluster_wide().policy(Largest).implemented(),
     int("log.cleaner.threads", "1").at_least(0).cluster_wide(),
 ];
 
@@ -349,10 +382,10 @@ static GROUPS: &[ConfigKey] = &[
     int("offsets.commit.timeout.ms", "5000").at_least(1),
     int("offsets.load.buffer.size", "5242880").at_least(1),
     long("offsets.retention.check.interval.ms", "600000").at_least(1).implemented(),
-    int("offsets.retention.minutes", "10080").at_least(1).implemented(),
+    int("offsets.retention.minutes", "10080").at_least(1).policy(Largest).implemented(),
     int("offsets.topic.compression.codec", "0"),
-    int("offsets.topic.num.partitions", "50").at_least(1).implemented(),
-    short("offsets.topic.replication.factor", "3").at_least(1).implemented(),
+    int("offsets.topic.num.partitions", "50").at_least(1).policy(MostCommon).implemented(),
+    short("offsets.topic.replication.factor", "3").at_least(1).policy(MostCommon).implemented(),
     int("offsets.topic.segment.bytes", "104857600").at_least(1).implemented(),
 ];
 
@@ -391,9 +424,12 @@ static SHARE: &[ConfigKey] = &[
     int("share.coordinator.snapshot.update.records.per.snapshot", "500").between(0, 500).implemented(),
     int("share.coordinator.state.topic.compression.codec", "0"),
     short("share.coordinator.state.topic.min.isr", "2").at_least(1),
-    int("share.coordinator.state.topic.num.partitions", "50").at_least(1).implemented(),
+    int("share.coordinator.state.topic.num.partitions", "50").at_least(1).policy(MostCommon).implemented(),
     int("share.coordinator.state.topic.prune.interval.ms", "300000").at_least(1),
-    short("share.coordinator.state.topic.replication.factor", "3").at_least(1).implemented(),
+    short("share.coordinator.state.topic.replication.factor", "3")
+        .at_least(1)
+        .policy(MostCommon)
+        .implemented(),
     int("share.coordinator.state.topic.segment.bytes", "104857600").at_least(1).implemented(),
     int("share.coordinator.threads", "1").at_least(1),
     int("share.coordinator.write.timeout.ms", "5000").at_least(1),
@@ -409,11 +445,11 @@ static TRANSACTIONS: &[ConfigKey] = &[
     int("transaction.remove.expired.transaction.cleanup.interval.ms", "3600000").at_least(1),
     int("transaction.state.log.load.buffer.size", "5242880").at_least(1),
     int("transaction.state.log.min.isr", "2").at_least(1),
-    int("transaction.state.log.num.partitions", "50").at_least(1).implemented(),
-    short("transaction.state.log.replication.factor", "3").at_least(1).implemented(),
+    int("transaction.state.log.num.partitions", "50").at_least(1).policy(MostCommon).implemented(),
+    short("transaction.state.log.replication.factor", "3").at_least(1).policy(MostCommon).implemented(),
     int("transaction.state.log.segment.bytes", "104857600").at_least(1).implemented(),
     boolean("transaction.two.phase.commit.enable", "false"),
-    int("transactional.id.expiration.ms", "604800000").at_least(1).implemented(),
+    int("transactional.id.expiration.ms", "604800000").at_least(1).policy(Largest).implemented(),
     int("add.partitions.to.txn.retry.backoff.max.ms", "100").at_least(0),
     int("add.partitions.to.txn.retry.backoff.ms", "20").at_least(1),
 ];
@@ -561,8 +597,8 @@ static SASL: &[ConfigKey] = &[
 ];
 
 static SECURITY: &[ConfigKey] = &[
-    boolean("allow.everyone.if.no.acl.found", "false").implemented(),
-    string("authorizer.class.name", "").implemented(),
+    boolean("allow.everyone.if.no.acl.found", "false").policy(Own).implemented(),
+    string("authorizer.class.name", "").policy(Own).implemented(),
     long("delegation.token.expiry.check.interval.ms", "3600000").at_least(1).implemented(),
     long("delegation.token.expiry.time.ms", "86400000").at_least(1).implemented(),
     long("delegation.token.max.lifetime.ms", "604800000").at_least(1).implemented(),
@@ -578,5 +614,5 @@ static SECURITY: &[ConfigKey] = &[
         "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder",
     ),
     without_default("security.providers", ConfigKind::String),
-    list("super.users", "").implemented(),
+    list("super.users", "").policy(Own).implemented(),
 ];

@@ -52,6 +52,29 @@ pub enum ConfigEffect {
     None,
 }
 
+/// Who decides the value of a broker key that is set at startup.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ConfigOwner {
+    Node,
+    /// The key is part of the [cluster's policy](crate::ClusterPolicy).
+    Cluster(ConflictRule),
+}
+
+/// Which value of a cluster setting applies while the members disagree.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ConflictRule {
+    /// The largest, which deletes least. A negative value means unlimited.
+    Largest,
+    /// The list elements that all members have.
+    Intersection,
+    /// `false`, which deletes least.
+    False,
+    MostCommon,
+    /// Each member's own. Authorization works only together with a node's listeners and credentials, so a node cannot
+    /// adopt it, and a new node is rejected unless it sets it.
+    Own,
+}
+
 /// A constraint that a value must satisfy in addition to its type.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum ValueRule {
@@ -85,6 +108,7 @@ pub struct ConfigKey {
     pub rule: ValueRule,
     /// The update mode of a broker key. It is not used for topic and group keys, which can always be changed.
     pub scope: ConfigScope,
+    pub owner: ConfigOwner,
     /// Whether the value is hidden from clients.
     pub sensitive: bool,
     pub effect: ConfigEffect,
@@ -106,6 +130,7 @@ impl ConfigKey {
             default,
             rule: ValueRule::Any,
             scope: ConfigScope::ReadOnly,
+            owner: ConfigOwner::Node,
             sensitive,
             effect: ConfigEffect::None,
             dynamic_since: ConfigRules::First,
@@ -210,6 +235,11 @@ impl ConfigKey {
 
     pub(super) const fn needs_level(mut self, level: Level) -> Self {
         self.level = level;
+        self
+    }
+
+    pub(super) const fn policy(mut self, rule: ConflictRule) -> Self {
+        self.owner = ConfigOwner::Cluster(rule);
         self
     }
 

@@ -29,13 +29,13 @@ pub use check::{
 };
 pub(crate) use check::{check_broker_key_level, check_topic_key_level};
 pub(crate) use group_keys::{SESSION_AND_HEARTBEAT_KEYS, bounds as group_bounds};
-pub use key::{ConfigEffect, ConfigKey, ConfigKind, ConfigScope, ValueRule};
+pub use key::{ConfigEffect, ConfigKey, ConfigKind, ConfigOwner, ConfigScope, ConflictRule, ValueRule};
 pub use listener_prefix::SettingName;
 pub use nearest::{did_you_mean, nearest_among};
 pub use offset_reset::AutoOffsetReset;
 pub use pre_proposal::check_additional_topic_rules;
 pub use security::{displayable_name, is_security_critical};
-pub(crate) use topic_keys::{UnitConversion, synonyms};
+pub(crate) use topic_keys::{UnitConversion, spellings, synonyms};
 pub(crate) use unknown::{unknown_broker_key_error, unknown_group_key_error, unknown_topic_key_error};
 
 /// Returns all broker keys, sorted by name.

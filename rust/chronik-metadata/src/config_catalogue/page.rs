@@ -5,8 +5,8 @@ use std::path::Path;
 
 use super::security::AUTHENTICATING_CLASSES;
 use super::{
-    ConfigEffect, ConfigKey, ConfigScope, ValueRule, broker_keys, descriptions, group_keys, server_keys,
-    topic_keys,
+    ConfigEffect, ConfigKey, ConfigOwner, ConfigScope, ValueRule, broker_keys, descriptions, group_keys,
+    server_keys, topic_keys,
 };
 
 const INTRODUCTION: &str = "# Settings
@@ -23,7 +23,8 @@ Broker settings are given at startup:
 
 Topic settings, group settings and the broker settings marked as dynamic can be changed while the cluster runs, with
 `chronik configs`, `kafka-configs.sh` or any admin client. A topic or group that does not set a value uses the
-corresponding broker setting.
+corresponding broker setting. A broker setting belongs either to its node or to
+[the cluster](../concepts/retention.md#cluster-settings).
 
 The defaults in the tables are Kafka's, with a few [differences](../concepts/differences.md).
 Two environments override some of them:
@@ -108,7 +109,7 @@ fn append_table(
     describe: fn(&str) -> Option<String>,
     shows_scope: bool,
 ) {
-    let (heading, rule) = if shows_scope { (" Dynamic |", "---|") } else { ("", "") };
+    let (heading, rule) = if shows_scope { (" Dynamic | Belongs to |", "---|---|") } else { ("", "") };
     let _ = write!(
         page,
         "\n## {title}\n\n| Name | Description | Default | Values |{heading}\n|---|---|---|---|{rule}\n"
@@ -126,10 +127,15 @@ fn append_table(
             (true, ConfigScope::ReadOnly) => " no |",
             (true, _) => " yes |",
         };
+        let owner = match (shows_scope, key.owner) {
+            (false, _) => "",
+            (true, ConfigOwner::Node) => " node |",
+            (true, ConfigOwner::Cluster(_)) => " cluster |",
+        };
         let (name, values) = (key.name, uncapitalised(&key.describe_valid_values()));
         let description =
             describe(name).unwrap_or_else(|| panic!("{name} has an effect; describe it in descriptions.rs"));
-        let _ = writeln!(page, "| `{name}` | {description} | {default} | {values} |{dynamic}");
+        let _ = writeln!(page, "| `{name}` | {description} | {default} | {values} |{dynamic}{owner}");
     }
 }
 

@@ -77,6 +77,21 @@ pub(crate) enum UnitConversion {
     Hours,
 }
 
+impl UnitConversion {
+    pub(crate) fn apply(self, value: &str) -> String {
+        let unit_ms = match self {
+            UnitConversion::Same => return value.to_owned(),
+            UnitConversion::Minutes => 60_000,
+            UnitConversion::Hours => 3_600_000,
+        };
+        match value.trim().parse::<i64>() {
+            Ok(count) if count < 0 => "-1".to_owned(),
+            Ok(count) => count.saturating_mul(unit_ms).to_string(),
+            Err(_) => value.to_owned(),
+        }
+    }
+}
+
 /// A broker key that provides the default of a topic key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Synonym {
@@ -138,6 +153,13 @@ pub(crate) fn synonyms(topic_key: &str) -> &'static [Synonym] {
         Ok(found) => SYNONYMS.get(found).map_or(&[], |(_, synonyms)| *synonyms),
         Err(_) => &[],
     }
+}
+
+/// Returns the broker keys that set the same value as `broker_key`, including itself, in order of precedence.
+pub(crate) fn spellings(broker_key: &'static str) -> Vec<Synonym> {
+    let found =
+        SYNONYMS.iter().find(|(_, synonyms)| synonyms.iter().any(|synonym| synonym.name == broker_key));
+    found.map_or_else(|| vec![same_unit(broker_key)], |(_, synonyms)| synonyms.to_vec())
 }
 
 #[cfg(test)]

@@ -269,6 +269,7 @@ pub(crate) fn prepare_node(
         producer_id_base: Arc::clone(&context.producer_id_base),
         ages_from_ms: context.ages_from_ms,
         is_default_retention_on_request: true,
+        defaulted_keys: Vec::new(),
         subscriptions: Some(Arc::clone(&context.subscriptions)),
         timeline: context.timeline.clone(),
         seed: seed.wrapping_add(index as u64),

@@ -163,6 +163,7 @@ impl NodeServer {
             interceptions: Arc::default(),
             ages_from_ms: None,
             is_default_retention_on_request: false,
+            defaulted_keys: options.defaulted_keys.clone(),
             subscriptions: None,
             timeline: None,
             producer_id_base: Arc::default(),

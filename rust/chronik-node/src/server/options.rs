@@ -78,6 +78,8 @@ pub struct NodeOptions {
     pub shards: Option<usize>,
     /// Broker settings under their Kafka names, including the replication defaults.
     pub config: BTreeMap<String, String>,
+    /// The keys of `config` that the operator has not set, so that the node can adopt the cluster's values.
+    pub defaulted_keys: Vec<String>,
     /// The Raft and heartbeat timers.
     pub profile: Profile,
     /// Whether this node serves fetches as a follower.
@@ -110,6 +112,7 @@ impl NodeOptions {
             durability: Durability::Fsync,
             shards: None,
             config: BTreeMap::new(),
+            defaulted_keys: Vec::new(),
             profile: Profile::SERVER,
             fetch_from_followers: true,
             gate_cap_ms: 5_000,

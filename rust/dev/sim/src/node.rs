@@ -306,6 +306,7 @@ impl Node {
                 fetch_from_followers: true,
                 ages_from_ms: None,
                 is_default_retention_on_request: false,
+                defaulted_keys: Vec::new(),
                 subscriptions: None,
                 gate_cap_ms,
                 peer_timeout_ms: timers.peer_timeout_ms,

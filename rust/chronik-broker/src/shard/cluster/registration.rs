@@ -1,24 +1,30 @@
 //! Registers this node with the controller.
 //!
-//! At every start, a node registers its addresses, rack, incarnation and disk. A node that was started with
+//! At every start, a node declares its cluster settings, and registers its addresses, rack, incarnation and disk.
+//! A node that was started with
 //! `--auto-readmit always` also requests that its disk be admitted in place of any other disk that the cluster has recorded
 //! under its id (see `lost_disk`).
 //!
 //! The offset of the registration in the metadata log shows when the node has caught up: an image at or
 //! beyond that offset contains every change that was committed before the node started.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use chronik_metadata::{Action, BrokerListeners, BrokerRegistration, ItemError, MetaImage};
-use chronik_wire::types::Offset;
+use chronik_metadata::{
+    Action, BrokerListeners, BrokerRegistration, CommandReply, ItemError, MetaImage, PolicyDeclaration,
+};
+use chronik_mutants::{Mutant, is_injected};
+use chronik_wire::level::Level;
+use chronik_wire::types::{DirectoryId, Offset};
 
 use super::Cluster;
 use super::lost_disk::lost_disk_warning;
 use crate::limits;
 use crate::shard::context::ShardContext;
-use crate::shard::internal_rpc::controller::ControllerClient;
+use crate::shard::internal_rpc::controller::{ControllerClient, ControllerError};
 use crate::state::cluster::node_membership::NodeMembership;
 use crate::state::config::BrokerConfig;
 use crate::state::metadata::MetadataState;
@@ -32,6 +38,9 @@ pub(crate) struct Registration {
     runtime: Rc<dyn Runtime>,
     cluster: Rc<Cluster>,
     controller: Rc<ControllerClient>,
+    /// A level that the metadata is known to have, although the local image may not show it yet.
+    recorded_level: Cell<Level>,
+    has_declared_policy: Cell<bool>,
 }
 
 impl Registration {
@@ -48,6 +57,8 @@ impl Registration {
             runtime,
             cluster,
             controller,
+            recorded_level: Cell::new(Level::V1),
+            has_declared_policy: Cell::new(false),
         })
     }
 
@@ -114,10 +125,13 @@ impl Registration {
         if images.wait_for(|image| self.membership.startup.is_registered_as_of(image.offset)).await.is_err() {
             return;
         }
+        let Some(directory) = self.membership.directory() else { return };
         loop {
             levels.mark_unchanged();
             let deadline_ms = self.runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS;
-            if !self.raise_metadata_level(deadline_ms).await {
+            if !self.raise_metadata_level(deadline_ms).await
+                || self.declare_policy(directory, deadline_ms).await.is_err()
+            {
                 self.runtime.sleep_until(deadline_ms).await;
             } else if levels.changed().await.is_err() {
                 return;
@@ -129,8 +143,33 @@ impl Registration {
     /// failed.
     async fn raise_metadata_level(&self, deadline_ms: u64) -> bool {
         let level = self.membership.active_level();
-        self.metadata.image().level >= level
-            || self.controller.call(Action::RaiseLevel { level }, deadline_ms).await.is_ok()
+        let is_recorded = self.metadata.image().level >= level
+            || self.controller.call(Action::RaiseLevel { level }, deadline_ms).await.is_ok();
+        if is_recorded {
+            self.recorded_level.set(level);
+        }
+        is_recorded
+    }
+
+    /// Declares this incarnation's cluster settings once, as soon as the metadata has a level that allows it. Returns
+    /// the reply if it is a rejection.
+    async fn declare_policy(
+        &self,
+        directory: DirectoryId,
+        deadline_ms: u64,
+    ) -> Result<Option<CommandReply>, ControllerError> {
+        if self.has_declared_policy.get()
+            || self.recorded_level.get() < Level::V7
+            || is_injected(Mutant::OwnPolicyApplies)
+        {
+            return Ok(None);
+        }
+        let (node, settings) = (self.config.node, self.config.cluster_settings());
+        let is_founder = self.membership.initial_members().get(&node) == Some(&directory);
+        let action = Action::DeclarePolicy(PolicyDeclaration { node, directory, is_founder, settings });
+        let reply = self.controller.call(action, deadline_ms).await?;
+        self.has_declared_policy.set(true);
+        Ok(reply.body.rejection().is_some().then_some(reply))
     }
 
     /// Logs the partitions that were lost with the old disk, after a new disk has been readmitted.
@@ -199,7 +238,12 @@ impl Registration {
         if needs_cluster_id && self.controller.call(set_cluster_id, deadline_ms).await.is_err() {
             return false;
         }
-        let Ok(reply) = self.controller.call(register, deadline_ms).await else { return false };
+        // The settings come first, so that a node whose settings are rejected does not become a member.
+        let reply = match self.declare_policy(directory, deadline_ms).await {
+            Ok(None) => self.controller.call(register, deadline_ms).await.ok(),
+            rejection => rejection.ok().flatten(),
+        };
+        let Some(reply) = reply else { return false };
         // A retry would be rejected too, so only report the error.
         let log_rejection = |error: &ItemError| {
             tracing::error!(

@@ -36,9 +36,6 @@ pub(crate) struct ReconcileState {
     image: Arc<MetaImage>,
     /// Topics that the next pass visits even if they have not changed.
     retries: BTreeSet<TopicId>,
-    /// The dynamic broker configuration, cluster-wide and for this broker, from which topics take their
-    /// defaults.
-    overrides: [BTreeMap<String, String>; 2],
     /// Topics with a local replica that failed to open with a transient error and will be retried.
     failed_to_open: BTreeSet<TopicId>,
     /// The directories that existed on the disk at startup, or have been salvaged since.
@@ -234,6 +231,9 @@ impl Partitions {
     fn reconcile_with_image(&self, image: &Arc<MetaImage>, state: &mut ReconcileState) -> Vec<NewReplica> {
         let mut changed = std::mem::take(&mut state.retries);
         changed.extend(image.topics_changed_since(&state.image));
+        if !image.has_same_broker_overrides(&state.image) {
+            changed.extend(state.topics.keys());
+        }
         state.image = Arc::clone(image);
         for id in changed.iter().filter(|id| image.topic_by_id(**id).is_none()) {
             if let Some(topic) = state.topics.remove(id) {
@@ -243,14 +243,8 @@ impl Partitions {
         if self.shard == 0 && state.is_current {
             self.set_metadata_group_target(image);
         }
-        let node = self.config.node;
-        let overrides = [None, Some(node)].map(|scope| image.broker_overrides(scope).clone());
-        if state.overrides != overrides {
-            changed.extend(state.topics.keys());
-        }
         let mut topics: Vec<&Arc<Topic>> = changed.iter().filter_map(|id| image.topic_by_id(*id)).collect();
         topics.sort_unstable_by(|a, b| a.name.cmp(&b.name));
-        state.overrides = overrides;
         let mut missing = Vec::new();
         for topic in topics {
             if let Some(previous) = state.topics.get(&topic.id).filter(|_| state.is_current) {
