@@ -121,6 +121,7 @@ impl Broker {
             cluster.maintain_disk_history();
             cluster.request_voter_status();
             self.start_balancing();
+            runtime.spawn(Box::pin(self.parts.expiry.evidence.clone().confirm_forever()));
             let (node, hosts, runtime) = (Arc::clone(node), hosts.clone(), Rc::clone(runtime));
             let context = ShardContext { node, hosts, runtime: Rc::clone(&runtime) };
             start_scrubbing(context.clone(), Rc::clone(&self.parts.peers), Rc::clone(controller));
@@ -280,6 +281,17 @@ impl Broker {
         self.parts.cluster.maintain_disk_history();
     }
 
+    /// Starts the retention, producer expiry and compaction that are due on this shard. Nothing expires unless the metadata
+    /// is current and a majority confirms the time.
+    pub fn on_retention_interval(&self) {
+        self.parts.expiry.start_retention();
+    }
+
+    /// Like [`on_retention_interval`](Self::on_retention_interval), but only for compaction.
+    pub fn on_compaction_interval(&self) {
+        self.parts.expiry.start_compaction();
+    }
+
     /// Records that a message was received from `node`, which shows that it is alive. Must be called on shard
     /// 0.
     pub fn on_peer_contact(&self, node: NodeId) {
@@ -310,6 +322,7 @@ impl Broker {
             return;
         }
         self.parts.corrupt_replicas.replace_newly_corrupt();
+        self.parts.expiry.process_reports();
         self.parts.reassignment_reports.report_completed();
         let BrokerParts { node, runtime, cluster, hosts, .. } = &*self.parts;
         let (mut changes, image) = (hosts.own_host().borrow_mut().take_leader_changes(), node.image());

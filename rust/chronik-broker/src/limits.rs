@@ -216,6 +216,11 @@ pub const SCRUB_RETRY_MS: u64 = 100;
 pub const SCRUB_STOP_SLOT_MS: u64 = 2 * REPAIR_POLL_MS;
 /// Maximum time that a corrupt replica waits for another one to show that it is up to date.
 pub const SCRUB_PROBE_TIMEOUT_MS: u64 = 500;
+
+/// The difference up to which two wall clocks agree.
+pub const CLOCK_DEVIATION_MS_MAX: u64 = 60_000;
+/// How often a node compares its clock with the others', in addition to before each retention or compaction check.
+pub const CLOCK_COMPARISON_INTERVAL_MS: u64 = 5_000;
 /// Maximum bytes read from the file `node/accept-data-loss`.
 pub const ACCEPT_DATA_LOSS_BYTES_MAX: usize = 64;
 /// Maximum completed reassignments that are reported in one controller command.

@@ -188,6 +188,9 @@ pub trait Coordinator {
     /// has advanced the clock.
     fn on_time(&mut self, inputs: Inputs) -> Output<Self::Reply>;
 
+    /// Keeps the data that expires after `confirmed_ms`, the last wall-clock time that the cluster has confirmed.
+    fn limit_expiry(&mut self, _confirmed_ms: Option<i64>) {}
+
     /// Returns the time, on the clock of [`Inputs::now_ms`], at which [`Coordinator::on_time`] must next be
     /// called.
     fn next_deadline_ms(&self) -> Option<i64>;

@@ -373,6 +373,10 @@ MissingVoterHibernates = "missing-voter-hibernates",
     CorruptEntryNotRepaired = "corrupt-entry-not-repaired",
     /// Each node applies its own retention instead of the cluster's. Caught by: records that expire early.
     OwnPolicyApplies = "own-policy-applies",
+    /// Retention trusts the leader's clock. Caught by: records that expire early.
+    ExpiryByOwnClock = "expiry-by-own-clock",
+    /// Retention does not confirm that its settings are current. Caught by: records that expire early.
+    ExpiryWithStaleMetadata = "expiry-with-stale-metadata",
 
     // The Schema Registry.
     /// A replica of `__schemas` serves reads without passing the read gate. Caught by: an acknowledged schema that is
@@ -431,6 +435,8 @@ impl Mutant {
                 | Mutant::UncleanStopIgnored
                 | Mutant::VoteFloorIgnored
                 | Mutant::OwnPolicyApplies
+                | Mutant::ExpiryByOwnClock
+                | Mutant::ExpiryWithStaleMetadata
                 | Mutant::CorruptEntryNotRepaired
                 | Mutant::OldMembersUnfenced
                 | Mutant::StaleMembersCampaign

@@ -80,7 +80,7 @@ pub use replica::{
     AbortedTransaction, Acks, AppendReceiver, Appended, Cleanup, EndMarker, EpochEnd, FollowerProgress,
     ProducerState, ReadView, Replica, Role, TimestampedOffset, VotingState,
 };
-pub use shared::{DiskActivity, LeaderChange, SuspectFile};
+pub use shared::{DiskActivity, ExpiredRecords, LeaderChange, RetentionReports, SuspectFile};
 pub use snapshot::state_machine_snapshot;
 pub use snapshot_transfer::SnapshotId;
 pub use throttle::{ReplicationThrottle, ThrottleRules, ThrottledReplicas};

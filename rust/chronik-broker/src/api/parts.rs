@@ -15,6 +15,8 @@ use crate::shard::cold_reads::LogReader;
 use crate::shard::context::ShardContext;
 use crate::shard::coordinators::Coordinators;
 use crate::shard::coordinators::finder::CoordinatorFinder;
+use crate::shard::expiry::Expiry;
+use crate::shard::expiry_evidence::ExpiryEvidence;
 use crate::shard::internal_rpc::controller::ControllerClient;
 use crate::shard::internal_rpc::peer_requests::{LocalRequestHandler, PeerRequests};
 use crate::shard::metadata::lookup::TopicLookup;
@@ -76,6 +78,8 @@ pub(crate) struct BrokerParts {
     pub(crate) own_coordinators: Rc<Coordinators>,
     /// Reconciles this shard's replicas with the metadata.
     pub(crate) partitions: Rc<Partitions>,
+    /// Runs retention and compaction.
+    pub(crate) expiry: Rc<Expiry>,
     /// Removes other nodes from the cluster.
     pub(crate) removal: Removal,
     /// Reports completed reassignments to the controller.
@@ -170,6 +174,10 @@ impl BrokerParts {
                 Rc::clone(&runtime),
             ),
             schemas,
+            expiry: Expiry::new(ExpiryEvidence {
+                context: context.clone(),
+                controller: Rc::clone(&controller),
+            }),
             removal: Removal::new(context.clone(), Rc::clone(&controller), Rc::clone(&peers)),
             reassignment_reports: ReassignmentReports::new(context, Rc::clone(&controller)),
             node,

@@ -78,6 +78,10 @@ pub(crate) fn dispatch_node_message(broker: &Rc<BrokerParts>, from: NodeId, mess
         NodeMessage::EntryRequest { call_id, partition, address } => {
             runtime.spawn(Box::pin(Rc::clone(controller).serve_entry(from, call_id, partition, address)));
         }
+        NodeMessage::ClockRequest { call_id } => {
+            let reply = Some(runtime.wall_ms().to_be_bytes().to_vec().into());
+            node.rpc.send(from, NodeMessage::ReplicaReply { call_id, reply });
+        }
         NodeMessage::RegistryRead { call_id, from: offset } => {
             runtime.spawn(Box::pin(Rc::clone(&broker.schemas).serve_read(from, call_id, offset)));
         }

@@ -11,6 +11,8 @@ pub(crate) mod coordinators;
 pub(crate) mod data_directory;
 mod directory_names;
 pub(crate) mod errors;
+pub(crate) mod expiry;
+pub(crate) mod expiry_evidence;
 pub(crate) mod internal_rpc;
 pub(crate) mod metadata;
 pub(crate) mod partitions;

@@ -7,6 +7,7 @@ pub(crate) mod background_tasks;
 pub(crate) mod backup_pause;
 pub(crate) mod client_api;
 pub(crate) mod cluster;
+pub(crate) mod cluster_clock;
 pub(crate) mod config;
 pub(crate) mod connection;
 pub(crate) mod coordinators;

@@ -18,6 +18,7 @@ use crate::state::cluster::node_membership::NodeMembership;
 use crate::state::cluster::readiness_state::ReadinessState;
 use crate::state::cluster::shared_view::SharedView;
 use crate::state::cluster::view::ClusterView;
+use crate::state::cluster_clock::ClusterClock;
 use crate::state::config::BrokerConfig;
 use crate::state::connection::Connection;
 use crate::state::coordinators::NodeCoordinators;
@@ -47,6 +48,8 @@ pub struct NodeState {
     pub background_tasks: Arc<BackgroundTasks>,
     /// The latency of the disk, and that of the peers' disks.
     pub disk: Arc<DiskMonitor>,
+    /// The time that a majority confirms, and the deviation of this node's clock.
+    pub clock: ClusterClock,
     /// The progress and the findings of scrubbing.
     pub scrub: Arc<SharedScrubStatus>,
     /// The replica directories that are kept although no replica uses them.
@@ -97,6 +100,7 @@ impl NodeState {
             topic_traffic: TopicTraffic::new(Arc::clone(&metadata)),
             background_tasks: Arc::default(),
             disk: DiskMonitor::new(config.node, config.disk_stall_timeout_ms),
+            clock: ClusterClock::default(),
             scrub: Arc::default(),
             set_aside: Arc::default(),
             undecodable: Undecodable::default(),

@@ -16,6 +16,8 @@ use super::share;
 pub(crate) struct CleanupSchedule {
     /// When to check for expired offsets next.
     expiry_due_ms: i64,
+    /// The periodic check keeps the offsets that expire after this wall-clock time.
+    pub(crate) expiry_limit_ms: i64,
     /// While a check for deleted topics is pending, the image from before the topics changed and the time at
     /// which the check is due.
     topics_before: Option<(Arc<MetaImage>, i64)>,
@@ -23,7 +25,11 @@ pub(crate) struct CleanupSchedule {
 
 impl CleanupSchedule {
     pub(crate) fn new(config: &GroupsConfig, now_ms: i64) -> CleanupSchedule {
-        CleanupSchedule { expiry_due_ms: next_expiry_check_ms(config, now_ms), topics_before: None }
+        CleanupSchedule {
+            expiry_due_ms: next_expiry_check_ms(config, now_ms),
+            expiry_limit_ms: i64::MAX,
+            topics_before: None,
+        }
     }
 
     /// Returns the time at which the next check is due.

@@ -147,11 +147,16 @@ impl Coordinator for Groups {
                 output.merge(self.with_context(inputs, |ctx, _| cleanup::purge_deleted_topics(ctx, &before)));
         }
         if self.cleanup.take_expiry_due(&self.config, inputs.now_ms) {
+            let inputs = Inputs { wall_ms: inputs.wall_ms.min(self.cleanup.expiry_limit_ms), ..inputs };
             output = output.merge(self.with_context(inputs, |ctx, classics| {
                 cleanup::expire_offsets(ctx, classics, ExpiryScope::AllGroups)
             }));
         }
         output
+    }
+
+    fn limit_expiry(&mut self, confirmed_ms: Option<i64>) {
+        self.cleanup.expiry_limit_ms = confirmed_ms.unwrap_or(0);
     }
 
     fn next_deadline_ms(&self) -> Option<i64> {

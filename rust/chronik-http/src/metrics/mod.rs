@@ -6,6 +6,7 @@
 
 mod counters;
 mod disk_stalls;
+mod expiry;
 mod exposition;
 mod groups;
 mod registry;
@@ -39,6 +40,7 @@ pub(crate) async fn scrape(
         counters::write(&mut out, context.node);
         registry::write(&mut out, context.state());
         scrub::write(&mut out, context.state());
+        expiry::write(&mut out, context.state());
         set_aside::write(&mut out, context.state());
         disk_stalls::write(&mut out, context.state());
         topics::write(&mut out, &context);

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
+use chronik_metadata::MetaImage;
 use chronik_replica::{Cleanup, Index, Term};
 use chronik_wire::types::{NodeId, Offset, PartitionKey};
 
@@ -107,9 +108,9 @@ fn run_cleanup(
 ) -> Result<Option<()>, ClusterError> {
     poll_until(runner, deadline, |quorums| {
         pending.retain(|key, _| quorums.has_quorum(*key));
-        let phases = Arc::new(pending.clone());
+        let (phases, latest) = (Arc::new(pending.clone()), Arc::clone(&quorums.image));
         let step = move |shard: std::rc::Rc<Shard>| {
-            launch::ready_future(step_replica_cleanup(&shard, &phases, wall_ms))
+            launch::ready_future(step_replica_cleanup(&shard, &phases, &latest, wall_ms))
         };
         let statuses: Statuses =
             runner.shards.call_all("a log cleanup", step)?.into_iter().flatten().collect();
@@ -121,12 +122,14 @@ fn run_cleanup(
 fn step_replica_cleanup(
     shard: &Shard,
     phases: &BTreeMap<PartitionKey, CleanupPhase>,
+    latest: &MetaImage,
     wall_ms: i64,
 ) -> Statuses {
     let mut statuses = Statuses::new();
     for hosted in shard.hosted_nodes().into_iter().filter(|hosted| !hosted.scope.is_frozen()) {
         let _scope = hosted.scope.enter_log_scope();
         let mut host = hosted.host.borrow_mut();
+        let image = hosted.state.image();
         for (key, phase) in phases {
             let cleanup = match phase {
                 CleanupPhase::Leader(cleanup) => *cleanup,
@@ -134,7 +137,10 @@ fn step_replica_cleanup(
                     Cleanup { end: Offset::ZERO, is_forced: false }
                 }
             };
-            let is_clean = host.run_cleanup_step(*key, wall_ms, cleanup);
+            let [own, current] =
+                [&image, latest].map(|image| image.topic_by_id(key.topic).map(|topic| &topic.configs));
+            let has_current_settings = own == current && image.has_same_broker_overrides(latest);
+            let is_clean = has_current_settings && host.run_cleanup_step(*key, wall_ms, cleanup);
             let (Some(replica), Ok(view)) = (host.replica(*key), host.view(*key)) else { continue };
             let status = ReplicaStatus {
                 term: replica.term(),

@@ -35,9 +35,12 @@ impl Cluster {
         self.context.clock.advance(by_ms);
         let wall_ms = self.context.clock.wall_ms();
         // Run retention on leaders without a quorum too, which `run_due_work` skips. Their proposals take
-        // effect if they keep their leadership.
+        // effect if they keep their leadership. All nodes share the clock, so only their metadata must be current.
+        let latest = self.nodes.latest_image().map(|image| image.offset);
         self.shards.run_on_all(move |shard| {
-            for hosted in shard.hosted_nodes() {
+            for hosted in
+                shard.hosted_nodes().iter().filter(|hosted| Some(hosted.state.image().offset) >= latest)
+            {
                 hosted.run_requested_retention(wall_ms);
             }
         })?;

@@ -309,9 +309,9 @@ impl HostedNode {
     }
 
     /// Applies retention and starts the log tasks that have become due.
-    pub(crate) fn run_retention(&self, wall_ms: i64) {
+    pub(crate) fn run_retention(&self) {
         let _scope = self.scope.enter_log_scope();
-        self.host.borrow_mut().run_retention(wall_ms);
+        self.broker.on_retention_interval();
         self.start_log_tasks();
     }
 
@@ -328,10 +328,10 @@ impl HostedNode {
     }
 
     /// Checks for logs to compact, and schedules the next check `log.cleaner.backoff.ms` later.
-    pub(super) fn run_compaction(&self, now_ms: u64, wall_ms: i64) {
+    pub(super) fn run_compaction(&self, now_ms: u64) {
         let _scope = self.scope.enter_log_scope();
         self.compaction_due_ms.set(now_ms.saturating_add(self.state.settings().compaction_backoff_ms.max(1)));
-        self.host.borrow_mut().run_compaction(wall_ms);
+        self.broker.on_compaction_interval();
         self.start_log_tasks();
     }
 

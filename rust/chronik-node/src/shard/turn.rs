@@ -126,12 +126,11 @@ impl Shard {
                 })
                 .fold(next_deadline_ms(timers.peer_heartbeat_ms, peer_heartbeat_ms, now_ms), u64::min);
         }
-        let wall_ms = self.config.clock.wall_ms();
         running().filter(|hosted| hosted.compaction_due_ms() <= now_ms).for_each(|hosted| {
-            hosted.run_compaction(now_ms, wall_ms);
+            hosted.run_compaction(now_ms);
         });
         if timers.retention_ms <= now_ms {
-            running().for_each(|hosted| hosted.run_retention(wall_ms));
+            running().for_each(|hosted| hosted.run_retention());
             timers.retention_ms =
                 next_deadline_ms(timers.retention_ms, self.config.profile.retention_check_ms, now_ms);
         }

@@ -19,7 +19,7 @@ use crate::replica::{
     AbortedTransaction, Acks, AppendCondition, AppendReceiver, AppendRequest, Cleanup, EndMarker, EpochEnd,
     ProducerState, ReadView, Replica, TimestampedOffset,
 };
-use crate::shared::Shared;
+use crate::shared::{RetentionReports, Shared};
 
 impl Host {
     /// Queues one record batch for appending; its base offset and leader epoch are set when it is proposed.
@@ -387,6 +387,21 @@ impl Host {
     /// retention check. All replicas also schedule their pending background tasks.
     pub fn run_compaction(&mut self, now_wall_ms: i64) {
         self.replicas.for_each_replica(|replica, shared| replica.run_compaction(now_wall_ms, shared));
+    }
+
+    /// Retries postponed writes and schedules pending background tasks. It deletes no records.
+    pub fn run_housekeeping(&mut self) {
+        self.replicas.for_each_replica(Replica::run_housekeeping);
+    }
+
+    /// Makes a leader propose the deletion of the records that exceed `retention.bytes`.
+    pub fn enforce_retention_bytes(&mut self, key: PartitionKey) {
+        self.replicas.with_replica(key, |replica, shared| replica.propose_retention(0, None, shared));
+    }
+
+    /// Takes what the leaders have reported about retention since the last call.
+    pub fn take_retention_reports(&mut self) -> RetentionReports {
+        std::mem::take(&mut self.replicas.shared.outbox.retention)
     }
 
     /// Sets the target membership of a group; unknown partitions are ignored. The leader moves the group

@@ -47,7 +47,7 @@ impl Replica {
             );
             // A segment is closed only when the next entry does not fit, which may be after its last entry
             // was applied. Save the state at the segment's end now, before this entry changes it.
-            if let Err(error) = self.save_boundary_snapshot(&shared.env, &mut shared.queues) {
+            if let Err(error) = self.save_boundary_snapshot(shared) {
                 return self.stop_on_log_error("cannot save snapshot", &error, shared);
             }
             if let Err(reason) = self.apply_entry(&entry, shared) {
@@ -56,7 +56,7 @@ impl Replica {
             self.run_due_checksum_checks(&shared.env, &mut shared.outbox);
         }
         // The last entry may have moved the log start offset and thereby closed the active segment.
-        if let Err(error) = self.save_boundary_snapshot(&shared.env, &mut shared.queues) {
+        if let Err(error) = self.save_boundary_snapshot(shared) {
             return self.stop_on_log_error("cannot save snapshot", &error, shared);
         }
         self.member.advance_apply(Index(last));
@@ -193,11 +193,8 @@ impl Replica {
 
     /// Saves a snapshot if a closed segment ends at the applied index. A full disk or a state that is too
     /// large is not an error: the missing snapshot only delays the deletion of that segment.
-    pub(super) fn save_boundary_snapshot(
-        &mut self,
-        env: &Environment,
-        queues: &mut WorkQueues,
-    ) -> Result<(), LogError> {
+    pub(super) fn save_boundary_snapshot(&mut self, shared: &mut Shared) -> Result<(), LogError> {
+        let Shared { env, outbox, queues } = shared;
         let applied = self.applied_index();
         if self.log().next_snapshot_boundary(applied) != Some(applied) {
             return Ok(());
@@ -221,7 +218,7 @@ impl Replica {
             Err(error) if !is_disk_full_or_transient(&error) => return Err(error),
             _ => snapshots::schedule_snapshot_job(&mut self.member, env, queues)?,
         }
-        self.enforce_retention_bytes(env, queues);
+        self.report_if_oversized(outbox);
         segments::request_segment_job(&self.member, queues);
         Ok(())
     }

@@ -8,7 +8,7 @@ use chronik_wire::types::Offset;
 use super::Replica;
 use crate::entry::Control;
 use crate::error::ReplicaError;
-use crate::shared::{Environment, Shared, WorkQueues};
+use crate::shared::{Environment, ExpiredRecords, Outbox, Shared, WorkQueues};
 
 /// The extent of a cleanup that a test waits for.
 #[derive(Clone, Copy, Debug)]
@@ -53,12 +53,7 @@ impl Replica {
     /// Runs the checks for retention, producer expiry and compaction, periodically or because a test has requested
     /// them.
     pub(crate) fn run_retention(&mut self, now_wall_ms: i64, is_requested: bool, shared: &mut Shared) {
-        self.propose_retention_and_producer_expiry(
-            now_wall_ms,
-            is_requested,
-            &shared.env,
-            &mut shared.queues,
-        );
+        self.propose_retention_and_producer_expiry(now_wall_ms, is_requested, shared);
         self.run_compaction(now_wall_ms, shared);
     }
 
@@ -66,21 +61,18 @@ impl Replica {
         &mut self,
         now_wall_ms: i64,
         is_requested: bool,
-        env: &Environment,
-        queues: &mut WorkQueues,
+        shared: &mut Shared,
     ) {
         if !self.member.is_established_leader() {
             return;
         }
-        let settings = &self.settings;
-        let candidate = self.log().log_start_after_retention(
-            now_wall_ms,
-            settings.retention_ms.filter(|_| is_requested || !self.log().config().is_retention_on_request),
-            settings.retention_bytes,
-            self.high_watermark,
-        );
-        let expiry_ms = i64::try_from(settings.producer_expiry_ms).unwrap_or(i64::MAX);
-        self.propose_log_start(candidate, env, queues);
+        let retention_ms = self
+            .settings
+            .retention_ms
+            .filter(|_| is_requested || !self.log().config().is_retention_on_request);
+        self.propose_retention(now_wall_ms, retention_ms, shared);
+        let Shared { env, queues, .. } = shared;
+        let expiry_ms = i64::try_from(self.settings.producer_expiry_ms).unwrap_or(i64::MAX);
         let interval_ms = (expiry_ms / 24).max(1);
         let producers = &self.state.producers;
         let clock_is_due = now_wall_ms.saturating_sub(producers.clock_ms()) >= interval_ms;
@@ -98,28 +90,59 @@ impl Replica {
         }
     }
 
-    /// Checks `retention.bytes` when a segment is closed. A fast producer could otherwise fill the disk, or
-    /// memory, long before the next periodic check.
-    pub(super) fn enforce_retention_bytes(&mut self, env: &Environment, queues: &mut WorkQueues) {
-        let limit_bytes = self.settings.retention_bytes;
-        if limit_bytes.is_none() || !self.member.is_established_leader() {
+    /// Reports a log that exceeds `retention.bytes`, when a segment is closed. A fast producer could otherwise fill the
+    /// disk, or memory, long before the next periodic check.
+    pub(super) fn report_if_oversized(&self, outbox: &mut Outbox) {
+        if self.member.is_established_leader() && self.log_start_for_size().is_some() {
+            outbox.retention.oversized.insert(self.key());
+        }
+    }
+
+    fn log_start_for_size(&self) -> Option<Offset> {
+        self.log().log_start_after_retention(
+            0,
+            None,
+            Some(self.settings.retention_bytes?),
+            self.high_watermark,
+        )
+    }
+
+    /// Proposes the deletion of the records that exceed `retention_ms` or `retention.bytes`.
+    pub(crate) fn propose_retention(
+        &mut self,
+        now_wall_ms: i64,
+        retention_ms: Option<u64>,
+        shared: &mut Shared,
+    ) {
+        let retention_bytes = self.settings.retention_bytes;
+        if !self.member.is_established_leader() || self.controls.is_log_start_pending(self.applied_index()) {
             return;
         }
-        let candidate = self.log().log_start_after_retention(0, None, limit_bytes, self.high_watermark);
-        self.propose_log_start(candidate, env, queues);
+        let Some(to) = self.log().log_start_after_retention(
+            now_wall_ms,
+            retention_ms,
+            retention_bytes,
+            self.high_watermark,
+        ) else {
+            return;
+        };
+        let (setting, limit) = if self.log_start_for_size() == Some(to) {
+            ("retention.bytes", retention_bytes)
+        } else {
+            ("retention.ms", retention_ms)
+        };
+        let (key, offsets) = (self.key(), self.log().log_start()..to);
+        shared.outbox.retention.expired.extend(limit.map(|limit| ExpiredRecords {
+            key,
+            offsets,
+            setting,
+            limit,
+        }));
+        self.propose_control(Control::LogStart(to), &shared.env, &mut shared.queues);
     }
 
-    fn propose_log_start(&mut self, candidate: Option<Offset>, env: &Environment, queues: &mut WorkQueues) {
-        if let Some(to) = candidate.filter(|to| *to > self.log().log_start())
-            && !self.controls.is_log_start_pending(self.applied_index())
-        {
-            self.propose_control(Control::LogStart(to), env, queues);
-        }
-    }
-
-    /// Runs the periodic check that retries postponed writes and requests pending background jobs. On a
-    /// leader, also proposes a compaction if one is due.
-    pub(crate) fn run_compaction(&mut self, now_wall_ms: i64, shared: &mut Shared) {
+    /// Retries postponed writes and requests pending background jobs.
+    pub(crate) fn run_housekeeping(&mut self, shared: &mut Shared) {
         if self.member.is_stopped() {
             return self.report_stop(&shared.env, &mut shared.outbox);
         }
@@ -129,6 +152,11 @@ impl Replica {
         self.request_compaction_job(&mut shared.queues);
         self.schedule_delayed_indexing(&shared.env, &mut shared.queues);
         self.request_snapshot_job(shared);
+    }
+
+    /// Runs the housekeeping and, on a leader, proposes a compaction if one is due.
+    pub(crate) fn run_compaction(&mut self, now_wall_ms: i64, shared: &mut Shared) {
+        self.run_housekeeping(shared);
         let Some(rules) = self.settings.compaction.filter(|_| self.member.is_established_leader()) else {
             return;
         };
@@ -175,12 +203,7 @@ impl Replica {
         self.request_compaction_job(&mut shared.queues);
         if self.log().log_start() < end {
             // A forced cleanup is a request for compaction, not for retention.
-            self.propose_retention_and_producer_expiry(
-                now_wall_ms,
-                !is_forced,
-                &shared.env,
-                &mut shared.queues,
-            );
+            self.propose_retention_and_producer_expiry(now_wall_ms, !is_forced, shared);
         }
         let Some(mut rules) = self.settings.compaction.filter(|_| self.member.is_established_leader()) else {
             return self.is_cleanup_idle();
@@ -231,7 +254,7 @@ impl Replica {
     }
 
     fn save_boundary_snapshot_or_stop(&mut self, shared: &mut Shared) {
-        if let Err(error) = self.save_boundary_snapshot(&shared.env, &mut shared.queues) {
+        if let Err(error) = self.save_boundary_snapshot(shared) {
             self.stop_on_log_error("cannot save snapshot", &error, shared);
         }
     }

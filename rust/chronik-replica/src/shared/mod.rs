@@ -20,7 +20,7 @@ use turn_signal::TurnSignal;
 
 pub(crate) use environment::Environment;
 pub(crate) use outbox::Outbox;
-pub use outbox::{DiskActivity, LeaderChange, SuspectFile};
+pub use outbox::{DiskActivity, ExpiredRecords, LeaderChange, RetentionReports, SuspectFile};
 pub(crate) use work_queues::WorkQueues;
 
 /// The environment, outbox and work queues together, for the host and for those methods of

@@ -1,13 +1,14 @@
 //! The output of a host's replicas: messages to peers, and reports that the broker collects after a turn.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 
 use chronik_log::ScrubFile;
 use chronik_wire::coded::coded_struct;
 use chronik_wire::coded::formats::{OrMinusOne, Short};
 use chronik_wire::level::Level;
-use chronik_wire::types::{LeaderEpoch, NodeId, PartitionKey};
+use chronik_wire::types::{LeaderEpoch, NodeId, Offset, PartitionKey};
 
 use super::turn_signal::TurnSignal;
 use crate::message::ReplicaMessage;
@@ -50,6 +51,24 @@ pub struct SuspectFile {
     pub blocks_raft: bool,
 }
 
+/// Records whose deletion a leader has proposed.
+#[derive(Clone, Debug)]
+pub struct ExpiredRecords {
+    pub key: PartitionKey,
+    pub offsets: Range<Offset>,
+    /// The topic setting that the records exceed, and its value.
+    pub setting: &'static str,
+    pub limit: u64,
+}
+
+/// What the leaders of a host report about retention.
+#[derive(Debug, Default)]
+pub struct RetentionReports {
+    pub expired: Vec<ExpiredRecords>,
+    /// The partitions that need [`Host::enforce_retention_bytes`](crate::Host::enforce_retention_bytes).
+    pub oversized: BTreeSet<PartitionKey>,
+}
+
 /// Messages and reports that have not been collected yet.
 pub(crate) struct Outbox {
     messages: Vec<(NodeId, PartitionKey, ReplicaMessage)>,
@@ -59,6 +78,7 @@ pub(crate) struct Outbox {
     /// The replicas that have stopped because their data is corrupt or has diverged.
     pub(crate) corrupt_replicas: Vec<PartitionKey>,
     pub(crate) suspect_files: BTreeSet<SuspectFile>,
+    pub(crate) retention: RetentionReports,
     pub(crate) disk_activity: DiskActivity,
     signal: Arc<TurnSignal>,
 }
@@ -71,6 +91,7 @@ impl Outbox {
             completed_reassignments: BTreeSet::new(),
             corrupt_replicas: Vec::new(),
             suspect_files: BTreeSet::new(),
+            retention: RetentionReports::default(),
             disk_activity: DiskActivity::default(),
             signal,
         }
@@ -104,12 +125,14 @@ impl Outbox {
         self.leader_changes.insert(change.key, change);
     }
 
-    /// Whether there is a leader change, a completed reassignment or corruption to collect.
+    /// Whether there is any report for the broker to collect.
     pub(crate) fn has_reports(&self) -> bool {
         !(self.leader_changes.is_empty()
             && self.completed_reassignments.is_empty()
             && self.corrupt_replicas.is_empty()
-            && self.suspect_files.is_empty())
+            && self.suspect_files.is_empty()
+            && self.retention.expired.is_empty()
+            && self.retention.oversized.is_empty())
     }
 
     pub(crate) fn take_leader_changes(&mut self) -> Vec<LeaderChange> {

@@ -401,11 +401,6 @@ impl Node {
             && self.broker.node().with_cluster_view(|view| view.is_alive(peer))
     }
 
-    /// Applies the retention limits to all logs.
-    pub(crate) fn run_retention(&self, wall_ms: i64) {
-        self.host.borrow_mut().run_retention(wall_ms);
-    }
-
     /// Returns the node's wall-clock time, in milliseconds since the epoch.
     pub(crate) fn wall_ms(&self, now_us: u64) -> i64 {
         WALL_START_MS + (now_us / 1_000) as i64 + self.clock.wall_offset_ms.get()

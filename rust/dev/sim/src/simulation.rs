@@ -320,7 +320,7 @@ impl Simulation {
         match kind {
             TimerKind::Tick => node.tick(now_us),
             TimerKind::Heartbeat => node.on_heartbeat_timer(now_us),
-            TimerKind::Retention => node.run_retention(node.wall_ms(now_us)),
+            TimerKind::Retention => node.broker.on_retention_interval(),
         }
         self.env.trace_event(1, id.0 as u64, kind as u64);
     }

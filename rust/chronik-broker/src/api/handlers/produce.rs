@@ -264,7 +264,7 @@ fn start_append(
     }
     let config = &context.broker.node.config;
     let settings = context.broker.topic_configs.get(image, &target.topic, config);
-    let wall_ms = context.broker.runtime.wall_ms();
+    let wall_ms = context.broker.node.clock.now_ms(&*context.broker.runtime);
     let records = records.map(|records| copy_if_small_part_of_frame(records, context.frame_bytes));
     let (batch, header) = match validate_and_prepare_batch(records, &settings, context.version, wall_ms) {
         Ok(validated) => validated,

@@ -37,6 +37,7 @@ use chronik_replica::StateMachine;
 use chronik_wire::types::PartitionKey;
 
 use crate::shard::context::ShardContext;
+use crate::shard::expiry_evidence::ExpiryEvidence;
 use crate::shard::internal_rpc::controller::ControllerClient;
 use crate::shard::internal_rpc::peer_requests::PeerRequests;
 use crate::state::cluster::shared_view::SharedView;
@@ -62,6 +63,7 @@ pub(crate) struct Coordinators {
     hosts: Hosts,
     runtime: Rc<dyn Runtime>,
     controller: Rc<ControllerClient>,
+    evidence: ExpiryEvidence,
     peers: Rc<PeerRequests>,
     groups: CoordinatorPartitions<GroupsState>,
     transactions: CoordinatorPartitions<TransactionsState>,
@@ -76,6 +78,7 @@ impl Coordinators {
         controller: Rc<ControllerClient>,
         peers: Rc<PeerRequests>,
     ) -> Coordinators {
+        let evidence = ExpiryEvidence { context: context.clone(), controller: Rc::clone(&controller) };
         let ShardContext { node, hosts, runtime } = context;
         let (groups, transactions, share_states, registry) = Default::default();
         Coordinators {
@@ -88,6 +91,7 @@ impl Coordinators {
             hosts,
             runtime,
             controller,
+            evidence,
             peers,
             groups,
             transactions,

@@ -34,6 +34,7 @@ use super::kinds::CoordinatorKind;
 use super::partition::{CoordinatorPartition, MarkerApplied};
 use super::topics::InternalTopic;
 use crate::limits;
+use crate::state::cluster_clock::ClusterClock;
 use crate::state::coordinators::{QueuedRequest, VerifiedTransaction};
 use crate::state::counters::increment;
 use crate::state::runtime::{random_u128, run_in_task, sleep_until_clock};
@@ -66,8 +67,12 @@ impl Coordinators {
         }
     }
 
+    fn clock(&self) -> &ClusterClock {
+        &self.evidence.context.node.clock
+    }
+
     fn sample_clocks_and_random(&self) -> Inputs {
-        let (now_ms, wall_ms) = (self.runtime.coordinator_clock_ms(), self.runtime.wall_ms());
+        let (now_ms, wall_ms) = (self.runtime.coordinator_clock_ms(), self.clock().now_ms(&*self.runtime));
         Inputs { now_ms, wall_ms, random: random_u128(&*self.runtime) }
     }
 }
@@ -185,7 +190,12 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
         }
         // The state machine's decisions depend on which topics exist, so catch up with the metadata first. If
         // the metadata quorum is unavailable, start with the local image.
-        let _ = shard.controller.pass_metadata_gate(deadline_ms).await;
+        if shard.controller.pass_metadata_gate(deadline_ms).await.is_ok()
+            && shard.clock().confirmed_ms().is_none()
+        {
+            // The node may have started with a wrong clock.
+            shard.evidence.confirm_time().await;
+        }
         let view = shard.hosts.own_host().borrow().view(key).ok()?;
         if !view.is_established_leader
             || view.leader_epoch != epoch
@@ -273,6 +283,7 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
                 None => NextStep::Stop,
             },
             () = sleep_until_clock(&*shard.runtime, deadline_ms), if may_expire => {
+                self.state_machine.limit_expiry(shard.clock().confirmed_ms());
                 let output = self.state_machine.on_time(shard.sample_clocks_and_random());
                 self.process_output(output)
             }

@@ -190,11 +190,16 @@ pub enum NodeMessage {
         partition: PartitionKey,
         address: EntryAddress,
     },
-    /// The response to `StandingRequest` or `EntryRequest`.
+    /// Requests the receiver's wall clock, as big-endian milliseconds.
+    ClockRequest {
+        /// The id that the reply echoes.
+        call_id: u64,
+    },
+    /// The response to `StandingRequest`, `EntryRequest` or `ClockRequest`.
     ReplicaReply {
         /// The id from the request.
         call_id: u64,
-        /// The encoded standing or the entry, or `None` if the sender does not have it.
+        /// The encoded standing, the entry or the time, or `None` if the sender does not have it.
         reply: Option<Bytes>,
     },
     /// Requests the receiver's disk id and its list of initial members (see `cluster::bootstrap`).
@@ -299,6 +304,7 @@ coded_enum!(NodeMessage, "node message" {
     43 => ReplicaReply { call_id, reply as Rest },
     44 => Relayed { from, to, message as Rest },
     45 => DetourProbe { incarnation, leadership_version, is_response },
+    60 => ClockRequest { call_id },
 });
 
 impl Coded for PeerMessage {
@@ -441,6 +447,7 @@ impl NodeMessage {
             | NodeMessage::Relayed { .. }
             | NodeMessage::DetourProbe { .. }
             | NodeMessage::ReplicaReply { .. } => Level::V6,
+            NodeMessage::ClockRequest { .. } => Level::V7,
             // The receiver sent a `DiskHistory`, so it supports level 2. It may be the only node that can
             // bring the sender to that level, so the reply must not be dropped.
             NodeMessage::DiskHistoryReply { .. } => Level::V1,
