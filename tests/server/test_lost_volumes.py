@@ -93,6 +93,8 @@ def test_the_records_of_a_volume_that_was_given_up_can_be_elected(processes):
         node.kill()
     node.command.append(always)
     node.start()
+    wait_for(lambda: "replaced" in command(node.data, "set-aside"), TIMEOUT)
+    assert "add --force" in command(node.data, "set-aside", "--remove", "all", code=1)
     assert b"Rebuilt from a set-aside replica" in cli.run(node.address, "cluster elect --unclean --yes").output
     assert values(node.address, "single") == [b"acknowledged"]
 
@@ -136,6 +138,12 @@ def test_the_first_node_of_a_grown_cluster_does_not_found_a_second_one(tmp_path)
         assert values(first.address, "orders") == [b"acknowledged"]
 
 
+def cut_power(servers):
+    servers.kill()
+    for server in servers.values():
+        (server.data / "node/page-cache").write_text("an earlier boot")
+
+
 @LONG
 def test_only_an_unclean_stop_without_syncs_suspends_votes(tmp_path):
     with contextlib.closing(server_cluster(tmp_path, lambda _: {"durability": "os"})) as servers:
@@ -143,14 +151,16 @@ def test_only_an_unclean_stop_without_syncs_suspends_votes(tmp_path):
         create_topic(servers[1], "orders", [1, 2, 3])
         assert servers[1].terminate() == 0
         servers[1].start()
-        assert "did not stop cleanly" not in servers[1].log()
         servers.kill()
+        servers.start()
+        assert "did not stop cleanly" not in servers[1].log()
+        cut_power(servers)
         servers.start()
         for server in servers.values():
             server.wait_for_log("recovered from the unclean stop")
         assert values(servers[1].address, "orders") == [b"acknowledged"]
 
-        servers.kill()
+        cut_power(servers)
         survivors = servers[1], servers[2]
         for server in survivors:
             server.spawn()

@@ -3,12 +3,14 @@
 //! - `node/unsynced` exists while a node runs with durability `os`. A clean stop syncs the logs and removes it.
 //! - `node/unclean-stop` exists from the start that finds the first file, or a corrupt journal, until all replicas
 //!   vote again. It therefore survives further restarts.
+//! - `node/page-cache` names the page cache of the last run with durability `os`, which tells a kill from a power failure.
 
 use crate::disk::{Disk, DiskError};
 use crate::frozen::is_log_file_name;
 
 const DIR: &str = "node";
 const UNSYNCED: &str = "unsynced";
+const PAGE_CACHE: &str = "page-cache";
 const UNCLEAN_STOP: &str = "unclean-stop";
 
 fn exists(disk: &dyn Disk, name: &str) -> Result<bool, DiskError> {
@@ -65,6 +67,23 @@ pub fn forget(disk: &dyn Disk) -> Result<(), DiskError> {
 /// The disk fails.
 pub fn begin_unsynced_writes(disk: &dyn Disk) -> Result<(), DiskError> {
     create(disk, UNSYNCED)
+}
+
+/// Ends the unsynced writes of a process that was killed, if they are still in the page cache that `cache_id` identifies.
+/// Then records that the writes of this process go to that cache. It must be called before [`detect`].
+///
+/// # Errors
+/// The disk fails. The stop then counts as unclean.
+pub fn sync_writes_of_killed_process(disk: &dyn Disk, cache_id: &str) -> Result<(), DiskError> {
+    let stored =
+        disk.open(DIR, PAGE_CACHE).and_then(|file| file.read_at(0, cache_id.len(), cache_id.len() + 1));
+    if stored.is_ok_and(|stored| stored == cache_id) {
+        return sync_logs_and_end_unsynced_writes(disk);
+    }
+    // The loss must be on record before the id is, or a second start would take it for a kill.
+    detect(disk)?;
+    disk.create_dir(DIR)?;
+    disk.create_or_replace(DIR, PAGE_CACHE)?.write_at(0, cache_id.as_bytes())
 }
 
 /// Records that the node has stopped without losing a write.

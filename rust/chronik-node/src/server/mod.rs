@@ -53,6 +53,7 @@ use crate::shard::{PeerTransport, Shard, ShardConfig, ShardThread, shutdown};
 use crate::system::clock::Clock;
 use crate::system::data_dir::{DataDirLock, Durability, open_data_dir};
 use crate::system::memory::MemoryBudget;
+use crate::system::page_cache;
 use crate::system::random::os_random_u64;
 use crate::telemetry::logs::NodeLog;
 use crate::telemetry::stats::NodeCounters;
@@ -121,6 +122,9 @@ impl NodeServer {
                     path: folder.display().to_string(),
                     problem: error.to_string(),
                 })?;
+                if options.durability == Durability::Os {
+                    page_cache::recover_from_kill(&*disk, folder);
+                }
                 (disk, Some(lock))
             }
         };

@@ -8,4 +8,5 @@ pub(crate) mod directory_contents;
 pub mod fork;
 mod journal_thread;
 pub(crate) mod memory;
+pub(crate) mod page_cache;
 pub(crate) mod random;
