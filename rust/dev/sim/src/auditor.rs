@@ -7,6 +7,7 @@
 //! - Replicas at the same applied index agree on the term, the high watermark and the membership.
 //! - Votes and acknowledged entries survive a restart (see the `durability` module).
 //! - No node deletes the last copy of committed records (see the `last_copies` module).
+//! - No record expires before its time (see the `expiry` module).
 //! - A replica stops only after a disk fault, and is never recreated after its topic was deleted.
 //! - A node stays within its memory budget for recent log entries.
 //! - A member that an unclean election has fenced never reaches a term of the new group.
@@ -14,6 +15,7 @@
 //! An unclean election may lose entries, so the groups before and after it are checked separately.
 
 mod durability;
+mod expiry;
 mod last_copies;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -62,6 +64,7 @@ struct GroupHistory {
 pub(crate) struct Auditor {
     groups: BTreeMap<GroupId, GroupHistory>,
     durability: DurabilityChecker,
+    pub(crate) expiry: expiry::ExpiryChecker,
     pub(crate) last_copies: LastCopies,
     /// Groups of deleted topics, from which at least one node has removed its replica. They are no longer
     /// checked, because the other nodes remove theirs as soon as they learn of the deletion.

@@ -55,12 +55,19 @@ pub(crate) struct NodeClock {
     /// The value of the monotonic clock at simulated time 0.
     start_ms: u64,
     wall_offset_ms: Cell<i64>,
+    /// The highest value that the offset has had.
+    pub(crate) most_ahead_ms: Cell<i64>,
 }
 
 impl NodeClock {
     pub(crate) fn new(rate_per_mille: u64, random: &SharedRandom) -> NodeClock {
         let start_ms = random.between(1_000, 1_000_000);
-        NodeClock { rate_per_mille: rate_per_mille.max(1), start_ms, wall_offset_ms: Cell::new(0) }
+        NodeClock {
+            rate_per_mille: rate_per_mille.max(1),
+            start_ms,
+            wall_offset_ms: Cell::new(0),
+            most_ahead_ms: Cell::new(0),
+        }
     }
 
     /// Returns the node's monotonic time, in milliseconds.
@@ -80,6 +87,7 @@ impl NodeClock {
 
     pub(crate) fn jump_wall_clock(&self, by_ms: i64) {
         self.wall_offset_ms.set(self.wall_offset_ms.get() + by_ms);
+        self.most_ahead_ms.set(self.most_ahead_ms.get().max(self.wall_offset_ms.get()));
     }
 }
 
@@ -302,7 +310,7 @@ impl Node {
                 max_level: params.max_level,
                 rack: Some(format!("rack-{id}")),
                 cluster_id_proposal: "simulated-cluster-id-0".to_owned(),
-                broker_config: broker_config(plan),
+                broker_config: broker_config(plan, id),
                 fetch_from_followers: true,
                 ages_from_ms: None,
                 is_default_retention_on_request: false,
@@ -437,7 +445,7 @@ impl Node {
 
 /// Returns the broker configuration. The coordinator topics have few partitions, so that groups and
 /// transactions share them, and session timeouts are short enough to expire within a schedule.
-fn broker_config(plan: &ClusterPlan) -> BTreeMap<String, String> {
+fn broker_config(plan: &ClusterPlan, id: NodeId) -> BTreeMap<String, String> {
     let segment_bytes = plan.segment_bytes.max(COORDINATOR_SEGMENT_BYTES_MIN);
     // Replicate to every node, like all other topics, because two of five nodes may lose their disks.
     let replicas = plan.nodes as u64;
@@ -468,6 +476,9 @@ fn broker_config(plan: &ClusterPlan) -> BTreeMap<String, String> {
         config.insert("chronik.auto.replica.rebalance.enable".to_owned(), balances_replicas.to_string());
         // Some outages are longer, so that replicas leave a node that then returns.
         config.insert("chronik.dead.node.timeout.ms".to_owned(), "3000".to_owned());
+    }
+    if plan.misconfigured_node == Some(id.0) {
+        config.insert("log.retention.ms".to_owned(), "1".to_owned());
     }
     if plan.scrubs {
         // A node scrubs only if it has a data directory.

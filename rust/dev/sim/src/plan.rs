@@ -13,6 +13,7 @@ mod lost_majorities;
 mod operators;
 mod reads;
 mod volumes;
+mod wrong_inputs;
 
 use chronik_history::Consistency;
 use chronik_wire::level::Level;
@@ -96,6 +97,9 @@ pub struct ClusterPlan {
     /// Whether the nodes scrub their disks continuously.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub scrubs: bool,
+    /// The node whose default retention is one millisecond.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub misconfigured_node: Option<i32>,
     /// Whether the nodes start on a release that does not support the latest cluster level. The level selects
     /// the formats that nodes store and send to each other.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -391,6 +395,9 @@ pub enum FaultKind {
     },
     /// One bit of a file with records is flipped while the node runs.
     Rot {
+        /// Whether the file becomes unreadable too.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        unreadable: bool,
         /// The affected node.
         target: Target,
     },
@@ -583,6 +590,7 @@ impl FaultKind {
             FaultKind::BadIndexFiles { flipped: true, .. } => "corrupt index files",
             FaultKind::BadIndexFiles { .. } => "lost index files",
             FaultKind::BitFlip { .. } => "bit flip",
+            FaultKind::Rot { unreadable: true, .. } => "unreadable file",
             FaultKind::Rot { .. } => "bit flip under a running node",
             FaultKind::Unmount { .. } => "volume not mounted",
             FaultKind::LoseUnsynced { .. } => "power failure without syncs",
@@ -615,6 +623,7 @@ impl Plan {
         if Random::new(seed ^ 0x7468_726f_7474_6c65).chance(300) {
             plan.add_balancing();
         }
+        plan.maybe_add_wrong_inputs(&mut Random::new(seed ^ 0x0077_726f_6e67));
         plan.maybe_add_stalled_disks(&mut Random::new(seed ^ 0x0073_7461_6c6c));
         plan
     }

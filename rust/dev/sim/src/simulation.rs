@@ -89,6 +89,7 @@ impl Simulation {
         let network = Network::new(plan.network.clone(), random.fork(2));
         let (random, coverage) = (SharedRandom::new(random), env.coverage.clone());
         let mut servers = Servers::new(&plan.cluster, &env, &random);
+        servers.auditor.expiry.is_enabled = plan.can_overrule_one_node() && !plan.workload.deletes_records;
         servers.ids().into_iter().for_each(|id| servers.start(id));
         Simulation {
             links: Links::new(network, &env, &coverage),

@@ -83,6 +83,7 @@ fn draw_cluster(random: &mut Random) -> ClusterPlan {
         snapshot_chunk_bytes: None,
         journal_bytes: None,
         scrubs: false,
+        misconfigured_node: None,
         previous_release: false,
         previous_level: None,
         compacted: small_segments && segment_bytes.is_multiple_of(3),

@@ -30,7 +30,8 @@ impl Plan {
         if cluster.durability == SyncPlan::Os {
             add(600, 1_000, &|random| FaultKind::LoseUnsynced { target: target(random) });
         }
-        self.cluster.scrubs = add(250, 9_000, &|random| FaultKind::Rot { target: target(random) });
+        self.cluster.scrubs =
+            add(250, 9_000, &|random| FaultKind::Rot { target: target(random), unreadable: false });
         self.faults.sort_by_key(|fault| fault.at_ms);
     }
 }

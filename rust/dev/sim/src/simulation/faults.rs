@@ -168,7 +168,9 @@ impl Simulation {
             }
             FaultKind::BitFlip { .. } => disks::flip_bit(servers, victims, random),
             FaultKind::Wipe { .. } => disks::wipe(servers, victims),
-            FaultKind::Rot { .. } => victims.iter().any(|id| volumes::flip_bit(servers, *id, random)),
+            FaultKind::Rot { unreadable, .. } => {
+                victims.iter().any(|id| volumes::flip_bit(servers, *id, *unreadable, random))
+            }
             FaultKind::LoseUnsynced { .. } => victims.iter().any(|id| volumes::lose_unsynced(servers, *id)),
             FaultKind::Unmount { readmitted, .. } => victims.iter().any(|id| {
                 let Some(volume) = volumes::unmount(servers, *id) else { return false };
@@ -177,9 +179,7 @@ impl Simulation {
                 }
                 faults.disk_copies.insert(number, volume).is_none()
             }),
-            FaultKind::ClockJump { by_ms, .. } => {
-                servers.update_each(victims, |server| server.clock().jump_wall_clock(*by_ms))
-            }
+            FaultKind::ClockJump { by_ms, .. } => servers.jump_clocks(victims, *by_ms),
             FaultKind::Transfer { partition, to } => servers.transfer_leadership(*partition, NodeId(*to)),
             FaultKind::Rewind => faults.pending_rewind.replace(RewindStep::TakeSnapshot).is_none(),
             FaultKind::AddNode => changes.add_node(servers),
@@ -347,6 +347,9 @@ impl Simulation {
             }
             FaultKind::Rewind if faults.is_healed => {}
             FaultKind::Rewind => faults.pending_rewind = Some(RewindStep::RestoreSnapshot),
+            FaultKind::ClockJump { by_ms, .. } if fault.for_ms > 0 => {
+                _ = servers.jump_clocks(&victims, -by_ms)
+            }
             FaultKind::ClockJump { .. }
             | FaultKind::Transfer { .. }
             | FaultKind::AddNode

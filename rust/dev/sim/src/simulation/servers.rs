@@ -152,6 +152,12 @@ impl Servers {
         let node = server.node()?;
         let elected =
             self.auditor.check_node(id, incarnation, &node.host.borrow(), &node.broker.node().image());
+        let age_ms = (self.env.now_us() / 1_000) as i64;
+        if let Some(violation) =
+            self.auditor.expiry.check(&node.host.borrow(), &node.broker.node().image(), age_ms)
+        {
+            self.auditor.report_violation(violation);
+        }
         self.auditor.check_stopped_replicas(server.disk.has_ever_failed());
         for deleted in self.auditor.last_copies.take_deleted(id, &node.host.borrow(), server.disk.files()) {
             // A stale image may still have a topic whose other replicas are already deleted.
@@ -174,6 +180,15 @@ impl Servers {
             self.env.print_event(|| format!("node {id} leads {key:?} in term {term}"));
         }
         Some(output)
+    }
+
+    /// Moves the wall clocks of some nodes. Returns false if there are none.
+    pub(super) fn jump_clocks(&mut self, ids: &[NodeId], by_ms: i64) -> bool {
+        let has_jumped = self.update_each(ids, |server| server.clock().jump_wall_clock(by_ms));
+        self.auditor.expiry.on_clocks_changed(
+            self.by_id.values().map(|server| server.clock().most_ahead_ms.get()).collect(),
+        );
+        has_jumped
     }
 
     /// Stops a node whose delayed power cut has occurred. Returns whether it was stopped.

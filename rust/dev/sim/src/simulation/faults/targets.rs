@@ -21,7 +21,7 @@ pub(super) fn victims_of(servers: &Servers, kind: &FaultKind) -> Vec<NodeId> {
         | FaultKind::SyncError { target, .. }
         | FaultKind::BadDisk { target, .. }
         | FaultKind::BitFlip { target }
-        | FaultKind::Rot { target }
+        | FaultKind::Rot { target, .. }
         | FaultKind::Unmount { target, .. }
         | FaultKind::LoseUnsynced { target }
         | FaultKind::Wipe { target, .. }

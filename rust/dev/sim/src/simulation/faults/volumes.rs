@@ -1,7 +1,7 @@
 //! Faults after which a node still has its disk: corruption while it runs, a volume that is not mounted for a while,
 //! and a power failure with durability `os`.
 
-use chronik_log::{DiskImage, FileScope, UnsyncedPolicy};
+use chronik_log::{DiskFault, DiskImage, FaultPlan, FileScope, UnsyncedPolicy};
 use chronik_wire::types::NodeId;
 
 use super::files::can_safely_lose_data;
@@ -9,11 +9,18 @@ use crate::random::SharedRandom;
 use crate::simulation::servers::Servers;
 
 /// Flips one bit in a file with records, while the node runs.
-pub(super) fn flip_bit(servers: &mut Servers, id: NodeId, random: &SharedRandom) -> bool {
+pub(super) fn flip_bit(servers: &mut Servers, id: NodeId, unreadable: bool, random: &SharedRandom) -> bool {
     let logs = FileScope::everywhere().with_suffix(".log");
     can_safely_lose_data(servers, id)
         && servers.update_each(&[id], |server| {
-            server.disk.corrupt(|disk| disk.flip_random_bit(random.next_u64(), &logs).is_some());
+            server.disk.corrupt(|disk| {
+                let Some(flip) = disk.flip_random_bit(random.next_u64(), &logs) else { return false };
+                if unreadable {
+                    let scope = FileScope::everywhere().in_dir(&flip.dir).with_suffix(&flip.name);
+                    disk.inject_fault(FaultPlan { fault: DiskFault::Read, scope, skip: 0, times: u32::MAX });
+                }
+                true
+            });
         })
 }
 
