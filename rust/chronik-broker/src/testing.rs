@@ -27,6 +27,8 @@ pub struct SteppedTime {
     pub now_ms: Cell<u64>,
     /// The simulated duration of `run_blocking` work in milliseconds; with 0 it runs at the first poll.
     pub blocking_ms: Cell<u64>,
+    /// By how much the wall clock of each node is wrong.
+    pub wall_offsets_ms: RefCell<BTreeMap<NodeId, i64>>,
     random: Cell<u64>,
     new_tasks: RefCell<Vec<(NodeId, LocalFuture<()>)>>,
 }
@@ -75,7 +77,9 @@ impl Runtime for SteppedRuntime {
     }
 
     fn wall_ms(&self) -> i64 {
-        1_700_000_000_000 + self.time.now_ms.get() as i64
+        1_700_000_000_000
+            + self.time.now_ms.get() as i64
+            + self.time.wall_offsets_ms.borrow().get(&self.node).unwrap_or(&0)
     }
 
     fn sleep_until(&self, at_ms: u64) -> LocalFuture<()> {

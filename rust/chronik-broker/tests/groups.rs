@@ -218,6 +218,23 @@ fn group_and_offsets_survive_coordinator_failover() {
 }
 
 #[test]
+fn offsets_expire_only_by_the_clocks_of_a_majority() {
+    const MONTH_MS: i64 = 30 * 86_400_000;
+    let config = [("offsets.retention.check.interval.ms", "1000"), ("offsets.topic.num.partitions", "1")];
+    let config = config.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
+    let mut cluster = TestCluster::start(3, &Options { config, ..Options::default() });
+    cluster.create_topic("t", 1, &[]);
+    let node = cluster.await_group_coordinator(NodeId(1));
+    cluster.set_clock_offset(node, -MONTH_MS);
+    assert_eq!(cluster.commit_offset(node, None, "t", 7), ErrorCode::NONE);
+    for (ahead, expected) in [(node, 7), (NodeId(node.0 % 3 + 1), -1)] {
+        cluster.set_clock_offset(ahead, MONTH_MS);
+        cluster.advance_ms(7_000);
+        assert_eq!(cluster.fetch_committed_offset(node, "t", 0), (ErrorCode::NONE, expected));
+    }
+}
+
+#[test]
 fn deposed_coordinator_does_not_return_stale_offsets() {
     let mut cluster = start_cluster();
     let node = cluster.await_group_coordinator(NodeId(1));

@@ -16,6 +16,7 @@ mod convergence;
 mod cut_links;
 mod delegation_tokens;
 mod distant_reads;
+mod expiry;
 mod follower_reads;
 mod forwarded_reads;
 mod groups;

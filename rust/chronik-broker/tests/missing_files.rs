@@ -4,7 +4,6 @@
 use std::sync::Arc;
 
 use chronik_log::{Disk, MemDisk, ReplicaRegistry};
-use chronik_replica::LogTaskKind;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{NodeId, PartitionKey};
 
@@ -208,7 +207,7 @@ fn a_node_without_its_identity_or_metadata_does_not_start_and_deletes_nothing() 
 
 #[test]
 fn with_fewer_than_three_replicas_the_operator_can_accept_the_loss() {
-    // A single node loses the records. With two replicas, the other replica has every committed record.
+    // A single node loses the records. With two replicas, the lost one is copied again without the operator.
     for (nodes, end) in [(1, 0), (2, 10)] {
         let ((mut cluster, key), node) = (cluster_with_small_segments(nodes), NodeId(nodes));
         send_values(&mut cluster, 10);
@@ -216,7 +215,8 @@ fn with_fewer_than_three_replicas_the_operator_can_accept_the_loss() {
         cluster.stopped_disk(node).remove_dir(&replica_directory(key)).expect("removed");
         cluster.restart(node);
         cluster.advance_ms(LONG_MS);
-        assert_eq!(cluster.fetch(node, "t", 0, 100).error_code, ErrorCode::KAFKA_STORAGE_ERROR);
+        let expected = if nodes == 1 { ErrorCode::KAFKA_STORAGE_ERROR } else { ErrorCode::NONE };
+        assert_eq!(cluster.fetch(node, "t", 0, 100).error_code, expected);
         cluster.kill(node);
         accept_data_loss(cluster.stopped_disk(node));
         cluster.restart(node);
@@ -236,6 +236,32 @@ fn empty_accept_data_loss_file_does_not_apply_to_a_repairable_replica() {
         disk.remove_dir(&replica_directory(key)).expect("removed");
         accept_data_loss(disk);
     });
+}
+
+#[test]
+fn an_accepted_loss_is_taken_only_if_no_replica_is_intact() {
+    for (nodes, corrupt, keeps_all) in
+        [(2, 1, true), (3, 1, true), (3, 2, true), (2, 2, false), (3, 3, false)]
+    {
+        let (mut cluster, key) = cluster_with_small_segments(nodes);
+        send_values(&mut cluster, 30);
+        for node in (1..=corrupt).map(NodeId) {
+            cluster.kill(node);
+            let disk = cluster.stopped_disk(node);
+            disk.remove(&replica_directory(key), &segment_file_names(disk, key)[0]).expect("removed");
+            disk.create("node", "accept-data-loss").expect("created").write_at(0, b"all").expect("written");
+        }
+        (1..=corrupt).for_each(|node| cluster.restart(NodeId(node)));
+        cluster.advance_ms(3 * LONG_MS);
+        for node in (1..=nodes).map(NodeId) {
+            let fetched = cluster.fetch(node, "t", 29, 500);
+            assert_eq!(
+                (fetched.log_start_offset == 0, fetched.high_watermark),
+                (keeps_all, 30),
+                "{corrupt} of {nodes}"
+            );
+        }
+    }
 }
 
 #[test]
@@ -296,13 +322,6 @@ fn replica_is_replaced_when_a_fetch_or_timestamp_lookup_finds_a_segment_missing(
             cluster.fetch(id, "t", 0, 100).error_code
         };
         assert_eq!(error_code, ErrorCode::KAFKA_STORAGE_ERROR);
-        let node = cluster.node(id);
-        let take_task = || node.host.borrow_mut().take_log_task(LogTaskKind::Long);
-        while let Some(mut task) = take_task() {
-            let report =
-                std::iter::repeat_with(|| task.step(1 << 20)).flatten().next().expect("the task finishes");
-            node.broker.on_log_task_done(report);
-        }
         await_repair(&mut cluster, id, key, 30);
     }
 }

@@ -68,6 +68,7 @@ fn node_messages() -> Vec<NodeMessage> {
         Heartbeat { incarnation, leadership_version: 4, levels, condition },
         Relayed { from: NodeId(1), to: NodeId(2), message: PAYLOAD },
         DetourProbe { incarnation, leadership_version: 4, is_response: true },
+        ClockRequest { call_id },
     ]
 }
 

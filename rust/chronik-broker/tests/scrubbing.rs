@@ -157,6 +157,59 @@ fn a_zeroed_range_of_several_entries_is_repaired() {
     assert_eq!(record_values(&cluster.fetch(NodeId(2), "t", 0, 500)).len(), 11);
 }
 
+/// Flips a bit of the record that has `value`.
+fn corrupt_record(cluster: &TestCluster, node: i32, key: PartitionKey, value: &str) {
+    let flip = |name: &String| {
+        let found = contents(cluster, node, key, name)
+            .windows(value.len())
+            .position(|bytes| bytes == value.as_bytes());
+        found.is_some_and(|byte| {
+            cluster.node(NodeId(node)).disk.flip_bit(&directory(key), name, byte as u64, 0)
+        })
+    };
+    assert!(segments(cluster, node, key).iter().any(flip));
+}
+
+#[test]
+fn corruption_that_a_read_or_the_start_finds_in_every_replica_is_repaired_without_scrubbing() {
+    for is_found_by_start in [false, true] {
+        let (mut cluster, key) = start(3, &[(RATE, "0")]);
+        let values = ["first", "second", "third"];
+        values[1..].iter().for_each(|value| _ = cluster.produce_value("t", value));
+        restart_all(&mut cluster);
+        (1..).zip(values).for_each(|(node, value)| corrupt_record(&cluster, node, key, value));
+        if is_found_by_start {
+            restart_all(&mut cluster);
+        } else {
+            (1..=3).for_each(|node| _ = cluster.fetch(NodeId(node), "t", 0, 100));
+        }
+        cluster.advance_ms(3_000);
+        for node in 1..=3 {
+            assert_eq!(record_values(&cluster.fetch(NodeId(node), "t", 0, 500)), values);
+            assert_eq!((status(&cluster, node).repaired_files, stops(&cluster, node)), (1, 0));
+        }
+    }
+}
+
+#[test]
+fn a_replica_with_an_unreadable_file_is_copied_again() {
+    for (nodes, restarts) in [(3, false), (3, true), (2, false), (2, true)] {
+        let (mut cluster, key) = start(nodes, &[]);
+        let scope = FileScope::everywhere().in_dir(&directory(key)).with_suffix(".log");
+        cluster.node(NodeId(2)).disk.inject_fault(FaultPlan {
+            fault: DiskFault::Read,
+            scope,
+            skip: 0,
+            times: u32::MAX,
+        });
+        if restarts {
+            restart_all(&mut cluster);
+        }
+        cluster.wait_for("the replacement", |cluster| is_replaced(cluster, 2, key));
+        assert_eq!(record_values(&cluster.fetch(NodeId(2), "t", 0, 500)), ["first"]);
+    }
+}
+
 #[test]
 fn no_replica_stops_while_all_have_the_same_entry_corrupt() {
     let (mut cluster, key) = start(3, &[]);

@@ -294,3 +294,85 @@ impl ClusterPolicy {
         self.applied = Some(Setting::all().filter_map(choose).collect());
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const HOURS: &str = "log.retention.hours";
+
+    /// Starts a node. Nodes 1 to 3 are the founders.
+    fn start(policy: &mut ClusterPolicy, node: i32, settings: &[(&str, &str)]) -> Result<(), String> {
+        let settings = settings.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect();
+        let declaration = PolicyDeclaration {
+            node: NodeId(node),
+            directory: DirectoryId(1),
+            is_founder: node <= 3,
+            settings,
+        };
+        policy.declare(&declaration, &policy.members.keys().copied().collect())
+    }
+
+    fn founded_with(settings: [&[(&str, &str)]; 3]) -> ClusterPolicy {
+        let mut policy = ClusterPolicy::default();
+        (1..).zip(settings).for_each(|(node, settings)| start(&mut policy, node, settings).unwrap());
+        policy
+    }
+
+    fn applied<'a>(policy: &'a ClusterPolicy, name: &str) -> Option<&'a str> {
+        policy.value(name, NodeId(9), None).map(|value| &**value)
+    }
+
+    #[test]
+    fn one_member_suffices_to_delete_less() {
+        for (name, least, more) in [
+            (HOURS, "-1", "9"),
+            ("log.retention.bytes", "10", "9"),
+            ("log.cleanup.policy", "compact", "delete,compact"),
+            ("log.cleaner.delete.retention.ms", "10", "9"),
+            ("log.cleaner.min.compaction.lag.ms", "10", "9"),
+            ("offsets.retention.minutes", "10", "9"),
+            ("transactional.id.expiration.ms", "10", "9"),
+            ("delete.topic.enable", "false", "true"),
+        ] {
+            let policy = founded_with([&[(name, more)], &[(name, least)], &[(name, more)]]);
+            assert_eq!((applied(&policy, name), policy.disagreements().len()), (Some(least), 1));
+        }
+    }
+
+    #[test]
+    fn equal_values_in_different_units_agree() {
+        assert_eq!(
+            founded_with([&[(HOURS, "168")], &[("log.retention.minutes", "10080")], &[]]).disagreements(),
+            []
+        );
+    }
+
+    #[test]
+    fn a_restored_cluster_keeps_its_policy_until_a_majority_sets_another() {
+        let mut policy = founded_with([&[(HOURS, "-1")]; 3]).without_members();
+        [1, 4, 5, 1].into_iter().for_each(|node| start(&mut policy, node, &[]).unwrap());
+        assert_eq!(policy.disagreements(), []);
+        start(&mut policy, 4, &[(HOURS, "1")]).unwrap();
+        assert_eq!((applied(&policy, HOURS), policy.disagreements().len()), (Some("-1"), 1));
+        start(&mut policy, 5, &[(HOURS, "1")]).unwrap();
+        assert_eq!(applied(&policy, HOURS), Some("1"));
+    }
+
+    #[test]
+    fn a_new_or_restored_node_must_have_the_authorization_settings() {
+        let secured = [(AUTHORIZER, "StandardAuthorizer"), ("super.users", "User:admin")];
+        let policy = founded_with([&secured; 3]);
+        for (mut policy, node) in [(policy.without_members(), 1), (policy, 4)] {
+            assert!(
+                start(&mut policy, node, &[])
+                    .unwrap_err()
+                    .contains("does not set authorizer.class.name, super.users.")
+            );
+            assert!(
+                start(&mut policy, node, &secured[..1]).unwrap_err().contains("does not set super.users.")
+            );
+            start(&mut policy, node, &secured).unwrap();
+        }
+    }
+}

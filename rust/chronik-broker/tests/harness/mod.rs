@@ -152,6 +152,17 @@ impl TestCluster {
         self.time.blocking_ms.set(ms);
     }
 
+    /// Makes the wall clock of a node wrong by `offset_ms`.
+    pub fn set_clock_offset(&self, node: NodeId, offset_ms: i64) {
+        self.time.wall_offsets_ms.borrow_mut().insert(node, offset_ms);
+    }
+
+    /// Replaces the broker configuration of the nodes that start from now on.
+    pub fn set_config(&mut self, config: &[(&str, &str)]) {
+        self.options.config =
+            config.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect();
+    }
+
     pub fn node(&self, id: NodeId) -> &TestNode {
         &self.nodes[&id]
     }
