@@ -70,6 +70,7 @@ nav:
       - concepts/how-it-works.md
       - concepts/follower-reads.md
       - concepts/durability.md
+      - concepts/retention.md
       - concepts/guarantees.md
       - concepts/differences.md
       - concepts/glossary.md
@@ -98,6 +99,7 @@ nav:
   - Internals:
       - repository/rust/README.md
       - internals/data-format.md
+      - internals/deletions.md
       - internals/testing.md
       - repository/tests/README.md
       - repository/CONTRIBUTING.md

@@ -265,6 +265,30 @@ tests:
         eval_time: 60m
         exp_samples: [{ labels: "{}", value: 1 }]
 
+  - name: ChronikSettingsDisagree
+    interval: 1m
+    input_series:
+      - series: chronik_setting_disagreements{job="chronik"}
+        values: 0x29 1x40
+    alert_rule_test:
+      - { eval_time: 29m, alertname: ChronikSettingsDisagree, exp_alerts: [] }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ChronikSettingsDisagree", alertstate="firing"})
+        eval_time: 65m
+        exp_samples: [{ labels: "{}", value: 1 }]
+
+  - name: ChronikClockDeviates
+    interval: 1m
+    input_series:
+      - series: chronik_clock_deviation_seconds{job="chronik"}
+        values: 0x29 -90x40
+    alert_rule_test:
+      - { eval_time: 29m, alertname: ChronikClockDeviates, exp_alerts: [] }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ChronikClockDeviates", alertstate="firing"})
+        eval_time: 65m
+        exp_samples: [{ labels: "{}", value: 1 }]
+
   - name: ChronikScrubOverdue
     interval: 1m
     input_series:

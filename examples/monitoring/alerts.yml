@@ -163,6 +163,22 @@ groups:
           summary: "Node {{ $labels.node_id }} keeps {{ $value | humanize1024 }}B of set-aside data ({{ $labels.reason }})."
           description: List it with chronik-server set-aside. It may be the only copy of some records.
 
+      - alert: ChronikSettingsDisagree
+        expr: max by (job) (chronik_setting_disagreements) > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "The nodes disagree on {{ $value }} cluster settings."
+          description: Run chronik-server cluster describe, and restart the nodes with the same values.
+
+      - alert: ChronikClockDeviates
+        expr: abs(chronik_clock_deviation_seconds) > 60
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The clock of node {{ $labels.node_id }} deviates by {{ $value | humanizeDuration }}."
+          description: Synchronize it. Nothing expires unless a majority of the clocks agrees.
+
       - alert: ChronikScrubOverdue
         expr: time() - chronik_scrub_last_pass_timestamp_seconds > 14 * 86400
         for: 10m

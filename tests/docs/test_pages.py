@@ -422,17 +422,18 @@ def test_client_connects_to_a_server_set_up_as_on_the_security_page(terminal: Te
 # References to the sources.
 
 
-def test_every_guarantee_names_tests_that_exist():
+def test_every_guarantee_and_input_of_a_deletion_names_tests_that_exist():
     python = "\n".join(path.read_text() for path in (ROOT / "tests").rglob("test_*.py"))
-    rust = {crate.name: "\n".join(path.read_text() for path in crate.glob("tests/**/*.rs")) for crate in rust_crates()}
+    rust = {crate.name: "\n".join(path.read_text() for path in crate.rglob("*.rs")) for crate in rust_crates()}
     guarantees = re.findall(r"^- \*\*(P\d+)\.", (DOCS / "concepts/guarantees.md").read_text(), re.MULTILINE)
     rows = dict(re.findall(r"^\| (P\d+) \|(.*)", (DOCS / "internals/testing.md").read_text(), re.MULTILINE))
     assert guarantees == list(rows) == [f"P{number}" for number in range(1, len(rows) + 1)]
-    for guarantee, row in rows.items():
+    inputs = re.findall(r"^\| (?!Input )(.*) \| (.*) \|$", (DOCS / "internals/deletions.md").read_text(), re.MULTILINE)
+    for guarantee, row in [*rows.items(), *inputs]:
         assert inline_code(row), guarantee
         for test in inline_code(row):
             crate, _, name = test.rpartition("::")
-            exists = f"#[test]\nfn {name}(" in rust[crate] if crate else f"def {name}(" in python
+            exists = re.search(rf"#\[test]\s+fn {name}\(", rust[crate]) if crate else f"def {name}(" in python
             assert exists, test
 
 
