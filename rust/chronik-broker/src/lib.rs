@@ -43,6 +43,7 @@ pub use state::authorization::access_control::AccessControl;
 pub use state::background_tasks::{BackgroundTaskKind, BackgroundTasks};
 pub use state::client_api::ClientApi;
 pub use state::cluster::node_membership::NodeMembership;
+pub use state::cluster::peer_process::{ClaimDecision, PeerProcess};
 pub use state::cluster::view::{ClusterView, HeartbeatOutcome, Leadership};
 pub use state::config::BrokerConfig;
 pub use state::connection::{CloseReason, Connection, RequestClass};

@@ -90,6 +90,8 @@ pub const CALL_RESEND_MS: u64 = 500;
 /// Number of peer timeouts for which the controller needs a detour to a peer before it transfers its leadership, and
 /// between two attempts to do so (see `shard::cluster::detours`).
 pub const CONTROLLER_DETOUR_PEER_TIMEOUTS: u64 = 3;
+/// The maximum number of duplicate processes, and of avoided addresses, that a node remembers for one peer.
+pub const PEER_DUPLICATES_MAX: usize = 16;
 /// How often a request to raise the cluster level checks the reports of the other nodes.
 pub const LEVEL_POLL_MS: u64 = 10;
 /// Pause between the retries of each step of a node removal: catching up with the metadata, the safety check,

@@ -335,6 +335,9 @@ MissingVoterHibernates = "missing-voter-hibernates",
     ElectionTimeoutFixed = "election-timeout-fixed",
     /// A node seeks no detour to a peer behind a cut link. Caught by: a probe of the simulator's liveness mode.
     CutLinkHidesPeer = "cut-link-hides-peer",
+    /// A node admits every process that has a peer's id, even while that peer is running. Caught by: a schedule with a
+    /// cloned node.
+    LivePeerDisplaced = "live-peer-displaced",
     /// Throttled moves occupy the same slots for new members as repairs. Caught by: a corrupt replica that is not
     /// replaced until the throttle is removed.
     RepairsWaitBehindMoves = "repairs-wait-behind-moves",
@@ -457,6 +460,7 @@ impl Mutant {
                 | Mutant::HeartbeatsWaitForSync
                 | Mutant::ElectionTimeoutFixed
                 | Mutant::CutLinkHidesPeer
+                | Mutant::LivePeerDisplaced
                 | Mutant::TombstoneDroppedEarly
                 | Mutant::NewestValueDropped
                 | Mutant::OldFilesDeletedEarly

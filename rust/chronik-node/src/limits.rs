@@ -134,6 +134,11 @@ pub const PEER_CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// dialer applies it to each step. It also bounds the wait for the admin request that follows a handshake,
 /// and how long a dial attempt continues after the peer has connected to this node.
 pub const PEER_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a node waits for a response at a peer's known addresses before it admits a new process with the peer's ID.
+/// That process waits meanwhile, so this is shorter than the handshake timeout.
+pub const PEER_PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+/// The minimum time between two log lines of one kind about a node ID that two processes use.
+pub const PEER_DUPLICATE_LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// The maximum number of resolved addresses that are tried for one host name, and of alternative addresses
 /// that are tried for one peer.
 pub const PEER_ADDRESSES_MAX: usize = 8;

@@ -18,7 +18,7 @@ use crate::error::NodeError;
 use crate::limits;
 use crate::network::address::HostPort;
 use crate::peers::tcp::admin::{self, AdminRequest, AdminResponse};
-use crate::peers::tcp::{ANY_NODE, Handshake, PeerSecurity, hash_identifier};
+use crate::peers::tcp::{ANY_NODE, Admission, Handshake, PeerSecurity, hash_identifier};
 use crate::system::random::os_random_u64;
 
 /// What a node knows about the members of its cluster at startup.
@@ -130,7 +130,7 @@ pub(super) fn admin_handshake(from: NodeId, cluster_name: &str, address: String)
         to: ANY_NODE,
         incarnation: 0,
         address,
-        removed: false,
+        admission: Admission::Accepted,
         support: LevelSupport::CURRENT,
         levels: StoredLevels::at(Level::V1),
         origin: None,

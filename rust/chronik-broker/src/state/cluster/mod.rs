@@ -4,6 +4,7 @@
 pub(crate) mod bootstrap;
 pub(crate) mod disk_history;
 pub(crate) mod node_membership;
+pub(crate) mod peer_process;
 pub(crate) mod readiness_state;
 pub(crate) mod shared_view;
 pub(crate) mod standing;

@@ -67,6 +67,18 @@ impl PeerAddresses {
             .filter_map(Option::as_deref)
     }
 
+    /// Returns the distinct addresses at which a running process takes precedence over a new one, the strongest first.
+    /// The configuration precedes the metadata, which on a copied disk has the addresses of the originals.
+    pub(super) fn in_probe_order(&self) -> Vec<String> {
+        let all = [&self.last_connected, &self.configured, &self.self_advertised, &self.reported_by_others];
+        let distinct = all.iter().enumerate().filter(|(index, address)| !all[..*index].contains(address));
+        distinct.filter_map(|(_, address)| (*address).clone()).collect()
+    }
+
+    pub(super) fn last_connected(&self) -> Option<String> {
+        self.last_connected.clone()
+    }
+
     /// Records a successful connection to `address` and makes it the preferred address. Returns the change if
     /// the peer was previously known at another address.
     pub(super) fn on_connected(&mut self, address: &str) -> Option<AddressChange> {

@@ -101,8 +101,16 @@ async fn connect(outbound: &Outbound, peers: &Peers) -> Result<(PeerStream, Hand
     let mut tried: Vec<String> = Vec::new();
     // The list is read again on each iteration, so addresses learned in the meantime are tried as well.
     while let Some(address) = next_untried_address(outbound, &tried) {
+        tried.push(address.clone());
+        if outbound.process.borrow().avoids(&address) {
+            peers.log_own_rejection(outbound, &address);
+            continue;
+        }
         match dial::dial(&address, &own, &peers.config.security).await {
             Ok((stream, theirs)) if theirs.from == outbound.peer => {
+                if !peers.check_dialed_process(outbound, &address, &theirs).await {
+                    continue;
+                }
                 let change = outbound.addresses.borrow_mut().on_connected(&address);
                 change.iter().for_each(|change| log_address_change(outbound.peer, change, &address));
                 return Ok((stream, theirs));
@@ -114,7 +122,6 @@ async fn connect(outbound: &Outbound, peers: &Peers) -> Result<(PeerStream, Hand
             Err(HandshakeError::Removed) => return Err(HandshakeError::Removed),
             Err(error) => failure = failure.or_more_specific(error),
         }
-        tried.push(address);
     }
     Err(failure)
 }
@@ -183,19 +190,13 @@ mod tests {
 
     use bytes::Bytes;
     use chronik_broker::{NodeMessage, PeerMessage};
-    use tokio::net::TcpListener;
 
     use super::super::testing::{
-        CLOSED_PORT, PEER, TestNode, accept_as_peer, is_closed, peer_handshake, run, wait_until,
+        CLOSED_PORT, PEER, TestNode, accept_as_peer, bind_peer_listener, is_closed, peer_handshake, run,
+        wait_until,
     };
 
     const INACTIVITY_TIMEOUT: Duration = Duration::from_millis(200);
-
-    async fn bind_peer_listener() -> (TcpListener, BTreeMap<NodeId, String>) {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = listener.local_addr().unwrap().to_string();
-        (listener, BTreeMap::from([(PEER, address)]))
-    }
 
     #[test]
     fn unresponsive_peer_is_redialed() {

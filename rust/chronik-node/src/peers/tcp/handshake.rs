@@ -8,7 +8,8 @@
 //! 2. The dialer sends its [`Handshake`].
 //! 3. The listener sends its own handshake, even if it is about to reject the dialer, so that the dialer can
 //!    report the mismatch too.
-//! 4. Each side validates the other's cluster, the expected node ID and the cluster level.
+//! 4. Each side validates the other's cluster, the expected node ID and the cluster level, and checks that the
+//!    other process is not a duplicate (see `claims`).
 //!
 //! After that, only the dialer sends messages. The exception is a handshake addressed to [`ANY_NODE`], which
 //! is followed by one admin request and its response (see `admin`).
@@ -18,7 +19,7 @@ use std::io;
 use chronik_log::StoredLevels;
 use chronik_wire::codec::{DecodeError, Reader};
 use chronik_wire::coded::formats::{Short, Trailing};
-use chronik_wire::coded::{Coded, Format, coded_struct, encoded_bytes};
+use chronik_wire::coded::{Coded, Format, coded_enum, coded_struct, encoded_bytes};
 use chronik_wire::level::{Level, LevelSupport};
 use chronik_wire::types::{DirectoryId, NodeId};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
@@ -51,8 +52,7 @@ pub(crate) struct Handshake {
     pub(crate) incarnation: u64,
     /// The `host:port` of the sender's peer listener, or empty if it has none.
     pub(crate) address: String,
-    /// Whether the receiver has been removed from the cluster and should shut down.
-    pub(crate) removed: bool,
+    pub(crate) admission: Admission,
     /// The cluster levels that the sender's binary supports. This field and `levels` are encoded after the
     /// address, where release 0.1 stops reading.
     pub(crate) support: LevelSupport,
@@ -67,7 +67,7 @@ pub(crate) struct Handshake {
 }
 
 coded_struct!(Handshake {
-    removed: bool,
+    admission: Admission,
     cluster_key: u128,
     cluster_id: u128,
     from: NodeId,
@@ -78,6 +78,24 @@ coded_struct!(Handshake {
     levels: StoredLevels as OrFirstRelease,
     origin: Option<DirectoryId> as Trailing,
     lane: Option<u16> as Trailing,
+});
+
+/// The listener's decision about the dialer's process. A dialer always sends `Accepted`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Admission {
+    Accepted,
+    /// The dialer has been removed from the cluster and should shut down.
+    Removed,
+    /// See [`chronik_broker::ClaimDecision`] for this value and the next. Both require a dialer that supports level 7.
+    Deferred,
+    Duplicate,
+}
+
+coded_enum!(Admission, "admission" {
+    0 => Accepted,
+    1 => Removed,
+    2 => Deferred,
+    3 => Duplicate,
 });
 
 /// A trailing field that has the value for release 0.1 if it is missing.
@@ -283,7 +301,7 @@ impl Handshake {
         {
             return Err(HandshakeError::ForeignCluster { from: theirs.from });
         }
-        if theirs.removed {
+        if theirs.admission == Admission::Removed {
             return Err(HandshakeError::Removed);
         }
         if theirs.to != self.from && theirs.to != ANY_NODE {
@@ -335,7 +353,7 @@ mod tests {
             to: NodeId(to),
             incarnation: 3,
             address: "host:5001".to_owned(),
-            removed: false,
+            admission: Admission::Accepted,
             support: LevelSupport::CURRENT,
             levels: StoredLevels::at(Level::V1),
             origin: None,
@@ -369,7 +387,7 @@ mod tests {
 
     #[test]
     fn handshake_wire_format_is_stable() {
-        let bytes = encode(&Handshake { cluster_id: 8, removed: true, ..handshake(1, 2) });
+        let bytes = encode(&Handshake { cluster_id: 8, admission: Admission::Removed, ..handshake(1, 2) });
         assert_eq!(bytes[..11], *b"\0\0\0\x50CHRK\0\x02\x01", "length, magic, version, removed");
         assert_eq!(bytes[11..43], *[7_u128.to_be_bytes(), 8_u128.to_be_bytes()].as_flattened());
         assert_eq!(bytes[43..70], *b"\0\0\0\x01\0\0\0\x02\0\0\0\0\0\0\0\x03\0\x09host:5001");
@@ -403,7 +421,7 @@ mod tests {
             me.validate(&misaddressed),
             Err(HandshakeError::WrongNode { expected: NodeId(3), .. })
         ));
-        let removed = Handshake { removed: true, ..reply };
+        let removed = Handshake { admission: Admission::Removed, ..reply };
         assert!(matches!(me.validate(&removed), Err(HandshakeError::Removed)));
     }
 

@@ -8,6 +8,7 @@ use std::rc::{Rc, Weak};
 
 use chronik_broker::PeerMessage;
 use chronik_wire::frame::FrameLimits;
+use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 use tokio::net::TcpStream;
 
@@ -16,7 +17,7 @@ use super::outbound::Outbound;
 use super::polling::poll_only_when_woken;
 use super::secret::DialerAuthentication;
 use super::stream::PeerStream;
-use super::{ANY_NODE, Handshake, HandshakeError, Peers, dial};
+use super::{ANY_NODE, Admission, Handshake, HandshakeError, Peers, dial};
 use crate::limits;
 use crate::network::connection::input::FrameReader;
 use crate::network::ports::ListeningPort;
@@ -79,10 +80,11 @@ impl Peers {
         shard: &Weak<Shard>,
         scope: &Rc<TaskScope>,
     ) -> Result<(), HandshakeError> {
-        let handshake_attempt =
-            tokio::time::timeout(limits::PEER_HANDSHAKE_TIMEOUT, self.accept_handshake(socket, shard, scope));
+        let limit = limits::PEER_HANDSHAKE_TIMEOUT + limits::PEER_PROBE_TIMEOUT;
+        let handshake_attempt = tokio::time::timeout(limit, self.accept_handshake(socket, scope));
         let (mut stream, theirs) = match handshake_attempt.await {
-            Ok(Ok(accepted)) => accepted,
+            Ok(Ok(Some(accepted))) => accepted,
+            Ok(Ok(None)) => return Ok(()),
             Ok(Err(HandshakeError::Socket(error))) => return Err(error.into()),
             Ok(Err(error)) => {
                 tracing::warn!(%address, %error, "peer connection rejected");
@@ -139,7 +141,9 @@ impl Peers {
     /// Serves a lane of the incarnation that has the newest main connection, until that connection ends.
     async fn serve_lane_until_main_ends(&self, stream: PeerStream, theirs: &Handshake, lane: u16) {
         let main = self.known.borrow().get(&theirs.from).and_then(|known| {
-            (known.incarnation.get() == Some(theirs.incarnation)).then(|| known.newest_inbound.subscribe())
+            let is_holder = known.outbound.process.borrow().holder() == Some(theirs.incarnation);
+            (is_holder && known.incarnation.get() == Some(theirs.incarnation))
+                .then(|| known.newest_inbound.subscribe())
         });
         let Some(mut main) = main else { return };
         tokio::select! {
@@ -155,6 +159,7 @@ impl Peers {
             return Err(HandshakeError::ForeignCluster { from: theirs.from });
         }
         peer.on_bytes_received();
+        peer.process.borrow_mut().on_contact(self.now_ms());
         if let Some(hosted) = self.shard.upgrade().and_then(|shard| shard.hosted_node(self.config.node)) {
             hosted.broker.on_peer_contact(peer.peer);
         }
@@ -162,13 +167,12 @@ impl Peers {
     }
 
     /// Authenticates the dialer, exchanges handshakes with it, and admits it as a peer unless it only has an
-    /// admin request.
+    /// admin request. Returns `None` if either process may be a duplicate, which `claims` logs.
     async fn accept_handshake(
         self: &Rc<Self>,
         socket: TcpStream,
-        shard: &Weak<Shard>,
         scope: &Rc<TaskScope>,
-    ) -> Result<(PeerStream, Handshake), HandshakeError> {
+    ) -> Result<Option<(PeerStream, Handshake)>, HandshakeError> {
         socket.set_nodelay(true)?;
         dial::set_dead_peer_timeout(&socket, self.config.inactivity_timeout);
         let mut stream = match &self.config.security.tls {
@@ -184,11 +188,26 @@ impl Peers {
             DialerAuthentication::Skipped(length) => Handshake::receive_body(length, &mut stream).await?,
         };
         let removed = self.removed.borrow().get(&theirs.from) == Some(&theirs.incarnation);
-        let own = Handshake { removed, ..self.handshake_for(theirs.from) };
-        // Send this node's handshake before validating, so that the dialer can detect and report a mismatch
-        // too.
+        let mut own = self.handshake_for(theirs.from);
+        let validation = own.validate(&theirs);
+        let is_main = theirs.to != ANY_NODE && theirs.lane.is_none();
+        if removed {
+            own.admission = Admission::Removed;
+        } else if let Some(peer) = self.outbound(theirs.from).filter(|_| validation.is_ok()) {
+            if peer.process.borrow().avoids(&theirs.address) {
+                return Ok(None);
+            }
+            if is_main {
+                own.admission = self.check_inbound_claim(&peer, &theirs).await;
+            }
+            if own.admission != Admission::Accepted && theirs.support.max < Level::V7 {
+                return Ok(None);
+            }
+        }
+        // Send this node's handshake even if the dialer's is invalid, so that the dialer can detect and report a
+        // mismatch too.
         own.send(&mut stream).await?;
-        own.validate(&theirs).inspect_err(|error| {
+        validation.inspect_err(|error| {
             let dialed_this_node = theirs.to == own.from && theirs.cluster_key == own.cluster_key;
             if let (HandshakeError::ForeignCluster { .. }, Some(observer)) =
                 (error, &self.config.foreign_peers)
@@ -200,10 +219,9 @@ impl Peers {
         if removed {
             return Err(HandshakeError::PeerRemoved { from: theirs.from });
         }
-        if theirs.to != ANY_NODE {
-            self.admit_peer(&theirs, shard, scope)?;
-        }
-        Ok((stream, theirs))
+        let is_admitted =
+            own.admission == Admission::Accepted && (!is_main || self.admit_peer(&theirs, scope)?);
+        Ok(is_admitted.then_some((stream, theirs)))
     }
 }
 
@@ -262,7 +280,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use chronik_log::StoredLevels;
-    use chronik_wire::level::{Level, LevelSupport};
+    use chronik_wire::level::LevelSupport;
     use tokio::net::TcpListener;
 
     use super::super::admin::{AdminRequest, AdminResponse};
@@ -344,15 +362,15 @@ mod tests {
         run(async {
             let node = TestNode::start(BTreeMap::from([(PEER, CLOSED_PORT.to_owned())])).await;
             let (theirs, mut stream) = node.connect_as_peer(peer_handshake(5)).await;
-            assert!(!theirs.removed);
+            assert_eq!(theirs.admission, Admission::Accepted);
             wait_until(|| node.peers.known.borrow()[&PEER].incarnation.get() == Some(5)).await;
             node.peers.on_peer_removed(PEER);
             assert!(is_closed(&mut stream).await, "the removed peer's connection is closed");
             assert!(node.peers.known.borrow().is_empty(), "the removed peer is no longer dialed");
             let (theirs, mut stream) = node.connect_as_peer(peer_handshake(5)).await;
-            assert!(theirs.removed && is_closed(&mut stream).await);
+            assert!(theirs.admission == Admission::Removed && is_closed(&mut stream).await);
             let (theirs, _stream) = node.connect_as_peer(peer_handshake(6)).await;
-            assert!(!theirs.removed);
+            assert_eq!(theirs.admission, Admission::Accepted);
             wait_until(|| node.peers.known.borrow().contains_key(&PEER)).await;
             node.scope.abort_all_and_wait().await;
         });
@@ -366,9 +384,9 @@ mod tests {
             // A join request carries incarnation 0.
             let (theirs, _stream) =
                 node.connect_as_peer(Handshake { to: ANY_NODE, ..peer_handshake(0) }).await;
-            assert!(!theirs.removed);
+            assert_eq!(theirs.admission, Admission::Accepted);
             let (theirs, _stream) = node.connect_as_peer(peer_handshake(6)).await;
-            assert!(!theirs.removed);
+            assert_eq!(theirs.admission, Admission::Accepted);
             wait_until(|| node.peers.known.borrow().contains_key(&PEER)).await;
             node.scope.abort_all_and_wait().await;
         });

@@ -1,8 +1,7 @@
 //! Handles an inbound connection after its handshake: admits the peer, or responds to its admin request.
 //!
 //! An unknown node is admitted as a joining node if it advertises an address. A known node that advertises a
-//! new address is assumed to have moved. If the known process is still alive, however, the new connection
-//! comes from a second process with the same node ID and is rejected.
+//! new address has moved, because `claims` has already rejected a second process with its ID.
 
 use std::collections::BTreeMap;
 use std::rc::{Rc, Weak};
@@ -16,22 +15,23 @@ use super::addresses::AddressSource;
 use super::admin::{AdminRequest, AdminResponse};
 use super::backup::BackupTarget;
 use super::stream::PeerStream;
-use super::{ANY_NODE, Handshake, HandshakeError, Peers, kafka};
+use super::{ANY_NODE, Admission, Handshake, HandshakeError, Peers, kafka};
 use crate::limits;
 use crate::shard::Shard;
 use crate::shard::task_scope::TaskScope;
 
 impl Peers {
     /// Admits a peer whose handshake has been validated, and records its advertised address. An unknown node
-    /// becomes a joining node.
+    /// becomes a joining node. Returns false if another process has taken the ID during the handshake.
     pub(super) fn admit_peer(
         self: &Rc<Self>,
         theirs: &Handshake,
-        shard: &Weak<Shard>,
         scope: &Rc<TaskScope>,
-    ) -> Result<(), HandshakeError> {
+    ) -> Result<bool, HandshakeError> {
         let from = theirs.from;
-        self.check_id_not_in_use(theirs, shard)?;
+        if from == self.config.node {
+            return Err(HandshakeError::IdInUse { from, address: self.config.own_address.clone() });
+        }
         if !self.known.borrow().contains_key(&from) {
             if theirs.address.is_empty() {
                 return Err(HandshakeError::UnknownNode { from });
@@ -47,24 +47,26 @@ impl Peers {
                 "connection from a node that is not yet a member"
             );
         }
+        if self.outbound(from).is_some_and(|peer| {
+            peer.process.borrow().holder().is_some_and(|holder| holder != theirs.incarnation)
+        }) {
+            return Ok(false);
+        }
         self.add_peer(from, AddressSource::PeerItself, &theirs.address, scope);
-        Ok(())
+        // A joining node had no address to probe, and becomes the holder of its ID only now.
+        Ok(self
+            .outbound(from)
+            .is_some_and(|peer| self.decide_claim(&peer, theirs, None) == Admission::Accepted))
     }
 
-    /// Rejects a handshake whose node ID belongs to this node, or to a live peer at a different address. A
-    /// peer with a configured address may legitimately advertise another one, so it is checked only when it
-    /// sends a join request.
+    /// Rejects a join request whose node ID belongs to this node, or to a live peer at a different address.
     fn check_id_not_in_use(&self, theirs: &Handshake, shard: &Weak<Shard>) -> Result<(), HandshakeError> {
         let from = theirs.from;
         let in_use = |address: String| Err(HandshakeError::IdInUse { from, address });
         if from == self.config.node {
             return in_use(self.config.own_address.clone());
         }
-        // A known address proves that there is no duplicate, because two processes cannot listen on one
-        // address.
-        let known = self.known.borrow().get(&from).map(|known| Rc::clone(&known.outbound));
-        let configured = theirs.to != ANY_NODE && self.config.addresses.contains_key(&from);
-        let elsewhere = known.filter(|known| !known.has_address(&theirs.address) && !configured);
+        let elsewhere = self.outbound(from).filter(|known| !known.has_address(&theirs.address));
         let hosted = shard.upgrade().and_then(|shard| shard.hosted_node(self.config.node));
         let alive = hosted.is_some_and(|hosted| hosted.state.with_cluster_view(|view| view.is_alive(from)));
         match elsewhere.filter(|_| alive) {

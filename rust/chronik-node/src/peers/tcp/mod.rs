@@ -13,6 +13,7 @@ mod addresses;
 pub(crate) mod admin;
 pub(crate) mod backup;
 pub(crate) mod backup_endpoint;
+mod claims;
 mod dial;
 mod dialer;
 pub(crate) mod directory;
@@ -31,7 +32,7 @@ mod stream;
 #[cfg(test)]
 mod testing;
 
-pub(crate) use handshake::{ANY_NODE, Handshake, HandshakeError, hash_identifier};
+pub(crate) use handshake::{ANY_NODE, Admission, Handshake, HandshakeError, hash_identifier};
 pub(crate) use security::PeerSecurity;
 
 use std::cell::{Cell, RefCell};
@@ -45,6 +46,7 @@ use chronik_log::{InitialMembers, StoredLevels};
 use chronik_wire::level::LevelSupport;
 use chronik_wire::types::{DirectoryId, NodeId};
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use self::addresses::AddressSource;
 use self::outbound::Outbound;
@@ -121,6 +123,7 @@ pub(crate) struct Peers {
     levels: watch::Receiver<StoredLevels>,
     inbound_open: Cell<usize>,
     next_inbound_id: Cell<u64>,
+    started_at: Instant,
 }
 
 impl Peers {
@@ -141,6 +144,7 @@ impl Peers {
             initial_members: RefCell::default(),
             inbound_open: Cell::new(0),
             next_inbound_id: Cell::new(1),
+            started_at: Instant::now(),
             levels,
             config,
             counters,
@@ -209,11 +213,20 @@ impl Peers {
     pub(crate) fn close_inbound(&self, peer: NodeId) {
         if let Some(known) = self.known.borrow().get(&peer) {
             known.newest_inbound.send_replace(self.allocate_inbound_id());
+            known.outbound.process.borrow_mut().on_disconnect();
         }
     }
 
     fn allocate_inbound_id(&self) -> u64 {
         self.next_inbound_id.replace(self.next_inbound_id.get() + 1)
+    }
+
+    fn outbound(&self, peer: NodeId) -> Option<Rc<Outbound>> {
+        self.known.borrow().get(&peer).map(|known| Rc::clone(&known.outbound))
+    }
+
+    fn now_ms(&self) -> u64 {
+        self.started_at.elapsed().as_millis() as u64
     }
 
     /// Queues a message for a peer. The message is dropped and counted if the peer is unknown or its queue is
@@ -245,7 +258,7 @@ impl Peers {
             to,
             incarnation: self.config.incarnation,
             address: self.config.own_address.clone(),
-            removed: false,
+            admission: Admission::Accepted,
             support: LevelSupport::CURRENT,
             levels: *self.levels.borrow(),
             origin: self.origin(),

@@ -2,18 +2,33 @@
 //! `dialer` connects to those addresses and drains the queue.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use chronik_broker::PeerProcess;
 use chronik_wire::types::NodeId;
 use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
 
 use super::addresses::{AddressSource, PeerAddresses};
 use super::sender::Sender;
+use crate::limits;
+
+/// The kinds of log lines about a node ID that two processes use. Each is rate-limited separately.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum IdConflict {
+    PeerDeferred,
+    PeerRejected,
+    SelfDeferred,
+    SelfRejected,
+}
 
 /// The state that a node shares with the dialer task of one peer.
 pub(crate) struct Outbound {
     pub(super) peer: NodeId,
     pub(super) addresses: RefCell<PeerAddresses>,
+    pub(super) process: RefCell<PeerProcess>,
+    conflicts_logged_at: RefCell<BTreeMap<IdConflict, Instant>>,
     pub(super) sender: Sender,
     /// Notified when the peer connects to this node, so that the dialer can skip its backoff.
     pub(super) peer_seen: Notify,
@@ -35,6 +50,8 @@ impl Outbound {
         Rc::new(Outbound {
             peer,
             addresses: RefCell::new(PeerAddresses::new(configured)),
+            process: RefCell::default(),
+            conflicts_logged_at: RefCell::default(),
             sender: Sender::new(),
             peer_seen: Notify::new(),
             receive_count: Cell::new(0),
@@ -57,6 +74,17 @@ impl Outbound {
     /// Records an address for the peer, which the next connection attempt takes into account.
     pub(super) fn record_address(&self, source: AddressSource, address: &str) {
         self.addresses.borrow_mut().record(source, address);
+    }
+
+    /// Returns true at most once per log interval and kind.
+    pub(super) fn should_log(&self, kind: IdConflict) -> bool {
+        let mut logged_at = self.conflicts_logged_at.borrow_mut();
+        let is_due =
+            logged_at.get(&kind).is_none_or(|at| at.elapsed() >= limits::PEER_DUPLICATE_LOG_INTERVAL);
+        if is_due {
+            logged_at.insert(kind, Instant::now());
+        }
+        is_due
     }
 
     /// Stops the dialer task.

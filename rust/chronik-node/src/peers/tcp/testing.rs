@@ -12,7 +12,7 @@ use chronik_wire::types::NodeId;
 use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpStream};
 
-use super::{Handshake, PeerSecurity, Peers, PeersConfig};
+use super::{ANY_NODE, Admission, Handshake, PeerSecurity, Peers, PeersConfig};
 use crate::network::ports::BoundPort;
 use crate::shard::task_scope::TaskScope;
 use crate::telemetry::logs::NodeLog;
@@ -36,7 +36,7 @@ pub(super) fn peer_handshake(incarnation: u64) -> Handshake {
         to: LOCAL_NODE,
         incarnation,
         address: CLOSED_PORT.to_owned(),
-        removed: false,
+        admission: Admission::Accepted,
         support: LevelSupport::CURRENT,
         levels: StoredLevels::at(Level::V1),
         origin: None,
@@ -108,14 +108,26 @@ impl TestNode {
     }
 }
 
-/// Accepts the node's next outbound connection and completes the handshake as the peer with the given
-/// incarnation.
+/// Returns a listener for the test peer, and the configured addresses that point to it.
+pub(super) async fn bind_peer_listener() -> (TcpListener, BTreeMap<NodeId, String>) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    (listener, BTreeMap::from([(PEER, address)]))
+}
+
+/// Accepts the node's next outbound connection that is not a probe, and completes the handshake as the peer with the
+/// given incarnation.
 pub(super) async fn accept_as_peer(listener: &TcpListener, incarnation: u64) -> TcpStream {
     let accepted = async {
-        let (mut stream, _) = listener.accept().await.unwrap();
-        assert_eq!(Handshake::receive(&mut stream).await.unwrap().to, PEER);
-        peer_handshake(incarnation).send(&mut stream).await.unwrap();
-        stream
+        loop {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            let to = Handshake::receive(&mut stream).await.unwrap().to;
+            if to != ANY_NODE {
+                assert_eq!(to, PEER);
+                peer_handshake(incarnation).send(&mut stream).await.unwrap();
+                return stream;
+            }
+        }
     };
     tokio::time::timeout(TEST_TIMEOUT, accepted).await.expect("the node should dial the peer")
 }
