@@ -126,6 +126,7 @@ observed_paths! {
     states_put_back: "the cluster is restored from a snapshot",
     disks_repaired: "a node recovers from deleted files or a restored disk",
     volumes_returned: "a node starts on its original volume after it ran without it",
+    clones_rejected: "a node rejects a second process with a peer's id",
     files_repaired: "scrubbing repairs a corrupt file",
     deletions_checked: "a node deletes a replaced or moved replica with records",
     histories_split: "a disk is restored while the only other copy of some records is unreachable",

@@ -55,6 +55,8 @@ pub(crate) enum Event {
     FaultEnds(usize),
     /// The expectation of the fault with this index is checked.
     CheckExpectation(usize),
+    /// The clone that the fault with this index has started runs for one tick.
+    StepClone(usize),
     /// A node that was down starts.
     Start(NodeId),
     /// The membership changes in progress are polled.

@@ -5,6 +5,7 @@
 //! the plan's seed, so the plan fully determines the run.
 
 mod balancing;
+mod clones;
 mod conditions;
 mod convergence;
 mod draw;
@@ -401,6 +402,13 @@ pub enum FaultKind {
         /// The affected node.
         target: Target,
     },
+    /// A second process runs on a copy of a running node's disk, and tries to reach the peers.
+    CloneNode {
+        /// The original.
+        target: Target,
+        /// Whether the clone keeps dialing a peer that has rejected it, as release 0.6 does.
+        ignores_rejections: bool,
+    },
     /// A node runs on an empty directory, and then on its original volume again.
     Unmount {
         /// The affected node.
@@ -592,6 +600,7 @@ impl FaultKind {
             FaultKind::BitFlip { .. } => "bit flip",
             FaultKind::Rot { unreadable: true, .. } => "unreadable file",
             FaultKind::Rot { .. } => "bit flip under a running node",
+            FaultKind::CloneNode { .. } => "cloned node",
             FaultKind::Unmount { .. } => "volume not mounted",
             FaultKind::LoseUnsynced { .. } => "power failure without syncs",
             FaultKind::Wipe { readmitted: true, .. } => "wiped disk, readmitted",
@@ -625,11 +634,12 @@ impl Plan {
         }
         plan.maybe_add_wrong_inputs(&mut Random::new(seed ^ 0x0077_726f_6e67));
         plan.maybe_add_stalled_disks(&mut Random::new(seed ^ 0x0073_7461_6c6c));
+        plan.maybe_add_clone(&mut Random::new(seed ^ 0x0063_6c6f_6e65));
         plan
     }
 
     /// Like [`Plan::draw`], but without wide readers, idle partitions, distance, weaker read consistency,
-    /// duplication of most messages, balancing and stalled disks.
+    /// duplication of most messages, balancing, stalled disks and clones.
     pub fn draw_without_read_conditions(seed: u64, duration_ms: u64) -> Plan {
         draw::draw_plan(seed, duration_ms)
     }

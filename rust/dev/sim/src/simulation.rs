@@ -11,6 +11,7 @@
 //! [`placement`], [`equality`], [`liveness`], [`convergence`], [`expectations`] and [`report`] only inspect the cluster.
 
 mod backup;
+mod clones;
 mod convergence;
 mod disaster;
 mod equality;
@@ -79,6 +80,8 @@ pub(crate) struct Simulation {
     links: Links,
     changes: MembershipChanges,
     faults: FaultState,
+    /// The running clones, by fault.
+    clones: BTreeMap<usize, clones::ClonedNode>,
 }
 
 impl Simulation {
@@ -95,6 +98,7 @@ impl Simulation {
             links: Links::new(network, &env, &coverage),
             changes: MembershipChanges::new(&env, &random, &coverage),
             faults: FaultState::default(),
+            clones: BTreeMap::new(),
             plan,
             env,
             random,
@@ -246,6 +250,7 @@ impl Simulation {
             Event::FaultBegins(number) => self.begin_fault(number),
             Event::FaultEnds(number) => self.end_fault(number),
             Event::CheckExpectation(number) => self.check_expectation(number),
+            Event::StepClone(number) => self.step_clone(number),
             Event::Start(id) => self.servers.start(id),
             Event::PollMembership => self.changes.poll(&mut self.servers),
             Event::Restart(id) => {
@@ -394,6 +399,9 @@ impl Simulation {
     }
 
     fn send(&mut self, from: NodeId, to: NodeId, message: &PeerMessage) {
+        if self.clones.values().any(|clone| clone.intercept((from, to), message)) {
+            return;
+        }
         let receiver = self.servers.get(to).map_or(0, Server::latest_incarnation);
         self.links.send((from, to), receiver, message);
     }

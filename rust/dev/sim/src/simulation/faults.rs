@@ -172,6 +172,9 @@ impl Simulation {
                 victims.iter().any(|id| volumes::flip_bit(servers, *id, *unreadable, random))
             }
             FaultKind::LoseUnsynced { .. } => victims.iter().any(|id| volumes::lose_unsynced(servers, *id)),
+            FaultKind::CloneNode { ignores_rejections, .. } => {
+                victims.iter().any(|id| self.start_clone(number, *id, *ignores_rejections))
+            }
             FaultKind::Unmount { readmitted, .. } => victims.iter().any(|id| {
                 let Some(volume) = volumes::unmount(servers, *id) else { return false };
                 if *readmitted {
@@ -262,6 +265,7 @@ impl Simulation {
                     coverage.record_rare_path("files_repaired");
                 }
             }
+            FaultKind::CloneNode { .. } => drop(self.clones.remove(&number)),
             FaultKind::Unmount { .. } => {
                 let Some((id, volume)) = victims.first().zip(faults.disk_copies.remove(&number)) else {
                     return;

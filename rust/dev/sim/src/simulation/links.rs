@@ -86,6 +86,11 @@ impl Links {
         self.network.is_cut(link)
     }
 
+    /// Whether a link is neither cut nor blackholed.
+    pub(super) fn is_open(&self, link: Link) -> bool {
+        !self.is_cut(link) && self.network.blackholing_fault(link).is_none()
+    }
+
     /// Blackholes links until `fault` is healed. Returns false if `links` is empty.
     pub(super) fn blackhole(&mut self, fault: usize, links: Vec<Link>) -> bool {
         let any = !links.is_empty();

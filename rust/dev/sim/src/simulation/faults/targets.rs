@@ -22,6 +22,7 @@ pub(super) fn victims_of(servers: &Servers, kind: &FaultKind) -> Vec<NodeId> {
         | FaultKind::BadDisk { target, .. }
         | FaultKind::BitFlip { target }
         | FaultKind::Rot { target, .. }
+        | FaultKind::CloneNode { target, .. }
         | FaultKind::Unmount { target, .. }
         | FaultKind::LoseUnsynced { target }
         | FaultKind::Wipe { target, .. }
