@@ -17,7 +17,7 @@ from tests.support.example_servers import EXAMPLE_PORTS, ExampleServers
 from tests.support.idempotent import BackgroundProducer
 from tests.support.ports import free_ports, is_free
 from tests.support.readers import read_with_aiokafka, read_with_confluent, read_with_kafka_python
-from tests.support.servers import Server, single_server
+from tests.support.servers import Server, Servers, single_server
 from tests.support.tiers import slow
 
 TOPIC = "ryw-test"
@@ -200,6 +200,23 @@ def test_processes_whose_addresses_changed_while_both_were_down_reconnect(proces
     processes[3].start()
     processes.wait_until_healthy()
     assert_clean_logs(processes)
+
+
+@restarts_servers
+@pytest.mark.parametrize("variables", [{}, {"CHRONIK_REPLICATION_FACTOR": "3"}])
+def test_default_replication_factor_follows_the_size_of_a_growing_cluster(tmp_path, variables):
+    raft = [f"127.0.0.1:{port}" for port in free_ports(3)]
+    with closing(Servers()) as servers:
+        for id, address in enumerate(raft, 1):
+            join = [f"--join={raft[0]}"] if servers else []
+            servers[id] = single_server(tmp_path / str(id), f"--node-id={id}", f"--raft-addr={address}", *join)
+            servers[id].environment |= variables
+            servers[id].start()
+            for via, server in servers.items():
+                topic = {"name": f"{id}-{via}", "num_partitions": 1, "replication_factor": -1}
+                with Connection(server.address) as connection:
+                    [created] = connection.ask("CreateTopics", 5, topics=[topic], timeout_ms=30_000)["topics"]
+                assert created["replication_factor"] == id, created
 
 
 def assert_every_process_holds(processes: ExampleServers, expected: list[bytes]) -> None:

@@ -48,6 +48,9 @@ pub const PARTITIONS_PER_TOPIC_MAX: usize = 10_000;
 pub const PARTITIONS_MAX: usize = 50_000;
 /// The maximum number of replicas of one partition.
 pub const REPLICAS_MAX: usize = 15;
+/// The replication factor when both the request and `default.replication.factor` are -1. It is capped at the
+/// number of brokers.
+pub const REPLICATION_FACTOR_DEFAULT: usize = 3;
 /// The maximum number of equally good moves that the planner compares to find one that keeps a preferred leader.
 pub const PLANNER_SWAP_CANDIDATES_MAX: usize = 4;
 

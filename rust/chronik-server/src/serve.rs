@@ -322,7 +322,9 @@ pub(crate) fn node_options(settings: &Settings) -> NodeOptions {
     let own_id = settings.node_id.value;
     let mut config: std::collections::BTreeMap<String, String> =
         settings.kafka_config.iter().map(|(name, value)| (name.clone(), value.value.clone())).collect();
-    config.insert(KAFKA_REPLICATION_FACTOR.to_owned(), settings.replication_factor.value.to_string());
+    if settings.replication_factor.source != Source::Default {
+        config.insert(KAFKA_REPLICATION_FACTOR.to_owned(), settings.replication_factor.value.to_string());
+    }
     config.insert(KAFKA_MIN_INSYNC_REPLICAS.to_owned(), settings.min_insync_replicas.value.to_string());
     config.insert(KAFKA_SEGMENT_BYTES.to_owned(), settings.segment_bytes.value.to_string());
     let advertised = &settings.advertised.value;

@@ -15,10 +15,6 @@ use crate::placement::Placement;
 use crate::reply::{CreatedTopic, DeletedTopic, ItemError};
 use chronik_wire::error_code::ErrorCode;
 
-/// The replication factor when both the request and `default.replication.factor` are -1. It is capped at the
-/// number of brokers.
-const REPLICATION_FACTOR_DEFAULT: usize = 3;
-
 /// Creates each topic independently and returns one result per topic.
 pub(crate) fn create(
     state: &mut ControllerState,
@@ -201,7 +197,7 @@ pub(crate) fn resolve_replication_factor(
     brokers: usize,
 ) -> Result<usize, ItemError> {
     let effective = match (requested, default) {
-        (-1, -1) => REPLICATION_FACTOR_DEFAULT.min(brokers).try_into().unwrap_or(i16::MAX),
+        (-1, -1) => limits::REPLICATION_FACTOR_DEFAULT.min(brokers).try_into().unwrap_or(i16::MAX),
         (-1, default) => default,
         (requested, _) => requested,
     };

@@ -384,8 +384,8 @@ static BROKERS: &[(&str, &str)] = &[
     ("controller.quota.window.size.seconds", "The length of one window of `controller.quota.window.num`."),
     (
         "default.replication.factor",
-        "The replication factor of a topic that is created without one. -1 means 3, or the number of brokers \
-         if there are fewer.",
+        "The replication factor of a topic that is created without one, at most the number of nodes at that \
+         time. -1 means 3.",
     ),
     (
         "delegation.token.expiry.check.interval.ms",

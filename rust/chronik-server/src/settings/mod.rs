@@ -83,7 +83,7 @@ pub struct Settings {
     /// The Raft address that is advertised to the other nodes.
     pub raft_advertised: Option<HostPort>,
     pub rack: Option<Sourced<String>>,
-    /// The default replication factor of new topics.
+    /// The default replication factor of new topics, which the broker caps at the number of nodes.
     pub replication_factor: Sourced<usize>,
     /// The minimum ISR size that a produce with `acks=all` requires.
     pub min_insync_replicas: Sourced<usize>,
@@ -173,12 +173,20 @@ impl Settings {
         let listeners = membership
             .as_ref()
             .and_then(|members| listeners::resolve(layers, members, &kafka_config, findings));
-        let replication = membership.as_ref().map(|members| {
-            replication::resolve(layers, members.configured_node_count(), &mut kafka_config, findings)
-        });
         let cluster_node_id = membership.as_ref().and_then(Membership::cluster_node_id);
         let storage = storage::resolve(layers, inputs, cluster_node_id, &mut kafka_config, findings);
         let Sourced { value: data_dir, source } = &storage.data_dir;
+        let has_raft = listeners.as_ref().is_some_and(|listeners| listeners.raft.is_some());
+        let may_have_grown = has_raft && (inputs.inspect)(data_dir).is_node();
+        let replication = membership.as_ref().map(|members| {
+            replication::resolve(
+                layers,
+                members.configured_node_count(),
+                may_have_grown,
+                &mut kafka_config,
+                findings,
+            )
+        });
         if (inputs.inspect)(data_dir) == DirectoryContents::ApacheKafka {
             let (path, cause) = (data_dir.display(), DirectoryContents::KAFKA_ERROR);
             findings.error(source.to_string(), format!("the data directory {path} is rejected: {cause}"));

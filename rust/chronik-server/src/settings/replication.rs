@@ -1,10 +1,12 @@
 //! Resolves the default replication factor and `min.insync.replicas`.
 //!
-//! A configuration file is written for one cluster, so a value there that exceeds the number of nodes is an
+//! The configured peers are the cluster's nodes only until it grows, so the factor is not capped here. The broker caps
+//! it when it creates a topic.
+//!
+//! A configuration file is written for one cluster, so a value there that is too large for a new cluster is an
 //! error. Environment variables are often shared by clusters of different sizes, so a value from the
-//! environment is capped with a warning, as is one from Kafka's configuration, with which Kafka would start.
-//! Both settings can also be given under their Kafka names in
-//! `[config]`.
+//! environment causes only a warning, as does one from Kafka's configuration, with which Kafka would start.
+//! Both settings can also be given under their Kafka names in `[config]`.
 
 use super::kafka_config::KafkaConfig;
 use crate::env;
@@ -37,10 +39,12 @@ pub(super) struct Replication {
     pub(super) min_insync: Sourced<usize>,
 }
 
-/// Resolves both settings for a cluster with `nodes` nodes. An invalid value is recorded as an error.
+/// Resolves both settings for a cluster that is configured with `nodes` nodes. An invalid value is recorded as an
+/// error.
 pub(super) fn resolve(
     layers: &Layers<'_>,
     nodes: usize,
+    may_have_grown: bool,
     kafka_config: &mut KafkaConfig,
     findings: &mut Findings,
 ) -> Replication {
@@ -59,18 +63,26 @@ pub(super) fn resolve(
         findings,
         parse,
     );
-    let factor =
-        clamp_to_limit(factor, REPLICATION_FACTOR_DEFAULT, nodes, "replication factor", "nodes", findings);
-    // Cap `min.insync.replicas` at the effective replication factor. Otherwise a capped factor would create
-    // topics that reject every produce with `acks=all`.
-    let min_insync = clamp_to_limit(
-        min_insync,
-        MIN_INSYNC_REPLICAS_DEFAULT,
-        factor.value,
-        "min.insync.replicas",
-        "replicas",
-        findings,
-    );
+    let factor = factor.unwrap_or(Sourced::default_value(REPLICATION_FACTOR_DEFAULT));
+    let nodes_max = if may_have_grown { usize::MAX } else { nodes };
+    if factor.source != Source::Default {
+        check_limit(&factor, "replication factor", nodes_max, "nodes", findings);
+    }
+    let min_insync = match min_insync {
+        Some(set) => {
+            check_limit(&set, "min.insync.replicas", factor.value.min(nodes_max), "replicas", findings);
+            if set.value > factor.value {
+                Sourced::derived(factor.value, format!("{}, capped", set.source))
+            } else {
+                set
+            }
+        }
+        // This stays safe when the cluster grows, because a write always needs a majority of the replicas.
+        None if factor.value.min(nodes) == 1 => {
+            Sourced::derived(1, "default, limited by the number of replicas")
+        }
+        None => Sourced::default_value(MIN_INSYNC_REPLICAS_DEFAULT),
+    };
     if nodes > 2 {
         warn_of_factor_two(&factor, kafka_config, findings);
     }
@@ -97,35 +109,15 @@ fn warn_of_factor_two(default: &Sourced<usize>, kafka_config: &KafkaConfig, find
     }
 }
 
-fn clamp_to_limit(
-    requested: Option<Sourced<usize>>,
-    default: usize,
-    limit: usize,
-    setting_name: &str,
-    limit_name: &str,
-    findings: &mut Findings,
-) -> Sourced<usize> {
-    match requested {
-        None if default > limit => {
-            Sourced::derived(limit, format!("default, limited by the number of {limit_name}"))
-        }
-        None => Sourced::default_value(default),
-        Some(requested) if requested.value <= limit => requested,
-        Some(requested) => {
-            let text = format!(
-                "{setting_name} {} is larger than the number of {limit_name} ({limit})",
-                requested.value
-            );
-            match &requested.source {
-                source if source.is_kafka() || matches!(source, Source::Environment(_)) => {
-                    findings.warn(source.to_string(), format!("{text}; using {limit}"));
-                    Sourced::derived(limit, format!("{source}, capped"))
-                }
-                source => {
-                    findings.error(source.to_string(), text);
-                    requested
-                }
-            }
-        }
+fn check_limit(set: &Sourced<usize>, name: &str, limit: usize, limit_name: &str, findings: &mut Findings) {
+    let Sourced { value, source } = set;
+    if *value <= limit {
+        return;
+    }
+    let text = format!("{name} {value} is larger than the number of {limit_name} ({limit})");
+    if source.is_kafka() || matches!(source, Source::Environment(_)) {
+        findings.warn(source.to_string(), format!("{text}; using {limit}"));
+    } else {
+        findings.error(source.to_string(), text);
     }
 }

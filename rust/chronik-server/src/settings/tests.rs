@@ -102,7 +102,7 @@ fn default_configuration_is_a_single_node_on_loopback() {
         expected_id_and_addresses("1", "127.0.0.1:9092", "127.0.0.1:0", "")
     );
     assert!(settings.peers.is_empty());
-    assert_eq!((settings.replication_factor.value, settings.min_insync_replicas.value), (1, 1));
+    assert_eq!((settings.replication_factor.value, settings.min_insync_replicas.value), (3, 1));
     assert_eq!(settings.durability, Sourced { value: Durability::Fsync, source: Source::Default });
     assert_eq!(settings.data_dir.value, PathBuf::from("./data"));
     assert_eq!(settings.segment_bytes.value, 250 << 20);
@@ -292,7 +292,7 @@ fn one_peer_is_a_valid_cluster() {
         &[],
         "node_id = 1\n[[peers]]\nid = 1\naddr = \"localhost:9092\"\nraft_port = 5001\n",
     );
-    assert_eq!((settings.peers.len(), settings.replication_factor.value), (1, 1));
+    assert_eq!((settings.peers.len(), settings.replication_factor.value), (1, 3));
 }
 
 #[test]
@@ -377,12 +377,14 @@ fn listeners_of_one_node_must_not_collide() {
 }
 
 #[test]
-fn excess_replication_is_an_error_in_the_file_and_capped_in_the_environment() {
+fn excess_replication_is_an_error_in_the_file_and_a_warning_in_the_environment() {
     let file = node_config_toml(1).replace("replication_factor = 3", "replication_factor = 4");
     assert_eq!(
         resolve_errors(&[], &[], &file),
         ["node.toml:3: replication factor 4 is larger than the number of nodes (3)"]
     );
+    let grown = resolve_valid(&[("--data-dir", "moved")], &[], &file);
+    assert_eq!(grown.replication_factor.value, 4, "an existing cluster may have grown");
     let file = node_config_toml(1).replace("replication_factor = 3", "replication_factor = 1");
     assert_eq!(
         resolve_errors(&[], &[], &file),
@@ -391,7 +393,7 @@ fn excess_replication_is_an_error_in_the_file_and_capped_in_the_environment() {
     let (settings, findings) =
         resolve(&[], &[("CHRONIK_REPLICATION_FACTOR", "3"), ("CHRONIK_MIN_INSYNC_REPLICAS", "2")], "");
     let settings = settings.unwrap();
-    assert_eq!((settings.replication_factor.value, settings.min_insync_replicas.value), (1, 1));
+    assert_eq!((settings.replication_factor.value, settings.min_insync_replicas.value), (3, 2));
     assert_eq!(findings.warnings.len(), 2);
     assert_eq!(
         findings.warnings[0].to_string(),

@@ -10,6 +10,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use chronik_metadata::config_catalogue;
+use chronik_metadata::limits::REPLICATION_FACTOR_DEFAULT;
 use chronik_metadata::{
     Action, CreateTopics, CreatedTopic, DeleteTopics, DeletedTopic, ItemError, MetaImage, NewTopic,
     ReplyBody, TopicDefaults, TopicRef,
@@ -109,7 +110,9 @@ impl TopicAdmin {
             }
         }
         let names: Vec<String> = topics.iter().map(|topic| topic.name.clone()).collect();
-        let outcomes = if validate_only {
+        let outcomes = if let Err(error) = self.confirm_cluster_size(&topics, deadline_ms).await {
+            Err(error)
+        } else if validate_only {
             self.dry_run_creation(topics, deadline_ms).await
         } else {
             self.submit_creation(topics, deadline_ms).await
@@ -169,9 +172,35 @@ impl TopicAdmin {
             live: self.view.with(|view| view.live_nodes()),
             defaults: TopicDefaults {
                 partitions: settings.num_partitions,
-                replication_factor: settings.default_replication_factor,
+                replication_factor: self.default_replication_factor().min(self.cluster_size()) as i16,
             },
         })
+    }
+
+    fn default_replication_factor(&self) -> usize {
+        let configured = self.config.settings(&self.metadata.image()).default_replication_factor;
+        usize::try_from(configured).unwrap_or(REPLICATION_FACTOR_DEFAULT)
+    }
+
+    /// Returns the number of nodes that are not being removed. It includes the initial members that have yet to
+    /// register, so that a topic does not get too few replicas while its cluster starts.
+    fn cluster_size(&self) -> usize {
+        let image = self.metadata.image();
+        let initial = self.config.voters.iter().filter(|node| !image.is_removed_from_cluster(**node));
+        let unregistered = initial.filter(|node| !image.brokers.contains_key(node));
+        unregistered.chain(image.brokers.keys()).filter(|node| !image.is_draining(**node)).count().max(1)
+    }
+
+    /// Passes the read gate if the cluster's size would cap the factor of a topic, because stale metadata may lack
+    /// the nodes that have joined.
+    async fn confirm_cluster_size(&self, topics: &[NewTopic], deadline_ms: u64) -> Result<(), ItemError> {
+        let uses_default = |topic: &NewTopic| topic.replication_factor == -1 && topic.assignments.is_empty();
+        if topics.iter().any(uses_default) && self.cluster_size() < self.default_replication_factor() {
+            self.controller.pass_metadata_gate(deadline_ms).await.map_err(|error| {
+                timeout_error(format!("The request timed out. The topic was not created, because {error}."))
+            })?;
+        }
+        Ok(())
     }
 
     /// Whether a new partition can have three replicas.

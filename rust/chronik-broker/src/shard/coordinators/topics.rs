@@ -183,7 +183,7 @@ impl InternalTopics {
             resolved.value?.trim().parse::<i64>().ok()
         };
         let [partitions, replicas, segment_bytes] = topic.broker_config_keys().map(read_number);
-        let brokers = image.brokers.len().max(1) as i64;
+        let brokers = image.brokers.keys().filter(|node| !image.is_draining(**node)).count().max(1) as i64;
         let configs = [
             ("cleanup.policy", Some("compact".to_owned())),
             ("compression.type", Some("producer".to_owned())),

@@ -69,7 +69,6 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
         "the same inputs give different settings"
     );
     assert!(format_settings_table(&settings).lines().count() > 10);
-    assert!((1..=settings.peers.len().max(1)).contains(&settings.replication_factor.value));
     assert!((1..=settings.replication_factor.value).contains(&settings.min_insync_replicas.value));
     assert!(settings.peers.is_empty() || settings.peers.iter().any(|peer| peer.id == settings.node_id.value));
     FuzzOutcome::Accepted
