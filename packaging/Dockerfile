@@ -27,6 +27,15 @@ COPY THIRD-PARTY-NOTICES /usr/share/doc/chronik/THIRD-PARTY-NOTICES
 COPY --from=build /src/target/server/chronik-server /usr/bin/chronik-server
 # A new volume inherits its owner from this directory.
 COPY --from=build --chown=65532:65532 /empty /var/lib/chronik
+# Compose files for Kafka's images mount a volume at these paths, or set KAFKA_LOG_DIRS to a path below them.
+COPY --from=build --chown=65532:65532 /empty /var/lib/kafka
+COPY --from=build --chown=65532:65532 /empty /var/lib/kafka/data
+COPY --from=build --chown=65532:65532 /empty /bitnami
+COPY --from=build --chown=65532:65532 /empty /bitnami/kafka
+COPY --from=build --chown=65532:65532 /empty /bitnami/kafka/data
+COPY --from=build --chown=65532:65532 /empty /tmp
+COPY --from=build --chown=65532:65532 /empty /tmp/kraft-combined-logs
+COPY --from=build --chown=65532:65532 /empty /tmp/kafka-logs
 COPY packaging/node.toml /etc/chronik/node.toml
 USER 65532:65532
 ENV CHRONIK_CLUSTER_CONFIG=/etc/chronik/node.toml CHRONIK_DEFAULT_DATA_DIR=/var/lib/chronik

@@ -165,6 +165,14 @@ def test_the_image_has_the_licenses_and_its_build_context_has_every_copied_file(
     assert {f"!{name}" for name in copied} <= set((ROOT / ".dockerignore").read_text().splitlines())
 
 
+def test_the_images_user_owns_every_directory_in_which_the_server_looks_for_a_volume():
+    source = (ROOT / "rust/chronik-server/src/settings/kafka_volumes.rs").read_text()
+    paths = {path for pair in re.findall(r'\("(/.*)", "(/.*)"\)', source) for path in pair}
+    owned = {value.split()[-1] for _, value in IMAGE.instructions if f"--chown={IMAGE.user()}:" in value}
+    assert paths
+    assert paths | {"/tmp"} <= owned
+
+
 def copy_libraries(binary: Path, root: Path) -> None:
     """Copies the shared libraries that a dynamically linked binary needs into `root`."""
     for library in re.findall(r"(/\S+) \(0x", run(["ldd", binary], PATH_ONLY_ENVIRONMENT).stdout):

@@ -7,6 +7,7 @@ mod http;
 mod kafka_config;
 mod kafka_listeners;
 mod kafka_sources;
+mod kafka_volumes;
 mod kraft;
 mod listeners;
 mod membership;

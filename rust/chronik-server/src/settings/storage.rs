@@ -6,6 +6,7 @@ use chronik_node::{Durability, default_shard_count};
 
 use super::ConfigInputs;
 use super::kafka_config::KafkaConfig;
+use super::kafka_volumes::KafkaVolumes;
 use crate::env;
 use crate::findings::Findings;
 use crate::layers::{Layers, Setting, Source, Sourced, integer_parser};
@@ -79,7 +80,7 @@ pub(super) fn resolve(
 /// Earlier releases ignored variant spellings of `data_dir` and Kafka's `log.dirs` and `log.dir`, so a node
 /// that is configured that way may have its data in the default directory. Such a node keeps using the
 /// default directory, with a warning, instead of starting on an empty one. The same applies to `data_dir` in the
-/// image and the systemd unit, whose directory used to override the file.
+/// image and the systemd unit, whose directory used to override the file, and to a volume at the path of Kafka's images.
 fn resolve_data_dir(
     layers: &Layers<'_>,
     inputs: &ConfigInputs<'_>,
@@ -100,7 +101,11 @@ fn resolve_data_dir(
     let first_of_list = |list: &str| parse_path(list.split(',').next().unwrap_or(list).trim());
     let configured = native
         .or_else(|| KAFKA_DATA_DIR.iter().find_map(|name| kafka_config.parse_value(name, first_of_list)));
-    let Some(configured) = configured else { return default };
+    let volumes = KafkaVolumes::find(inputs);
+    configured.iter().for_each(|configured| volumes.warn_if_unused(configured, findings));
+    let Some(configured) = configured.or_else(|| volumes.select(inputs, &default.value, findings)) else {
+        return default;
+    };
     if was_ignored_by_older_releases
         && (inputs.inspect)(&default.value).is_node()
         && !(inputs.inspect)(&configured.value).is_node()

@@ -37,7 +37,8 @@ impl Outcome {
     }
 }
 
-/// Resolves `variables`, which are `NAME=value` words, and a file. The names of directories determine their contents.
+/// Resolves `variables`, which are `NAME=value` words, and a file. The names of directories determine their contents,
+/// and each word `MOUNT=path` adds a mount point.
 fn resolve_file(name: &str, file: &str, variables: &str, flags: &[(&'static str, &str)]) -> Outcome {
     let pairs = variables.split_whitespace().filter_map(|word| word.split_once('='));
     let (settings, findings) = Settings::resolve(&ConfigInputs {
@@ -49,11 +50,15 @@ fn resolve_file(name: &str, file: &str, variables: &str, flags: &[(&'static str,
         host_name: "machine",
         inspect: &|directory| match directory.to_str() {
             Some("/earlier") => DirectoryContents::EarlierNode,
-            Some("/current") => DirectoryContents::Node,
+            Some("/current" | "/tmp/kraft-combined-logs") => DirectoryContents::Node,
             Some("/kafka") => DirectoryContents::ApacheKafka,
             _ => DirectoryContents::Nothing,
         },
         read_file: &|path| match path.file_name().and_then(|name| name.to_str()) {
+            Some("mounts") => Ok(variables
+                .split_whitespace()
+                .filter_map(|word| Some(format!("none {} tmpfs rw 0 0\n", word.strip_prefix("MOUNT=")?)))
+                .collect()),
             Some("jaas.conf") => Ok(JAAS.to_owned()),
             Some("password") => Ok("tiger\n".to_owned()),
             Some("values") => Ok("count = 7\n".to_owned()),
@@ -67,6 +72,30 @@ fn resolve_file(name: &str, file: &str, variables: &str, flags: &[(&'static str,
 
 fn resolve(properties: &str, variables: &str) -> Outcome {
     resolve_file("server.properties", properties, variables, &[])
+}
+
+#[test]
+fn image_uses_a_volume_at_the_default_path_of_a_kafka_image() {
+    let in_image = |words: &str| resolve("", &format!("CHRONIK_DEFAULT_DATA_DIR=/image MOUNT=/ {words}"));
+    for (words, directory, warning) in [
+        ("MOUNT=/var/lib/kafka/data", "/var/lib/kafka/data", ""),
+        ("MOUNT=/bitnami/kafka", "/bitnami/kafka/data", ""),
+        ("MOUNT=/bitnami MOUNT=/tmp/kraft-combined-logs", "/tmp/kraft-combined-logs", ""),
+        ("MOUNT=/tmp MOUNT=/var/lib MOUNT=/bitnami/kafka/config", "/image", ""),
+        ("MOUNT=/var/lib/kafka STATE_DIRECTORY=/image", "/image", ""),
+        (
+            "MOUNT=/bitnami CHRONIK_DEFAULT_DATA_DIR=/current",
+            "/current",
+            "move the data to /bitnami/kafka/data",
+        ),
+        ("MOUNT=/bitnami KAFKA_LOG_DIRS=/other", "/other", "the volume for /bitnami/kafka/data is not used"),
+    ] {
+        let outcome = in_image(words);
+        assert_eq!(outcome.settings().data_dir.value.to_str(), Some(directory), "{words}");
+        assert_eq!(outcome.warnings.is_empty(), warning.is_empty(), "{words}: {}", outcome.warnings);
+        outcome.assert_warns(warning);
+    }
+    in_image("MOUNT=/bitnami MOUNT=/var/lib/kafka").assert_rejected("select one with CHRONIK_DATA_DIR");
 }
 
 #[test]
