@@ -19,7 +19,7 @@ use crate::dir_listing::DirListing;
 use crate::disk::{Disk, DiskError, DiskFile, MemDisk};
 use crate::error::LogError;
 use crate::last_segment::RECORD_END;
-use crate::limits::FREEZE_ATTEMPTS_MAX;
+use crate::limits::{FREEZE_ATTEMPTS_MAX, SCAN_WINDOW_BYTES};
 use crate::state::{self, LogState, STATE_FILE};
 use crate::{segment, snapshot};
 
@@ -35,7 +35,7 @@ pub fn is_log_file_name(name: &str) -> bool {
 /// The files of one log. Every directory name refers to that log.
 #[derive(Debug)]
 pub struct FrozenLog {
-    dir: String,
+    pub(crate) dir: String,
     files: Mutex<BTreeMap<String, Arc<dyn DiskFile>>>,
     bytes_read: Arc<AtomicU64>,
 }
@@ -86,6 +86,15 @@ impl FrozenLog {
         files.into_iter().collect()
     }
 
+    /// Durably copies the files that the log needs to the existing directory `dir`.
+    ///
+    /// # Errors
+    /// A disk fails.
+    pub fn copy_to(&self, disk: &dyn Disk, dir: &str) -> Result<(), DiskError> {
+        self.files().iter().try_for_each(|(name, file)| copy_file(&**file, disk, dir, name))?;
+        disk.sync_dir(dir)
+    }
+
     /// Opens each file before those that it refers to. Returns false if a segment or compacted file is missing.
     fn open_files(&self, disk: &dyn Disk) -> Result<bool, LogError> {
         self.open_file(disk, STATE_FILE)?;
@@ -104,6 +113,10 @@ impl FrozenLog {
         let mut has_all_files = true;
         for name in manifest.iter().flat_map(Manifest::files).map(|(name, _)| name).chain(segments) {
             has_all_files &= self.open_file(disk, &name)?;
+        }
+        for name in names.compacted.iter().filter(|name| manifest.is_none() && is_log_file_name(name)) {
+            // A merge can use these files with the manifest of another replica.
+            self.open_file(disk, name)?;
         }
         for index in names.snapshots {
             // The only snapshot that the log needs is removed only after the layout has changed.
@@ -162,6 +175,21 @@ impl FrozenLog {
 /// Reads the two files that determine which other files belong to a log. An unreadable one yields `None`.
 fn read_layout(disk: &dyn Disk, dir: &str) -> (Option<LogState>, Option<Manifest>) {
     (state::read(disk, dir).ok().flatten(), Manifest::read(disk, dir).ok())
+}
+
+/// Copies `file` and syncs the copy, but not its directory.
+pub(crate) fn copy_file(
+    file: &dyn DiskFile,
+    disk: &dyn Disk,
+    dir: &str,
+    name: &str,
+) -> Result<(), DiskError> {
+    let copy = disk.create(dir, name)?;
+    while copy.len() < file.len() {
+        let length = (file.len() - copy.len()).min(SCAN_WINDOW_BYTES as u64) as usize;
+        copy.append(&[file.read_at(copy.len(), length, length)?])?;
+    }
+    copy.sync()
 }
 
 impl Disk for FrozenLog {

@@ -37,7 +37,7 @@
 //!   [`scrub_files`](PartitionLog::scrub_files) again.
 //! - *Inspection*: [`inspect`] reads the files of a log without opening it, even while a node is using them.
 //! - *Copying*: [`pin`](PartitionLog::pin) keeps the committed part of a running log for a backup. A [`FrozenLog`]
-//!   verifies files without changing them.
+//!   verifies files without changing them, and a [`MergedLog`] combines the readable parts of several replicas.
 //!
 //! # On disk
 //! Each partition has a directory with these files:
@@ -86,6 +86,7 @@ pub mod journal;
 mod last_segment;
 pub mod limits;
 mod log;
+mod merge;
 mod position;
 mod reader;
 pub mod recovery_marker;
@@ -125,6 +126,7 @@ pub use log::{
     CorruptPart, EntryAddress, FoundBatch, PartitionLog, PinnedLog, ReadResult, RecoveryReport,
     SALVAGED_GENERATION_MIN, Salvage,
 };
+pub use merge::MergedLog;
 pub use position::{Index, Term};
 pub use registry::{ReplicaId, ReplicaRegistry};
 pub use scrub_job::{ScrubFile, ScrubJob, ScrubStep};

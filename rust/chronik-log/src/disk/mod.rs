@@ -12,6 +12,7 @@
 //! - A write within one 512-byte sector is never torn.
 //! - Bytes that never reached the disk read as zeros, never as the data of another file.
 
+mod derived_file;
 mod directory_syncs;
 mod error;
 #[allow(clippy::disallowed_methods, reason = "this module performs file I/O")]
@@ -42,6 +43,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+pub(crate) use derived_file::{DerivedFile, reject_change};
 pub use error::{DiskError, DiskFullCause};
 pub use file::FileDisk;
 pub use mem::{BitFlip, DiskFault, DiskImage, FaultPlan, FileScope, MemDisk, UnsyncedPolicy};

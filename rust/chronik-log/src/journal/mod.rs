@@ -24,6 +24,7 @@ mod files;
 mod format;
 mod ledger;
 mod replay;
+mod view;
 mod writer;
 
 use std::fmt;
@@ -43,6 +44,7 @@ use writer::Writer;
 
 pub use disk::JournaledDisk;
 pub use replay::{ReplayMode, is_replay_needed, replay};
+pub use view::ReplayedDisk;
 
 /// Settings of a [`Journal`].
 #[derive(Clone, Copy, Debug)]

@@ -30,7 +30,7 @@ type Records = BTreeMap<String, BTreeMap<String, Appends>>;
 
 /// How a segment differs from a record.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Difference {
+pub(super) enum Difference {
     None,
     /// Some of the bytes are missing or zero, as after a power failure.
     Unwritten,
@@ -124,7 +124,7 @@ pub fn is_replay_needed(disk: &dyn Disk) -> Result<bool, LogError> {
 
 /// Calls `visit` for each segment that has records. A missing segment is skipped: either it was removed on purpose,
 /// or the recovery of its log reports it.
-fn for_each_segment(
+pub(super) fn for_each_segment(
     disk: &dyn Disk,
     mode: ReplayMode,
     mut visit: impl FnMut(&str, &str, Appends) -> Result<(), DiskError>,
@@ -175,7 +175,7 @@ fn decode_records(stream: Bytes, records: &mut Records) -> Result<(), LogError> 
     Ok(())
 }
 
-fn compare(segment: &dyn DiskFile, position: u64, data: &[u8]) -> Result<Difference, DiskError> {
+pub(super) fn compare(segment: &dyn DiskFile, position: u64, data: &[u8]) -> Result<Difference, DiskError> {
     let Some(available) = segment.len().checked_sub(position) else { return Ok(Difference::Conflict) };
     let length = available.min(data.len() as u64) as usize;
     if length == 0 {
