@@ -38,13 +38,17 @@ def stored_values(data):
         return [value.decode() for value in values(server.address, TOPIC)]
 
 
-def test_acknowledged_records_are_restored_from_the_journal_before_a_backup_is_possible(written, tmp_path):
+def test_acknowledged_records_are_restored_from_the_journal_by_a_start_a_backup_and_a_restore(written, tmp_path):
     data, backup = tmp_path / "data", tmp_path / "backup"
-    for arguments in (["backup", backup], ["dump"], ["recover", "--dry-run"]):
-        assert "the newest records are only in node/journal" in command(data, *arguments, code=1)
+    before = tree(data)
+    assert "the newest records are only in node/journal" in command(data, "dump", code=1)
+    command(data, "backup", backup)
+    for source in (backup, data):
+        command(tmp_path / f"from-{source.name}", "restore", source)
+        assert stored_values(tmp_path / f"from-{source.name}") == written
+    assert tree(data) == before
     assert stored_values(data) == written
     assert "restored recent writes from the journal" in data.with_suffix(".log").read_text()
-    command(data, "backup", backup)
 
 
 def test_a_replay_does_not_change_a_hard_linked_copy(written, tmp_path):
@@ -82,12 +86,23 @@ def test_a_corrupt_journal_prevents_the_start_until_the_loss_is_accepted(written
     error = command(data, f"--bind=127.0.0.1:{free_ports(1)[0]}", code=1)
     assert "node/journal is corrupt at byte" in error
     assert "run `chronik-server accept-data-loss --all`" in error
-    for arguments in (["backup", tmp_path / "backup"], ["dump"], ["recover", "--dry-run"]):
+    for arguments in (["backup", tmp_path / "backup"], ["dump"], ["recover"]):
         assert "node/journal is corrupt at byte" in command(data, *arguments, code=1)
     command(data, "accept-data-loss")
     assert "node/journal is corrupt at byte" in command(data, f"--bind=127.0.0.1:{free_ports(1)[0]}", code=1)
     command(data, "accept-data-loss", "--all")
     assert stored_values(data) == written[:-5]
+
+
+def test_a_restore_and_a_backup_report_a_corrupt_journal(written, tmp_path):
+    data, new, backup = tmp_path / "data", tmp_path / "new", tmp_path / "backup"
+    journal = data / "node" / "journal"
+    journal.write_bytes(journal.read_bytes().replace(written[-5].encode(), written[-5].upper().encode()))
+    command(data, "backup", backup, "--allow-incomplete")
+    for arguments in ([data], [backup, "--dry-run"]):
+        assert "node/journal is corrupt at byte" in command(new, "restore", *arguments, code=1)
+    command(new, "restore", data, "--accept-loss")
+    assert stored_values(new) == written[:-5]
 
 
 def test_a_backup_of_a_running_node_includes_the_journaled_records(tmp_path):

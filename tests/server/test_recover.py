@@ -165,7 +165,7 @@ def test_each_partition_comes_from_its_best_surviving_replica(processes, tmp_pat
         assert f"{two} is the disk of node 2, with the most recent metadata" in report
         assert f"orders-0 0 2 {two} intact; node 3 may have more" in report
         assert f"mine-0 0 1 {one} intact" in report
-        assert f"rot-0 0 1 {one} intact; the replica in {two} is corrupt" in report
+        assert f"rot-0 0 2 merged intact; the replica in {two} is corrupt" in report
         assert "gone-0 0 0 - LOST" in report
     assert tree(two) == before[1]
     assert tree(replaced).items() >= {path: data for path, data in before[0].items() if path.parent == replaced}.items()
@@ -177,6 +177,7 @@ def test_each_partition_comes_from_its_best_surviving_replica(processes, tmp_pat
     create_topic(processes, "new", [1, 2, 3])
     wait_for(lambda: in_sync_counts(address)["orders"] == 3, TIMEOUT)
     assert values(address, "orders") == [b"first of orders", b"second of orders"]
+    assert values(address, "rot") == [b"first of rot", b"second of rot"]
     assert values(address, "later") == [b"second of later"]
     assert [values(address, name) for name in ("mine", "theirs")] == [[b"first of mine"], [b"first of theirs"]]
     assert any(b"first of orders" in path.read_bytes() for path in replaced.glob("*.log"))
@@ -199,7 +200,7 @@ def test_the_only_replica_on_another_disk_is_salvaged_on_request(processes, tmp_
 
 
 @slow("a node needs 1,000 syncs to create a journal")
-def test_another_disk_is_accepted_once_its_node_has_replayed_its_journal(processes, tmp_path):
+def test_another_disk_supplies_the_records_that_only_its_journal_has(processes, tmp_path):
     one, two = tmp_path / "data1", tmp_path / "data2"
     create_topic(processes, journals.TOPIC, [2])
     processes.wait_until_healthy([journals.TOPIC])
@@ -212,8 +213,4 @@ def test_another_disk_is_accepted_once_its_node_has_replayed_its_journal(process
         journals.produce(connection, written, 5)
     processes.kill()
     os.truncate(segment, length)
-    assert "start the node once" in command(one, "recover", "--from", two, code=1)
-    processes[2].spawn()
-    processes[2].wait_for_log("restored recent writes from the journal")
-    processes[2].terminate()
     assert f"orders-0 0 {len(written)} {two} intact" in command(one, "recover", "--from", two)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -38,9 +38,9 @@ def serve(data: Path, *flags: str) -> Iterator[Endpoints]:
     assert "ERROR" not in server.log(), server.log()
 
 
-def command(data: Path, *arguments: str | Path, code: int = 0) -> str:
+def command(data: Path, *arguments: str | Path, code: int = 0, wrapper: Sequence[str] = ()) -> str:
     """Runs `chronik-server` on a data directory. Returns its output and errors, with single spaces between words."""
-    line = [SERVER, "--data-dir", data, *arguments]
+    line = [*wrapper, SERVER, "--data-dir", data, *arguments]
     done = subprocess.run(line, capture_output=True, text=True, timeout=3 * TIMEOUT, env=ENVIRONMENT, check=False)
     assert done.returncode == code, done.stdout + done.stderr
     return " ".join((done.stdout + done.stderr).split())

@@ -80,8 +80,7 @@ pub enum LogError {
     },
     /// The disk has the [marker](crate::recovery_marker) of an interrupted recovery or restore.
     #[error(
-        "a recovery or restore of the data directory was interrupted; run `chronik-server recover` again, or \
-         empty the directory and repeat the restore"
+        "a recovery or restore of the data directory was interrupted; repeat that command with the same arguments"
     )]
     UnfinishedRecovery,
     /// The disk may hold formats that this binary cannot read.

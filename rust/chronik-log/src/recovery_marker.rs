@@ -1,15 +1,18 @@
 //! The file `node/recovering`, which exists while `chronik-server recover` or `restore` changes a data directory.
 //!
 //! A node must not start on such a directory, because some of its logs may belong to the old cluster and others to
-//! the new one. The file holds the report for the operator, and becomes `node/recovered` at the end.
+//! the new one. The marker of a restore is empty, which allows a repeated restore to delete the directory's
+//! content. That of a recovery in place holds its report. At the end, the report is stored in `node/recovered`.
 
 use bytes::Bytes;
 
 use crate::disk::{Disk, DiskError};
 use crate::limits::RECOVERY_REPORT_BYTES_MAX;
 
-const DIR: &str = "node";
-const FILE: &str = "recovering";
+/// The directory of the marker.
+pub const DIR: &str = "node";
+/// The name of the marker.
+pub const FILE: &str = "recovering";
 const TEMPORARY_FILE: &str = "recovering.tmp";
 const FINISHED_FILE: &str = "recovered";
 
@@ -26,16 +29,28 @@ pub fn read(disk: &dyn Disk) -> Result<Option<String>, DiskError> {
     Ok(Some(String::from_utf8_lossy(&file.read_at(0, length, length)?).into_owned()))
 }
 
+/// Whether the disk holds only what an unfinished restore has written.
+///
+/// # Errors
+/// The disk fails.
+pub fn is_restoring(disk: &dyn Disk) -> Result<bool, DiskError> {
+    Ok(read(disk)?.is_some_and(|text| text.is_empty()))
+}
+
 /// Creates or replaces the marker, atomically and durably.
 ///
 /// # Errors
 /// The disk fails.
 pub fn write(disk: &dyn Disk, text: &str) -> Result<(), DiskError> {
+    store(disk, FILE, text)
+}
+
+fn store(disk: &dyn Disk, name: &str, text: &str) -> Result<(), DiskError> {
     disk.create_dir(DIR)?;
     let file = disk.create_or_replace(DIR, TEMPORARY_FILE)?;
     file.append(&[Bytes::copy_from_slice(text.as_bytes())])?;
     file.sync()?;
-    disk.rename(DIR, TEMPORARY_FILE, FILE)?;
+    disk.rename(DIR, TEMPORARY_FILE, name)?;
     disk.sync_dir(DIR)
 }
 
@@ -47,11 +62,12 @@ pub fn is_finished(disk: &dyn Disk) -> Result<bool, DiskError> {
     Ok(disk.list(DIR)?.iter().any(|name| name == FINISHED_FILE))
 }
 
-/// Durably allows a node to start.
+/// Durably stores the report, and allows a node to start.
 ///
 /// # Errors
 /// The disk fails.
-pub fn finish(disk: &dyn Disk) -> Result<(), DiskError> {
-    disk.rename(DIR, FILE, FINISHED_FILE)?;
+pub fn finish(disk: &dyn Disk, report: &str) -> Result<(), DiskError> {
+    store(disk, FINISHED_FILE, report)?;
+    disk.remove(DIR, FILE)?;
     disk.sync_dir(DIR)
 }

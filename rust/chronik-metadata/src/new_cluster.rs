@@ -7,7 +7,6 @@ use chronik_wire::level::Level;
 use chronik_wire::types::{DirectoryId, NodeId, PartitionKey};
 
 use crate::assignment::{Assignment, DisplacedReplica, Member};
-use crate::command::UncleanElection;
 use crate::image::{MetaImage, Topic};
 use crate::limits;
 
@@ -23,41 +22,17 @@ impl MetaImage {
         directory: DirectoryId,
         generation: impl Fn(PartitionKey) -> u32,
     ) -> MetaImage {
-        let mut image = self.with_sole_members(node, directory, generation, |_| None);
+        let mut image = self.clone();
         image.cluster_id = Some(cluster_id.to_owned());
         image.next_producer_id = self.next_producer_id.saturating_add(limits::LOST_PRODUCER_IDS_MAX);
-        image
-    }
-
-    /// Like [`for_new_cluster`](Self::for_new_cluster), but the result still describes the lost cluster: it keeps the
-    /// cluster id, the producer ids and the terms of unclean elections.
-    #[must_use]
-    pub fn with_all_replicas_on(
-        &self,
-        node: NodeId,
-        directory: DirectoryId,
-        generation: impl Fn(PartitionKey) -> u32,
-    ) -> MetaImage {
-        self.with_sole_members(node, directory, generation, |old| old.unclean_election)
-    }
-
-    fn with_sole_members(
-        &self,
-        node: NodeId,
-        directory: DirectoryId,
-        generation: impl Fn(PartitionKey) -> u32,
-        election: impl Fn(&Assignment) -> Option<UncleanElection>,
-    ) -> MetaImage {
-        let mut image = self.clone();
         image.level = Level::LATEST;
         image.brokers = Arc::default();
         image.policy = Arc::new(self.policy.without_members());
         image.restore_quorum(BTreeMap::new(), BTreeSet::new());
         self.brokers.keys().for_each(|id| image.set_listeners(*id, BTreeMap::new()));
         for topic in self.topics() {
-            let partitions = topic.keyed_partitions().map(|(key, old)| Assignment {
-                unclean_election: election(old),
-                ..with_sole_member(old, Member { node, generation: generation(key), directory })
+            let partitions = topic.keyed_partitions().map(|(key, old)| {
+                with_sole_member(old, Member { node, generation: generation(key), directory })
             });
             image.put_topic(Topic { partitions: partitions.collect(), ..Topic::clone(topic) });
         }

@@ -18,14 +18,16 @@ use crate::limits::FRAME_BYTES_MAX;
 use crate::progress::Progress;
 
 const MAGIC: &[u8] = b"chronik backup\0";
-const VERSION: u8 = 1;
+const VERSION: u8 = 2;
 
 const HEADER: u8 = 1;
 const FILE: u8 = 2;
 const DATA: u8 = 3;
 const END: u8 = 4;
+/// The second frame, since version 2.
+const WARNING: u8 = 5;
 
-/// The first frame of a backup.
+/// The first frames of a backup.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BackupHeader {
     /// The cluster level that the files require.
@@ -36,6 +38,8 @@ pub struct BackupHeader {
     /// The total size of the files.
     pub data_bytes: u64,
     pub cluster_id: String,
+    /// Why the backup is not complete or not current. Version 1 does not record that.
+    pub warning: Option<String>,
 }
 
 impl BackupHeader {
@@ -57,6 +61,7 @@ impl BackupHeader {
             instant_ms: reader.read_i64()?,
             data_bytes: reader.read_u64()?,
             cluster_id: reader.take_string(reader.remaining())?,
+            warning: None,
         };
         if header.node.0 < 0 || !header.cluster_id.bytes().all(|byte| byte.is_ascii_graphic()) {
             return Err(DecodeError::inconsistent("the node id or the cluster id is invalid"));
@@ -76,6 +81,8 @@ impl<W: Write> BackupWriter<W> {
         out.write_all(&[MAGIC, &[VERSION]].concat()).map_err(RecoveryError::Write)?;
         let mut writer = BackupWriter { out, crc: 0 };
         writer.write_frame(HEADER, &header.encode())?;
+        let warning = header.warning.as_deref().unwrap_or_default().as_bytes();
+        writer.write_frame(WARNING, warning.get(..FRAME_BYTES_MAX).unwrap_or(warning))?;
         Ok(writer)
     }
 
@@ -136,29 +143,28 @@ impl<R: Read> BackupReader<R> {
             return Err(RecoveryError::NotABackup);
         }
         let version = frames.read_exactly(1)?[0];
-        if version != VERSION {
+        if !(1..=VERSION).contains(&version) {
             return Err(RecoveryError::UnsupportedVersion(version));
         }
         let (HEADER, payload) = frames.read_frame()? else {
             return Err(frames.corrupt("the header is missing"));
         };
-        let header = BackupHeader::decode(payload).map_err(|error| frames.corrupt(error))?;
+        let mut header = BackupHeader::decode(payload).map_err(|error| frames.corrupt(error))?;
         StoredLevels::at(header.level).check_supported(Level::LATEST)?;
+        if version > 1 {
+            let (WARNING, text) = frames.read_frame()? else {
+                return Err(frames.corrupt("the header is incomplete"));
+            };
+            // The text is printed, so it must not control the terminal.
+            let text = String::from_utf8_lossy(&text)
+                .replace(|found: char| found.is_control() && found != '\n', " ");
+            header.warning = Some(text).filter(|text| !text.is_empty());
+        }
         Ok(BackupReader { frames, header, file: None, data_bytes: 0 })
     }
 
     pub fn header(&self) -> &BackupHeader {
         &self.header
-    }
-
-    /// Reads the rest of the backup without storing it.
-    ///
-    /// # Errors
-    /// The backup is truncated or corrupt.
-    pub fn verify(mut self, progress: &Progress) -> Result<(), RecoveryError> {
-        progress.begin("verifying", self.header.data_bytes);
-        while self.next_item(progress)?.is_some() {}
-        Ok(())
     }
 
     /// Returns the next item, or `None` at the end of a complete backup.
@@ -245,8 +251,14 @@ mod tests {
 
     fn backup_of(paths: &[&str], level: Level) -> Vec<u8> {
         let (mut out, data_bytes) = (Vec::new(), 4 * paths.len() as u64);
-        let header =
-            BackupHeader { level, node: NodeId(1), instant_ms: 5, data_bytes, cluster_id: "id".to_owned() };
+        let header = BackupHeader {
+            level,
+            node: NodeId(1),
+            instant_ms: 5,
+            data_bytes,
+            cluster_id: "id".to_owned(),
+            warning: Some("old".to_owned()),
+        };
         let mut writer = BackupWriter::new(&mut out, &header).unwrap();
         for path in paths {
             writer.write_frame(FILE, path.replace("DIR", DIR).as_bytes()).unwrap();
@@ -257,7 +269,10 @@ mod tests {
     }
 
     fn verify(bytes: &[u8]) -> Result<(), String> {
-        let verified = BackupReader::open(bytes).and_then(|reader| reader.verify(&Progress::default()));
+        let verified = BackupReader::open(bytes).and_then(|mut reader| {
+            while reader.next_item(&Progress::default())?.is_some() {}
+            Ok(())
+        });
         verified.map_err(|error| error.to_string())
     }
 
@@ -299,6 +314,6 @@ mod tests {
     #[test]
     fn backup_of_a_later_release_is_rejected() {
         assert!(verify(&backup_of(&[], Level(99))).unwrap_err().contains("requires cluster level 99"));
-        assert!(verify(b"chronik backup\0\x02").unwrap_err().contains("format version 2"));
+        assert!(verify(b"chronik backup\0\x03").unwrap_err().contains("format version 3"));
     }
 }

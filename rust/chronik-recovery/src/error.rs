@@ -18,14 +18,26 @@ pub enum RecoveryError {
     UnreplayedJournal,
     #[error("the metadata log is unusable: {0}; use the data of another node")]
     CorruptMetadata(String),
-    #[error("{partition} is corrupt: {cause}; {remedy}")]
-    CorruptPartition { partition: String, cause: String, remedy: &'static str },
+    #[error("{partition} is corrupt: {cause}; use another backup")]
+    CorruptPartition { partition: String, cause: String },
+    #[error(
+        "records would be lost:\n{losses}\nadd the directory of another node, or pass {flag} to continue without them"
+    )]
+    UnacceptedLoss { losses: String, flag: &'static str },
+    #[error(
+        "{0}; repeat the command with the same directories, or pass this one to `chronik-server restore`"
+    )]
+    CannotResume(String),
+    #[error("the metadata log is corrupt: {0}; pass the directory to `chronik-server restore` instead")]
+    CannotRecoverInPlace(String),
+    #[error("the data directory is not empty; set --data-dir to an empty directory")]
+    NotEmpty,
     #[error("{name}: {cause}")]
     InSource { name: String, cause: Box<RecoveryError> },
-    #[error("the directory holds no data of a cluster; pass the data directory of a node to --from")]
+    #[error("the directory holds no data of a cluster; pass the data directory of a node")]
     EmptySource,
-    #[error("the directory belongs to cluster {found}, not to {expected}; leave it out")]
-    ForeignSource { found: String, expected: String },
+    #[error("the directory belongs to cluster {found}, not to that of {first}; leave it out")]
+    ForeignSource { found: String, first: String },
     #[error("the directory is the same as {0}, or a copy of it; pass each disk only once")]
     RepeatedSource(String),
     #[error(
@@ -33,7 +45,7 @@ pub enum RecoveryError {
     )]
     RecoveringSource,
     #[error(
-        "copying the replicas of the other directories needs {needed_mib} MiB of free disk space, but {free_mib} MiB \
+        "copying the replicas needs {needed_mib} MiB of free disk space, but {free_mib} MiB \
          are free; free some space, or move the data directory to a larger volume"
     )]
     NoSpace { needed_mib: u64, free_mib: u64 },

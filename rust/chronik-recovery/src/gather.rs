@@ -1,109 +1,112 @@
-//! Copies the best replicas and the best metadata of several surviving disks to the target, which `new_cluster` then
-//! recovers like any single disk.
+//! Copies the logs that `survivors` has chosen to one disk, which `new_cluster` then makes a cluster of.
 //!
-//! 1. The recovery marker is written, with a first line that marks its report as provisional.
-//! 2. Each replica that another disk has a better log of is copied to a directory of a new generation. The directory
-//!    has a marker file of its own. The old directory is not touched, and `new_cluster` sets it aside.
-//! 3. The metadata log is atomically replaced by a snapshot that assigns the chosen replicas to the target. This is the
-//!    commit point, and it is recognized by the snapshot having no registered broker.
-//! 4. The marker files of the copies and the first line of the report are removed.
-//!
-//! Before the commit point, the target's own logs are unchanged, so a repeated run drops the copies and starts again.
-//! After it, the other disks are no longer needed.
+//! That disk is empty, or it is the first survivor. Each copy gets a directory of a new generation, so no replica is
+//! overwritten. A finished copy is just one more replica, and an interrupted recovery in place therefore reaches the
+//! same result when it is repeated with the same disks.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use chronik_broker::stored::partition_of_directory;
-use chronik_log::{Disk, DiskError, FrozenLog, LogError, Salvage, recovery_marker};
+use chronik_log::{Disk, DiskError, FrozenLog, LogError, recovery_marker};
 
+use crate::choice::Choice;
 use crate::error::RecoveryError;
-use crate::inventory::Inventory;
 use crate::limits;
-use crate::new_cluster::{DISCARD_CORRUPT_REMEDY, NewCluster, lock_out_earlier_releases, replace_metadata};
+use crate::new_cluster::{NewCluster, found_cluster, lock_out_earlier_releases};
 use crate::progress::Progress;
-use crate::survivors::{Candidate, Survivors, TARGET};
-
-/// The first line of the recovery marker until the commit point.
-const PROVISIONAL: &str = "Copying replicas from other data directories.\n";
-/// The empty file in the directory of a copy until the commit point.
-const COPY_MARKER_FILE: &str = "copying";
+use crate::survivors::{COPY_MARKER_FILE, Survivors, has_copy_marker};
 
 impl Survivors {
-    /// Copies what [`verify`](Self::verify) has chosen to `disk`, which is the target's. The caller must then pass the
-    /// returned inventory to [`recover`](crate::recover).
+    /// Writes a new cluster to `disk`, after [`verify`](Self::verify) and [`begin_restore`](crate::begin_restore).
+    /// Returns the report. The caller must [reject](Self::reject_losses) the losses that are not accepted.
     ///
     /// # Errors
-    /// A disk fails. Or, before any change to a log, a chosen replica is corrupt and `discard_corrupt` is false, or the
-    /// copies do not fit.
-    pub fn gather(
-        self,
+    /// A disk fails, or the copies do not fit.
+    pub fn restore(
+        mut self,
         disk: &Arc<dyn Disk>,
         cluster: &NewCluster,
-        discard_corrupt: bool,
         progress: &Progress,
-    ) -> Result<Inventory, RecoveryError> {
-        let inventory = &self.inventory;
-        if !discard_corrupt {
-            inventory.reject_corruption(DISCARD_CORRUPT_REMEDY)?;
-        }
-        let best = self.candidates.iter().map(|candidates| candidates.first());
-        let copies: Vec<_> = (inventory.partitions.iter().zip(best))
-            .filter_map(|(partition, best)| Some((partition, best.filter(|best| best.survivor != TARGET)?)))
-            .collect();
-        let total_bytes = copies.iter().map(|(partition, _)| partition.size_bytes).sum();
-        drop_unfinished_copies(&**disk)?;
-        check_free_space(&**disk, total_bytes)?;
-
-        let report = self.report();
-        recovery_marker::write(&**disk, &format!("{PROVISIONAL}{report}"))?;
-        lock_out_earlier_releases(disk, inventory, cluster)?;
-        progress.begin("copying", total_bytes);
-        for (partition, best) in copies {
-            let from = &*self.all[best.survivor].source.disk;
-            progress.count_as(partition.size_bytes, || {
-                copy(from, best, &**disk, &partition.directory(), progress)
-            })?;
-        }
-        let generations: BTreeMap<_, _> =
-            inventory.partitions.iter().map(|partition| (partition.key, partition.generation)).collect();
-        let directory = self.all[TARGET].directory;
-        let image = inventory.image.with_all_replicas_on(inventory.node, directory, |key| generations[&key]);
-        replace_metadata(disk, inventory, image)?;
-        keep_copies(&**disk, &report)?;
-        Ok(self.inventory)
+    ) -> Result<String, RecoveryError> {
+        let copies = self.plan_copies(&**disk, false)?;
+        self.copy_all(&copies, &**disk, progress)?;
+        found_cluster(disk, &self.inventory, cluster, self.report(), progress)
     }
-}
 
-/// Whether an interrupted recovery of `disk` is past the point at which it reads other disks. `inventory` is that of
-/// `disk` alone.
-///
-/// # Errors
-/// The disk fails.
-pub fn has_chosen_replicas(disk: &dyn Disk, inventory: &Inventory) -> Result<bool, RecoveryError> {
-    let marker = recovery_marker::read(disk)?;
-    Ok(marker.is_some_and(|report| !report.starts_with(PROVISIONAL) || is_committed(inventory)))
-}
-
-/// Returns the report of an interrupted recovery that is still valid. If that recovery was copying replicas, this
-/// keeps or drops the copies.
-pub(crate) fn resume(disk: &dyn Disk, inventory: &Inventory) -> Result<Option<String>, DiskError> {
-    let Some(marker) = recovery_marker::read(disk)? else { return Ok(None) };
-    match marker.strip_prefix(PROVISIONAL) {
-        Some(report) if is_committed(inventory) => {
-            keep_copies(disk, report).map(|()| Some(report.to_owned()))
-        }
-        Some(_) => drop_unfinished_copies(disk).map(|()| None),
-        None => Ok(Some(marker).filter(|report| !report.is_empty())),
+    /// Like [`restore`](Self::restore), but `disk` is that of the first survivor, whose journal must be replayed.
+    ///
+    /// # Errors
+    /// A disk fails. Or, before any change to a replica, [`check_in_place`](Self::check_in_place) fails or the copies do
+    /// not fit.
+    pub fn recover_in_place(
+        mut self,
+        disk: &Arc<dyn Disk>,
+        cluster: &NewCluster,
+        progress: &Progress,
+    ) -> Result<String, RecoveryError> {
+        self.check_in_place()?;
+        remove_copy_markers(&**disk, self.all[0].has_all_copies())?;
+        let copies = self.plan_copies(&**disk, true)?;
+        // The partitions that an interrupted run has changed now look intact.
+        let report = self.all[0].unfinished_report.clone().unwrap_or_else(|| self.report());
+        recovery_marker::write(&**disk, &report)?;
+        lock_out_earlier_releases(disk, cluster)?;
+        self.copy_all(&copies, &**disk, progress)?;
+        found_cluster(disk, &self.inventory, cluster, report, progress)
     }
-}
 
-fn is_committed(inventory: &Inventory) -> bool {
-    inventory.image.brokers.is_empty()
-}
+    /// Checks that the first survivor can become the new cluster.
+    ///
+    /// # Errors
+    /// Its metadata log is corrupt, or its interrupted recovery had other disks.
+    pub fn check_in_place(&self) -> Result<(), RecoveryError> {
+        self.all[0].metadata.clone().map_err(RecoveryError::CannotRecoverInPlace)?;
+        self.describe_changed_sources().map_or(Ok(()), |change| Err(RecoveryError::CannotResume(change)))
+    }
 
-pub(crate) fn is_unfinished_copy(disk: &dyn Disk, dir: &str) -> Result<bool, DiskError> {
-    Ok(partition_of_directory(dir).is_some() && disk.list(dir)?.iter().any(|name| name == COPY_MARKER_FILE))
+    /// Assigns each partition its directory on `disk`, and returns the indexes of those that must be copied.
+    fn plan_copies(&mut self, disk: &dyn Disk, is_in_place: bool) -> Result<Vec<usize>, RecoveryError> {
+        let mut copies = Vec::new();
+        for (index, (partition, choice)) in
+            self.inventory.partitions.iter_mut().zip(&self.choices).enumerate()
+        {
+            let best = choice.candidates.first();
+            if is_in_place && choice.merged.is_none() && best.is_some_and(|best| best.survivor == 0) {
+                continue;
+            }
+            let used = self.all.iter().filter_map(|survivor| survivor.replicas.get(&partition.key)).flatten();
+            partition.generation =
+                used.copied().fold(partition.assignment().last_generation, u32::max).saturating_add(1);
+            copies.extend(best.map(|_| index));
+        }
+        check_free_space(disk, self.size_of(&copies)).map(|()| copies)
+    }
+
+    fn size_of(&self, copies: &[usize]) -> u64 {
+        copies.iter().map(|index| self.inventory.partitions[*index].size_bytes).sum()
+    }
+
+    fn copy_all(&self, copies: &[usize], disk: &dyn Disk, progress: &Progress) -> Result<(), LogError> {
+        progress.begin("copying", self.size_of(copies));
+        copies.iter().try_for_each(|index| {
+            let (partition, choice) = (&self.inventory.partitions[*index], &self.choices[*index]);
+            progress
+                .count_as(partition.size_bytes, || self.copy(choice, disk, &partition.directory(), progress))
+        })
+    }
+
+    fn copy(&self, choice: &Choice, disk: &dyn Disk, dir: &str, progress: &Progress) -> Result<(), LogError> {
+        disk.create_dir(dir)?;
+        disk.create(dir, COPY_MARKER_FILE)?.sync()?;
+        disk.sync_dir(dir)?;
+        if let Some(merged) = &choice.merged {
+            merged.write(disk, dir)?;
+        } else if let Some(best) = choice.candidates.first() {
+            let from = &self.all[best.survivor].disk;
+            FrozenLog::capture(from, &best.data.directory(), &progress.done_bytes)?.copy_to(disk, dir)?;
+        }
+        disk.remove(dir, COPY_MARKER_FILE)?;
+        Ok(disk.sync_dir(dir)?)
+    }
 }
 
 fn check_free_space(disk: &dyn Disk, copied_bytes: u64) -> Result<(), RecoveryError> {
@@ -117,54 +120,20 @@ fn check_free_space(disk: &dyn Disk, copied_bytes: u64) -> Result<(), RecoveryEr
     }
 }
 
-/// Durably copies the readable part of a replica to the directory `dir` of the target.
-fn copy(
-    from: &dyn Disk,
-    replica: &Candidate,
-    to: &dyn Disk,
-    dir: &str,
-    progress: &Progress,
-) -> Result<(), LogError> {
-    let source_dir = replica.data.directory();
-    let frozen = Arc::new(FrozenLog::capture(from, &source_dir, &progress.done_bytes)?);
-    if replica.is_corrupt() {
-        // This changes only the view, and keeps the copy away from sectors that cannot be read.
-        Salvage::plan(&(Arc::clone(&frozen) as Arc<dyn Disk>), &source_dir)?.discard()?;
-    }
-    to.create_dir(dir)?;
-    to.create_or_replace(dir, COPY_MARKER_FILE)?.sync()?;
-    to.sync_dir(dir)?;
-    for (name, file) in frozen.files() {
-        let copy = to.create_or_replace(dir, &name)?;
-        while copy.len() < file.len() {
-            let length = (file.len() - copy.len()).min(limits::FRAME_BYTES_MAX as u64) as usize;
-            copy.append(&[file.read_at(copy.len(), length, length)?])?;
-        }
-        copy.sync()?;
-    }
-    Ok(to.sync_dir(dir)?)
-}
-
-fn keep_copies(disk: &dyn Disk, report: &str) -> Result<(), DiskError> {
+/// Removes the unfinished copies of an interrupted run. Release 0.6 kept the markers until it had replaced the
+/// metadata, so marked copies can also be complete.
+fn remove_copy_markers(disk: &dyn Disk, are_complete: bool) -> Result<(), DiskError> {
     for dir in disk.list_dirs()? {
-        if is_unfinished_copy(disk, &dir)? {
-            disk.remove(&dir, COPY_MARKER_FILE)?;
-            disk.sync_dir(&dir)?;
+        if !has_copy_marker(disk, &dir)? {
+            continue;
         }
-    }
-    recovery_marker::write(disk, report)
-}
-
-/// Removes the copies of an interrupted run, whose originals are on the other disks.
-fn drop_unfinished_copies(disk: &dyn Disk) -> Result<(), DiskError> {
-    for dir in disk.list_dirs()? {
-        if is_unfinished_copy(disk, &dir)? {
-            // The marker file goes last, so that a partial copy is never taken for a replica.
-            let mut copied = disk.list(&dir)?.into_iter().filter(|name| name != COPY_MARKER_FILE);
-            copied.try_for_each(|name| disk.remove(&dir, &name))?;
-            disk.sync_dir(&dir)?;
-            disk.remove_dir(&dir)?;
-        }
+        // The marker file goes last, so that a partial copy is never taken for a replica.
+        let mut partial =
+            disk.list(&dir)?.into_iter().filter(|name| !are_complete && name != COPY_MARKER_FILE);
+        partial.try_for_each(|name| disk.remove(&dir, &name))?;
+        disk.sync_dir(&dir)?;
+        disk.remove(&dir, COPY_MARKER_FILE)?;
+        if are_complete { disk.sync_dir(&dir)? } else { disk.remove_dir(&dir)? }
     }
     disk.wait_for_removals();
     Ok(())

@@ -5,15 +5,15 @@ use std::sync::Arc;
 
 use chronik_broker::stored::{directory_of_partition, read_metadata};
 use chronik_log::{
-    Disk, FrozenLog, LogError, PartitionLog, Salvage, Term, is_marked_diverged, read_identity, read_owner,
+    Disk, FrozenLog, LogError, PartitionLog, Term, is_marked_diverged, read_identity, read_owner,
 };
 use chronik_metadata::limits::UNCLEAN_ELECTION_TERM_GAP;
 use chronik_metadata::{Assignment, MetaImage, Topic};
 use chronik_replica::{MemberId, OfflineReplica};
-use chronik_wire::types::{NodeId, Offset, PartitionKey};
+use chronik_wire::types::{DirectoryId, NodeId, Offset, PartitionKey};
 
 use crate::error::RecoveryError;
-use crate::logs::{log_config, open_frozen, size_of_files};
+use crate::logs::{open_frozen, size_of_files};
 use crate::progress::Progress;
 
 /// What a node's disk holds.
@@ -82,13 +82,8 @@ impl PartitionData {
 
     /// Marks the replica as incomplete unless its own log shows that it became a voter. The metadata does not record
     /// when the replacement of a lost or corrupt replica has caught up.
-    pub(crate) fn check_membership(
-        &mut self,
-        node: NodeId,
-        log: PartitionLog,
-    ) -> Result<PartitionLog, LogError> {
-        let member = MemberId { node, generation: self.generation };
-        if member == MemberId::initial(node) || self.is_from_cut {
+    fn check_membership(&mut self, member: MemberId, log: PartitionLog) -> Result<PartitionLog, LogError> {
+        if member == MemberId::initial(member.node) || self.is_from_cut {
             return Ok(log);
         }
         let replica = self.replay(log)?;
@@ -98,26 +93,23 @@ impl PartitionData {
         Ok(replica.into_log())
     }
 
-    /// Reads the replica of `node`, to find its condition and its offsets. Returns its readable part.
+    /// Reads the files of `member`, to find their condition and their offsets. Returns `None` if they are corrupt.
     pub(crate) fn verify(
         &mut self,
-        node: NodeId,
-        disk: &dyn Disk,
+        member: MemberId,
+        frozen: &Arc<FrozenLog>,
         progress: &Progress,
     ) -> Result<Option<PartitionLog>, LogError> {
-        let Some(frozen) = self.capture(disk, progress)? else { return Ok(None) };
-        let dir = self.directory();
-        let log = match progress.count_as(self.size_bytes, || open_frozen(&frozen, &dir))? {
-            Ok(log) => self.check_membership(node, log)?,
+        progress.count_as(self.size_bytes, || match open_frozen(frozen, &self.directory())? {
+            Ok(log) => {
+                self.offsets = log.log_start()..log.log_end();
+                self.check_membership(member, log).map(Some)
+            }
             Err(cause) => {
                 self.condition = Condition::Corrupt(cause);
-                let frozen: Arc<dyn Disk> = frozen;
-                Salvage::plan(&frozen, &dir)?.discard()?;
-                PartitionLog::open(frozen, &dir, log_config(false))?
+                Ok(None)
             }
-        };
-        self.offsets = log.log_start()..log.log_end();
-        Ok(Some(log))
+        })
     }
 
     /// Captures the files of the replica, or marks it as missing.
@@ -162,11 +154,21 @@ impl Inventory {
         }
         let term = open_frozen(&frozen, &dir)?.map_err(RecoveryError::CorruptMetadata)?.hard_state().term;
         let image = read_metadata(&(Arc::clone(&frozen) as Arc<dyn Disk>))?;
+        // A backup that is being restored has no identity.
+        let directory = read_identity(disk)?.map(|(directory, _)| directory);
+        Ok((Inventory::of_image(image, node, directory, term)?, frozen))
+    }
+
+    /// Lists the replicas that `image` assigns to `node`, whose disk is `directory`.
+    pub(crate) fn of_image(
+        image: Arc<MetaImage>,
+        node: NodeId,
+        directory: Option<DirectoryId>,
+        term: Term,
+    ) -> Result<Inventory, RecoveryError> {
         if image.cluster_id.is_none() {
             return Err(RecoveryError::NoCluster);
         }
-        // A backup that is being restored has no identity.
-        let directory = read_identity(disk)?.map(|(directory, _)| directory);
         let mut partitions = Vec::new();
         for topic in image.topics() {
             for (key, assignment) in topic.keyed_partitions() {
@@ -192,7 +194,7 @@ impl Inventory {
                 partitions.push(partition);
             }
         }
-        Ok((Inventory { node, image, partitions, term }, frozen))
+        Ok(Inventory { node, image, partitions, term })
     }
 
     /// Reads every replica of a stopped node, to find its condition and its offsets.
@@ -204,7 +206,13 @@ impl Inventory {
         self.partitions.iter_mut().try_for_each(|partition| partition.capture(disk, progress).map(drop))?;
         progress.begin("verifying", self.size_bytes());
         for partition in &mut self.partitions {
-            let Some(log) = partition.verify(self.node, disk, progress)? else { continue };
+            let Some(frozen) = partition.capture(disk, progress)? else { continue };
+            // A restore under another node id has changed the generation of the directory.
+            let generation = partition.assignment().member(self.node).map_or(0, |member| member.generation);
+            let Some(log) = partition.verify(MemberId { node: self.node, generation }, &frozen, progress)?
+            else {
+                continue;
+            };
             self.term = self.term.max(Term(log.hard_state().term.0 % UNCLEAN_ELECTION_TERM_GAP));
         }
         Ok(())
@@ -224,14 +232,12 @@ impl Inventory {
         self.image.cluster_id.as_deref().unwrap_or_default()
     }
 
-    /// Fails with `remedy` if a replica is corrupt.
-    pub(crate) fn reject_corruption(&self, remedy: &'static str) -> Result<(), RecoveryError> {
+    /// Fails if a replica is corrupt.
+    pub(crate) fn reject_corruption(&self) -> Result<(), RecoveryError> {
         self.partitions.iter().try_for_each(|partition| match &partition.condition {
-            Condition::Corrupt(cause) => Err(RecoveryError::CorruptPartition {
-                partition: partition.name(),
-                cause: cause.clone(),
-                remedy,
-            }),
+            Condition::Corrupt(cause) => {
+                Err(RecoveryError::CorruptPartition { partition: partition.name(), cause: cause.clone() })
+            }
             _ => Ok(()),
         })
     }

@@ -2,9 +2,10 @@
 //!
 //! - A [`Backup`] copies a consistent cut of a running cluster, or a stopped node, into a file (`backup`, `archive`).
 //! - An [`Inventory`] verifies the logs of a disk, and lists what they hold and lack (`inventory`, `report`).
-//! - [`Survivors`] brings the best replicas of several disks together on one of them (`survivors`, `gather`).
-//! - [`recover`] makes the disk the only member of a new cluster (`new_cluster`, `transactions`).
-//! - [`restore`] extracts a backup to an empty disk, and then recovers that disk.
+//! - [`Survivors`] chooses or merges the best logs of several disks, and copies them to one (`survivors`, `choice`,
+//!   `gather`).
+//! - [`restore`] extracts a backup to an empty disk.
+//! - Both then make that disk the only member of a new cluster (`new_cluster`, `transactions`).
 //!
 //! The crate accesses data directories only through [`chronik_log::Disk`] and nodes only through [`BackupNodes`], and
 //! takes times and ids as arguments, so the simulator runs the same code as the commands.
@@ -13,6 +14,7 @@
 
 mod archive;
 mod backup;
+mod choice;
 mod error;
 mod gather;
 mod inventory;
@@ -28,9 +30,8 @@ mod transactions;
 pub use archive::{BackupHeader, BackupReader};
 pub use backup::{Backup, BackupNodes, PinnedReader};
 pub use error::RecoveryError;
-pub use gather::has_chosen_replicas;
 pub use inventory::{Condition, Inventory, PartitionData};
-pub use new_cluster::{NewCluster, recover};
+pub use new_cluster::NewCluster;
 pub use progress::Progress;
-pub use restore::restore;
+pub use restore::{begin_restore, restore, verify_backup};
 pub use survivors::{Source, Survivors};

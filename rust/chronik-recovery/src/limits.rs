@@ -13,7 +13,7 @@ pub(crate) const SURVEY_ROUNDS_MAX: usize = 10;
 /// The same while the backup delays commits. If a partition needs more, the backup resumes them and starts again.
 pub(crate) const PAUSED_ROUNDS_MAX: usize = 2;
 
-/// Maximum number of missing partitions that the warning of a backup lists.
+/// Maximum number of missing or corrupt partitions that a warning or an error lists.
 pub(crate) const LISTED_PARTITIONS_MAX: usize = 50;
 
 /// The distance between two points of a log's sparse index. It is large, so that memory does not grow with the log.

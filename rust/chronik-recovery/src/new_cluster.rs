@@ -1,6 +1,6 @@
 //! Makes the disk of a stopped node the only member of a new cluster.
 //!
-//! 1. A marker is written, which keeps a node from starting on the disk.
+//! 1. The caller writes a marker, which keeps a node from starting on the disk.
 //! 2. In each partition, open transactions are ended and all other members are removed. A partition without a
 //!    replica gets an empty one. The Schema Registry skips the ids that the lost cluster may have assigned.
 //! 3. The group and share coordinators follow, because their positions must not exceed the final log ends. The
@@ -24,55 +24,43 @@ use chronik_coordinator::registry::RegistryState;
 use chronik_coordinator::share::ShareStates;
 use chronik_coordinator::transactions::TransactionsState;
 use chronik_log::{
-    Disk, DiskHistory, LogError, NodeIdentity, PartitionLog, ReplicaRegistry, Salvage, StoredLevels, Term,
+    Disk, DiskHistory, LogError, NodeIdentity, PartitionLog, ReplicaRegistry, StoredLevels, Term,
     is_unwritten, mark_diverged, recovery_marker,
 };
 use chronik_metadata::MetaImage;
 use chronik_replica::{MemberId, OfflineReplica, StateMachine};
 use chronik_wire::batch::BatchBuilder;
 use chronik_wire::level::Level;
-use chronik_wire::types::{DirectoryId, Offset, PartitionIndex, PartitionKey, TopicId};
+use chronik_wire::types::{DirectoryId, NodeId, Offset, PartitionIndex, PartitionKey, TopicId};
 
 use crate::error::RecoveryError;
-use crate::gather;
-use crate::inventory::{Condition, Inventory, PartitionData, metadata_directory};
+use crate::inventory::{Inventory, PartitionData, metadata_directory};
 use crate::limits;
 use crate::logs::log_config;
 use crate::progress::Progress;
 use crate::transactions::PreparedCommits;
 
-pub(crate) const DISCARD_CORRUPT_REMEDY: &str =
-    "pass --discard-corrupt to keep only its readable part, which --dry-run shows";
-
-/// The random ids and the creation time of a new cluster.
+/// The ids and the creation time of a new cluster.
 #[derive(Debug, Clone)]
 pub struct NewCluster {
     pub cluster_id: String,
+    /// The id of its only node.
+    pub node: NodeId,
     pub directory: DirectoryId,
     /// The wall-clock time, in milliseconds since the Unix epoch.
     pub now_ms: i64,
 }
 
-/// Makes `disk`, whose [verified](Inventory::verify) contents are `inventory`, the only member of a new cluster.
-/// Returns the report for the operator.
-///
-/// # Errors
-/// A replica is corrupt and `discard_corrupt` is false, in which case nothing has changed, or the disk fails.
-pub fn recover(
+/// Makes `disk`, whose intact logs `inventory` lists, the only member of a new cluster. Returns `report` with the
+/// changes that this took.
+pub(crate) fn found_cluster(
     disk: &Arc<dyn Disk>,
     inventory: &Inventory,
     cluster: &NewCluster,
-    discard_corrupt: bool,
+    report: String,
     progress: &Progress,
 ) -> Result<String, RecoveryError> {
-    if !discard_corrupt {
-        inventory.reject_corruption(DISCARD_CORRUPT_REMEDY)?;
-    }
-    // An interrupted run has the complete report. The partitions that it has changed now look intact.
-    let report = gather::resume(&**disk, inventory)?.unwrap_or_else(|| inventory.report());
-    recovery_marker::write(&**disk, &report)?;
-    lock_out_earlier_releases(disk, inventory, cluster)?;
-
+    lock_out_earlier_releases(disk, cluster)?;
     let mut recovery = Recovery {
         disk,
         inventory,
@@ -86,31 +74,27 @@ pub fn recover(
     recovery.replace_metadata_and_identity()?;
     // The surviving metadata may be older than some topics.
     chronik_broker::set_aside_unknown_topics(disk)?;
-    recovery_marker::write(&**disk, &recovery.report)?;
-    recovery_marker::finish(&**disk)?;
+    recovery_marker::finish(&**disk, &recovery.report)?;
     Ok(recovery.report)
 }
 
 /// Keeps the releases that do not know the marker from starting on the disk.
-pub(crate) fn lock_out_earlier_releases(
-    disk: &Arc<dyn Disk>,
-    inventory: &Inventory,
-    cluster: &NewCluster,
-) -> Result<(), LogError> {
-    NodeIdentity::open(Arc::clone(disk), cluster.directory, inventory.node)?
+pub(crate) fn lock_out_earlier_releases(disk: &Arc<dyn Disk>, cluster: &NewCluster) -> Result<(), LogError> {
+    NodeIdentity::open(Arc::clone(disk), cluster.directory, cluster.node)?
         .raise_levels(StoredLevels::at(Level::LATEST))
 }
 
 /// Atomically replaces the metadata log with a snapshot of `image`.
-pub(crate) fn replace_metadata(
+fn replace_metadata(
     disk: &Arc<dyn Disk>,
     inventory: &Inventory,
+    node: NodeId,
     image: MetaImage,
 ) -> Result<(), LogError> {
     let log = PartitionLog::open(Arc::clone(disk), &metadata_directory(), log_config(true))?;
     // The image may be from another disk, whose log is longer.
     let (term, end) = (new_term(inventory, &log, 0), log.log_end().max(Offset(image.offset.0 + 1)));
-    OfflineReplica::replace_with_snapshot(log, inventory.node, metadata_state_machine(image), term, end)
+    OfflineReplica::replace_with_snapshot(log, node, metadata_state_machine(image), term, end)
 }
 
 /// Returns the first term of a log in the new cluster. `group_term` is the term in which its old Raft group began.
@@ -133,9 +117,6 @@ impl Recovery<'_> {
         progress.begin("recovering", self.inventory.size_bytes());
         let mut partitions: Vec<_> = self.inventory.partitions.iter().collect();
         for partition in &partitions {
-            if matches!(partition.condition, Condition::Corrupt(_)) {
-                Salvage::plan(self.disk, &partition.directory())?.apply()?;
-            }
             if InternalTopic::of(&partition.topic) == Some(InternalTopic::TransactionState) {
                 let (machine, state) = offline_coordinator::<TransactionsState>(partition.key);
                 self.open(partition, Some(machine))?;
@@ -151,7 +132,7 @@ impl Recovery<'_> {
             let replica = self.open_and_reconcile(partition)?;
             self.ends.insert(partition.key, replica.log().log_end());
             replica.commit_as_sole_voter(MemberId {
-                node: self.inventory.node,
+                node: self.cluster.node,
                 generation: partition.generation,
             })?;
             // Opening the log has indexed its compacted files too coarsely for a node, which indexes them again.
@@ -248,14 +229,14 @@ impl Recovery<'_> {
     }
 
     fn replace_metadata_and_identity(&self) -> Result<(), LogError> {
-        let (disk, node) = (self.disk, self.inventory.node);
+        let (disk, node) = (self.disk, self.cluster.node);
         let NewCluster { cluster_id, directory, .. } = self.cluster;
         let replicas =
             self.inventory.partitions.iter().map(|partition| (partition.key, partition.generation));
         let generations: BTreeMap<_, _> = replicas.chain([(PartitionKey::META, 0)]).collect();
         let image =
             self.inventory.image.for_new_cluster(cluster_id, node, *directory, |key| generations[&key]);
-        replace_metadata(disk, self.inventory, image)?;
+        replace_metadata(disk, self.inventory, node, image)?;
         ReplicaRegistry::new(Arc::clone(disk), generations.into_iter().collect()).store()?;
         DiskHistory::default().store(&**disk)?;
         NodeIdentity::reset_to_new_cluster(&**disk, *directory, node)

@@ -3,13 +3,19 @@
 use chronik_broker::stored::InternalTopic;
 use chronik_wire::types::NodeId;
 
+use crate::choice::Choice;
+use crate::error::RecoveryError;
 use crate::inventory::{Condition, Inventory, PartitionData};
-use crate::survivors::{Candidate, Survivor, Survivors};
+use crate::limits::LISTED_PARTITIONS_MAX;
+use crate::survivors::{Survivor, Survivors};
+
+/// Separates a directory from its node. A repeated recovery finds the disks of the interrupted one by these lines.
+const DISK_OF_NODE: &str = " is the disk of node ";
 
 impl Inventory {
     /// Returns a table of the partitions with their offsets and losses. Internal partitions that are intact and
     /// empty are left out.
-    pub fn report(&self) -> String {
+    pub(crate) fn report(&self, warning: Option<String>) -> String {
         let listed = || self.partitions.iter().filter(|partition| is_listed(partition));
         let width = listed().map(|partition| partition.name().len()).fold("partition".len(), usize::max);
         let mut lines = vec![
@@ -24,7 +30,7 @@ impl Inventory {
             ));
         }
         lines.push(self.describe_losses());
-        lines.extend(self.missing_data_warning());
+        lines.extend(warning);
         lines.join("\n") + "\n"
     }
 
@@ -39,7 +45,7 @@ impl Inventory {
     }
 
     /// Returns a warning that names the partitions of which the node has no complete replica, if there are any.
-    pub fn missing_data_warning(&self) -> Option<String> {
+    fn missing_data_warning(&self) -> Option<String> {
         let lacking: Vec<_> =
             self.partitions.iter().filter(|partition| partition.condition != Condition::Intact).collect();
         let topics = lacking.chunk_by(|a, b| a.key.topic == b.key.topic).map(|partitions| {
@@ -59,13 +65,25 @@ impl Inventory {
         })
     }
 
+    /// Describes why a backup of this data is not complete or not current, if it is not.
+    pub(crate) fn backup_warning(&self) -> Option<String> {
+        let stale = self.image.brokers.keys().any(|node| *node != self.node).then(|| {
+            format!(
+                "WARNING: the backup may be older than its date. It is a copy of node {}, which was stopped, and has \
+                 only what this node had received from the others.",
+                self.node
+            )
+        });
+        stale.into_iter().chain(self.missing_data_warning()).reduce(|first, second| first + "\n" + &second)
+    }
+
     fn describe_condition(&self, partition: &PartitionData) -> String {
         let condition = match &partition.condition {
             Condition::Intact => "intact".to_owned(),
             Condition::BeingAdded => {
                 "INCOMPLETE: this node had no vote yet and may have been copying it".to_owned()
             }
-            Condition::Corrupt(cause) => format!("CORRUPT: only these offsets are kept ({cause})"),
+            Condition::Corrupt(cause) => format!("CORRUPT: {cause}"),
             Condition::Missing => "LOST: no replica on this node".to_owned(),
         };
         let others = partition.assignment().replicas.iter().filter(|node| **node != self.node);
@@ -74,28 +92,95 @@ impl Inventory {
 }
 
 impl Survivors {
-    /// Like [`Inventory::report`], and also names the source of the metadata and of each partition.
+    /// Returns the report for the operator.
     pub fn report(&self) -> String {
+        let mut report = if self.all.len() == 1 {
+            self.inventory.report(self.inventory.missing_data_warning())
+        } else {
+            self.report_with_sources()
+        };
+        report.extend(self.general_losses().map(|loss| format!("WARNING: {loss}.\n")));
+        report.extend(self.unused.iter().map(|path| {
+            format!("{path} is not used, because it has diverged or its topic is unknown; `chronik-server dump` prints it.\n")
+        }));
+        report
+    }
+
+    /// Checks that the new cluster gets all records that the disks had. `flag` is the one that accepts a loss.
+    ///
+    /// # Errors
+    /// It does not. The error names the offsets.
+    pub fn reject_losses(&self, flag: &'static str) -> Result<(), RecoveryError> {
+        let corrupt = self.inventory.partitions.iter().filter_map(|partition| match &partition.condition {
+            Condition::Corrupt(loss) => Some(format!("{} {loss}", partition.name())),
+            _ => None,
+        });
+        let mut all = self.general_losses().chain(corrupt).map(|loss| format!("  {loss}"));
+        let mut listed: Vec<_> = all.by_ref().take(LISTED_PARTITIONS_MAX).collect();
+        listed.extend(all.next().map(|_| "  and more, which --dry-run lists".to_owned()));
+        if listed.is_empty() {
+            Ok(())
+        } else {
+            Err(RecoveryError::UnacceptedLoss { losses: listed.join("\n"), flag })
+        }
+    }
+
+    /// Describes the losses that can affect any partition.
+    fn general_losses(&self) -> impl Iterator<Item = String> {
+        let journals = self.all.iter().filter_map(|Survivor { name, disk, .. }| {
+            Some(format!(
+                "{name}/{}, so its logs may lack records after their end offsets",
+                disk.corruption.as_ref()?
+            ))
+        });
+        let metadata = self
+            .lost_metadata
+            .iter()
+            .map(|lost| format!("the metadata log loses {lost}, and the topics that were created there"));
+        journals.chain(metadata).chain(self.describe_changed_sources())
+    }
+
+    /// Names the disks of the first survivor's interrupted recovery, if they are not the given ones. Fewer disks would
+    /// lack records, and the logs that the recovery has changed would outrank those of further disks.
+    pub(crate) fn describe_changed_sources(&self) -> Option<String> {
+        let first = self.all.first()?;
+        let parse = |line: &str| {
+            let (name, rest) = line.rsplit_once(DISK_OF_NODE)?;
+            let node = NodeId(rest.split(['.', ',']).next()?.parse().ok()?);
+            Some((node, format!("{name} (node {node})")))
+        };
+        let (mut before, names): (Vec<_>, Vec<_>) =
+            first.unfinished_report.as_ref()?.lines().filter_map(parse).skip(1).unzip();
+        let mut now = self.nodes()[1..].to_vec();
+        before.sort_unstable();
+        now.sort_unstable();
+        let others = if names.is_empty() { "no other directory".to_owned() } else { names.join(" and ") };
+        (before != now).then(|| format!("the interrupted recovery of {} was reading {others}", first.name))
+    }
+
+    /// Like [`Inventory::report`], and also names the source of the metadata and of each partition.
+    fn report_with_sources(&self) -> String {
         let Survivors { all, inventory, .. } = self;
-        let listed =
-            || inventory.partitions.iter().zip(&self.candidates).filter(|(found, _)| is_listed(found));
+        let listed = || inventory.partitions.iter().zip(&self.choices).filter(|(found, _)| is_listed(found));
         let width = listed().map(|(partition, _)| partition.name().len()).fold("partition".len(), usize::max);
-        let source_width =
-            all.iter().map(|survivor| survivor.source.name.len()).fold("source".len(), usize::max);
-        let mut lines =
-            vec![format!("Data of cluster {}, for node {}:\n", inventory.cluster_id(), inventory.node)];
-        lines.extend(all.iter().enumerate().map(|(index, Survivor { source, node, .. })| {
-            let role = if index == self.metadata_from { ", with the most recent metadata" } else { "" };
-            format!("{} is the disk of node {node}{role}.", source.name)
+        let source_width = all.iter().map(|survivor| survivor.name.len()).fold("source".len(), usize::max);
+        let mut lines = vec![format!("Data of cluster {}:\n", inventory.cluster_id())];
+        lines.extend(all.iter().enumerate().map(|(index, Survivor { name, node, .. })| {
+            let role = if Some(index) == self.metadata_from { ", with the most recent metadata" } else { "" };
+            format!("{name}{DISK_OF_NODE}{node}{role}.")
         }));
         lines.push(format!(
             "\n{:width$}  {:>12}  {:>12}  {:source_width$}  state",
             "partition", "first offset", "end offset", "source"
         ));
-        for (partition, candidates) in listed() {
+        for (partition, choice) in listed() {
             let (name, start, end) = (partition.name(), partition.offsets.start.0, partition.offsets.end.0);
-            let source = candidates.first().map_or("-", |best| &all[best.survivor].source.name);
-            let state = self.describe_choice(partition, candidates);
+            let source = match choice.candidates.as_slice() {
+                [] => "-",
+                [_, _, ..] if choice.merged.is_some() => "merged",
+                [best, ..] => &all[best.survivor].name,
+            };
+            let state = self.describe_choice(partition, choice);
             lines.push(format!("{name:width$}  {start:>12}  {end:>12}  {source:source_width$}  {state}"));
         }
         lines.push(inventory.describe_losses());
@@ -111,15 +196,15 @@ impl Survivors {
         lines.join("\n") + "\n"
     }
 
-    fn describe_choice(&self, partition: &PartitionData, candidates: &[Candidate]) -> String {
+    fn describe_choice(&self, partition: &PartitionData, Choice { candidates, .. }: &Choice) -> String {
         let mut state = match &partition.condition {
             Condition::Intact => "intact".to_owned(),
             Condition::BeingAdded => "INCOMPLETE: this replica had no vote and may be far behind".to_owned(),
-            Condition::Corrupt(cause) => format!("CORRUPT: only these offsets are kept ({cause})"),
+            Condition::Corrupt(cause) => format!("CORRUPT: {cause}"),
             Condition::Missing => "LOST: no replica in any directory".to_owned(),
         };
-        for corrupt in candidates.iter().skip(1).filter(|other| other.is_corrupt()) {
-            state += &format!("; the replica in {} is corrupt", self.all[corrupt.survivor].source.name);
+        for corrupt in candidates.iter().filter(|found| found.corruption().is_some()) {
+            state += &format!("; the replica in {} is corrupt", self.all[corrupt.survivor].name);
         }
         let is_compared =
             |node: &NodeId| candidates.iter().any(|found| self.all[found.survivor].node == *node);

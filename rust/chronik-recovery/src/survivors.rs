@@ -1,27 +1,30 @@
-//! Compares the surviving disks of one cluster, and chooses the best metadata and the best replica of each partition.
-//! It changes nothing; `gather` copies the chosen replicas.
+//! Compares the surviving disks of one cluster, and finds the metadata and the log of each partition for a new cluster.
+//! It changes nothing; `gather` copies the logs.
 //!
-//! As in an unclean election, the best log is the most up-to-date one in the sense of Raft (section 5.4.1 of the
-//! paper): the highest last term, and then the highest last index. A corrupt replica is chosen only if no other has
-//! entries. Replicas that the metadata no longer assigns are compared too, because their logs are from the same group.
+//! Replicas that the metadata no longer assigns are compared too, because their logs are from the same Raft group.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use chronik_broker::stored::partition_of_directory;
+use chronik_broker::stored::{partition_of_directory, read_metadata};
+use chronik_log::journal::ReplayedDisk;
 use chronik_log::{
-    Disk, Index, LogError, PartitionLog, Term, is_unwritten, journal, read_identity, read_owner,
-    recovery_marker,
+    Disk, DiskError, FrozenLog, Index, InitialMembers, LogError, MemDisk, MergedLog, PartitionLog, Term,
+    is_marked_diverged, is_unwritten, read_identity, read_owner, recovery_marker,
 };
-use chronik_metadata::Member;
 use chronik_metadata::limits::UNCLEAN_ELECTION_TERM_GAP;
-use chronik_wire::types::{DirectoryId, NodeId, PartitionKey};
+use chronik_metadata::{Member, MetaImage};
+use chronik_replica::MemberId;
+use chronik_wire::types::{DirectoryId, NodeId, Offset, PartitionKey};
 
+use crate::choice::{Candidate, Choice, describe_lost_offsets};
 use crate::error::RecoveryError;
-use crate::gather::is_unfinished_copy;
 use crate::inventory::{Condition, Inventory, PartitionData, metadata_directory};
 use crate::logs::open_frozen;
 use crate::progress::Progress;
+
+/// The empty file that marks the directory of an unfinished copy.
+pub(crate) const COPY_MARKER_FILE: &str = "copying";
 
 /// The data directory of a stopped node.
 #[derive(Debug, Clone)]
@@ -34,126 +37,152 @@ pub struct Source {
 /// A source with its identity.
 #[derive(Debug)]
 pub(crate) struct Survivor {
-    pub(crate) source: Source,
+    pub(crate) name: String,
+    pub(crate) disk: ReplayedDisk,
     pub(crate) node: NodeId,
-    pub(crate) directory: DirectoryId,
+    directory: DirectoryId,
+    initial_members: InitialMembers,
+    metadata_files: Arc<FrozenLog>,
+    /// The error describes the corruption of the metadata log.
+    pub(crate) metadata: Result<Metadata, String>,
+    /// The report of a recovery in place that was interrupted.
+    pub(crate) unfinished_report: Option<String>,
     /// The generations of its replica directories.
-    replicas: BTreeMap<PartitionKey, Vec<u32>>,
+    pub(crate) replicas: BTreeMap<PartitionKey, Vec<u32>>,
 }
 
-/// A verified replica on one of the survivors.
-#[derive(Debug)]
-pub(crate) struct Candidate {
-    /// The index of its survivor.
-    pub(crate) survivor: usize,
-    pub(crate) data: PartitionData,
+/// The result of a metadata log.
+#[derive(Debug, Clone)]
+pub(crate) struct Metadata {
+    image: Arc<MetaImage>,
     last_entry: (Term, Index),
+    term: Term,
 }
 
-/// The surviving disks of one cluster. The first one is the target, which becomes the new cluster.
+/// The surviving disks of one cluster.
 #[derive(Debug)]
 pub struct Survivors {
     pub(crate) all: Vec<Survivor>,
-    /// The index of the survivor that has the most recent metadata.
-    pub(crate) metadata_from: usize,
-    /// What the target will hold.
+    /// The nodes of all sources, including those that are no longer needed.
+    nodes: Vec<NodeId>,
+    /// The index of the survivor that has the most recent metadata, unless that is merged.
+    pub(crate) metadata_from: Option<usize>,
+    /// The offsets of the metadata log that no survivor can supply.
+    pub(crate) lost_metadata: Option<String>,
+    /// What the new cluster will hold. Its node is that of the first survivor.
     pub(crate) inventory: Inventory,
-    /// The replicas of each partition of `inventory`, the best one first.
-    pub(crate) candidates: Vec<Vec<Candidate>>,
+    /// The origin of each partition of `inventory`.
+    pub(crate) choices: Vec<Choice>,
+    /// The paths of the logs that have diverged, or whose topic the metadata lacks.
+    pub(crate) unused: Vec<String>,
 }
-
-/// The index of the target among the survivors.
-pub(crate) const TARGET: usize = 0;
 
 impl Survivors {
     /// Reads the metadata of all disks. The partitions count as lost until [`verify`](Self::verify) runs.
     ///
     /// # Errors
-    /// A disk fails, has corrupt metadata or an unreplayed journal, belongs to another cluster, or is given twice.
-    pub fn read(target: Source, others: Vec<Source>) -> Result<Survivors, RecoveryError> {
-        let (first, mut inventory, mut newest) = Survivor::read(target)?;
-        let (mut all, mut metadata_from) = (vec![first], TARGET);
-        for source in others {
+    /// A disk fails, belongs to another cluster or is given twice, or no disk has usable metadata.
+    pub fn read(sources: Vec<Source>) -> Result<Survivors, RecoveryError> {
+        let (mut all, mut nodes) = (Vec::<Survivor>::new(), Vec::new());
+        for source in sources {
             let named = in_source(source.name.clone());
-            let (survivor, found, last_entry) = Survivor::read_other(source).map_err(&named)?;
-            if found.cluster_id() != inventory.cluster_id() {
-                let (found, expected) = (found.cluster_id().to_owned(), inventory.cluster_id().to_owned());
-                return Err(named(RecoveryError::ForeignSource { found, expected }));
+            let survivor = Survivor::read(source).map_err(&named)?;
+            nodes.push(survivor.node);
+            if !all.first().is_some_and(Survivor::has_all_copies) {
+                all.iter().try_for_each(|earlier| survivor.check_combines_with(earlier)).map_err(&named)?;
+                all.push(survivor);
             }
-            if let Some(same) = all.iter().find(|other| other.directory == survivor.directory) {
-                return Err(named(RecoveryError::RepeatedSource(same.source.name.clone())));
-            }
-            let term = inventory.term.max(found.term);
-            if last_entry > newest {
-                (inventory, newest, metadata_from) = (found, last_entry, all.len());
-            }
-            inventory.term = term;
-            all.push(survivor);
         }
-        inventory.node = all[TARGET].node;
+        let intact = || {
+            all.iter()
+                .enumerate()
+                .filter_map(|(index, found)| Some((Some(index), found.metadata.clone().ok()?)))
+        };
+        let (merged, lost_metadata) = merge_corrupt_metadata(&all)?.unzip();
+        let best = intact()
+            .chain(merged.map(|merged| (None, merged)))
+            .rev()
+            .max_by_key(|(_, found)| found.last_entry);
+        let (metadata_from, best) = best.ok_or(RecoveryError::NoCluster)?;
+        let term = intact().map(|(_, found)| found.term).fold(best.term, Term::max);
+        let mut inventory = Inventory::of_image(best.image, nodes[0], None, term).map_err(|error| {
+            all.iter()
+                .find_map(|found| found.metadata.clone().err())
+                .map_or(error, RecoveryError::CorruptMetadata)
+        })?;
         inventory.partitions.iter_mut().for_each(PartitionData::mark_missing);
-        Ok(Survivors { all, metadata_from, inventory, candidates: Vec::new() })
+        let unused = find_unused_logs(&all, &inventory.image)?;
+        Ok(Survivors {
+            all,
+            nodes,
+            metadata_from,
+            lost_metadata: lost_metadata.flatten(),
+            inventory,
+            choices: Vec::new(),
+            unused,
+        })
     }
 
-    /// Returns what the target will hold.
+    /// Returns what the new cluster will hold.
     pub fn inventory(&self) -> &Inventory {
         &self.inventory
     }
 
     /// Returns the nodes that own the disks.
-    pub fn nodes(&self) -> Vec<NodeId> {
-        self.all.iter().map(|survivor| survivor.node).collect()
+    pub fn nodes(&self) -> &[NodeId] {
+        &self.nodes
     }
 
-    /// Reads every replica on every disk, and chooses the best one of each partition.
+    /// Reads every replica on every disk, and chooses the log of each partition.
     ///
     /// # Errors
     /// A disk fails.
     pub fn verify(&mut self, progress: &Progress) -> Result<(), RecoveryError> {
-        let found: Result<Vec<_>, _> = self
-            .inventory
-            .partitions
-            .iter()
-            .map(|partition| self.find_replicas(partition, progress))
-            .collect();
-        let found = found?;
-        progress.begin("verifying", found.iter().flatten().map(|(_, data)| data.size_bytes).sum());
+        let found = self.inventory.partitions.iter().map(|partition| self.find_replicas(partition, progress));
+        let found = found.collect::<Result<Vec<_>, _>>()?;
+        progress.begin("verifying", found.iter().flatten().map(|found| found.data.size_bytes).sum());
         let Survivors { all, inventory: Inventory { partitions, term, .. }, .. } = self;
-        self.candidates.clear();
-        for (partition, replicas) in partitions.iter_mut().zip(found) {
-            let mut candidates = Vec::new();
-            for (survivor, mut data) in replicas {
-                let Survivor { source, node, .. } = &all[survivor];
-                let failed = |error: LogError| in_source(source.name.clone())(error.into());
-                let Some(log) = data.verify(*node, &*source.disk, progress).map_err(failed)? else {
-                    continue;
-                };
-                *term = (*term).max(Term(log.hard_state().term.0 % UNCLEAN_ELECTION_TERM_GAP));
-                candidates.push(Candidate { survivor, data, last_entry: last_entry(&log).map_err(failed)? });
+        let mut raise_term = |seen: Term| *term = (*term).max(Term(seen.0 % UNCLEAN_ELECTION_TERM_GAP));
+        self.choices.clear();
+        for (partition, mut candidates) in partitions.iter_mut().zip(found) {
+            let mut files = Vec::new();
+            for Candidate { survivor, data, last_entry, .. } in &mut candidates {
+                let Survivor { name, disk, node, .. } = &all[*survivor];
+                let failed = |error: LogError| in_source(name.clone())(error.into());
+                let frozen = Arc::new(
+                    FrozenLog::capture(disk, &data.directory(), &progress.done_bytes).map_err(failed)?,
+                );
+                let member = MemberId { node: *node, generation: data.generation };
+                if let Some(log) = data.verify(member, &frozen, progress).map_err(failed)? {
+                    raise_term(log.hard_state().term);
+                    *last_entry = Some(last_entry_of(&log).map_err(failed)?);
+                }
+                files.push(frozen);
             }
-            candidates.sort_by_key(|candidate| std::cmp::Reverse(candidate.rank()));
-            all[TARGET].adopt(partition, candidates.first());
-            self.candidates.push(candidates);
+            let choice = progress.count_as(0, || Choice::make(partition, candidates, &files))?;
+            choice.merged.iter().for_each(|merged| raise_term(merged.term));
+            self.choices.push(choice);
         }
         Ok(())
     }
 
-    /// Returns the unverified replicas of a partition with their sizes, each with the index of its survivor.
+    /// Returns the unverified replicas of a partition with their sizes.
     fn find_replicas(
         &self,
         partition: &PartitionData,
         progress: &Progress,
-    ) -> Result<Vec<(usize, PartitionData)>, RecoveryError> {
+    ) -> Result<Vec<Candidate>, RecoveryError> {
         let (mut found, assignment) = (Vec::new(), partition.assignment());
-        for (index, Survivor { source, node, directory, replicas }) in self.all.iter().enumerate() {
+        for (survivor, Survivor { name, disk, node, directory, replicas, .. }) in self.all.iter().enumerate()
+        {
             for &generation in replicas.get(&partition.key).into_iter().flatten() {
                 let member = Member { node: *node, generation, directory: *directory };
                 let is_voter = assignment.members.contains(&member) && !assignment.adding.contains(node);
                 let condition = if is_voter { Condition::Intact } else { Condition::BeingAdded };
                 let mut data = PartitionData { condition, generation, ..partition.clone() };
-                data.capture(&*source.disk, progress)
-                    .map_err(|error| in_source(source.name.clone())(error.into()))?;
-                found.push((index, data));
+                let files =
+                    data.capture(disk, progress).map_err(|error| in_source(name.clone())(error.into()))?;
+                found.extend(files.map(|_| Candidate { survivor, data, is_voter, last_entry: None }));
             }
         }
         Ok(found)
@@ -161,70 +190,114 @@ impl Survivors {
 }
 
 impl Survivor {
-    /// Also returns the disk's own view of the cluster, and the position of the last entry of its metadata log.
-    fn read(source: Source) -> Result<(Survivor, Inventory, (Term, Index)), RecoveryError> {
-        let disk = &*source.disk;
-        let node = read_owner(disk)?.ok_or(RecoveryError::NoCluster)?;
-        let (directory, _) = read_identity(disk)?.ok_or(RecoveryError::NoCluster)?;
-        let (inventory, frozen) = Inventory::capture_metadata(disk, node, &Progress::default())?;
-        let log = open_frozen(&frozen, &metadata_directory())?.map_err(RecoveryError::CorruptMetadata)?;
-        let mut replicas = BTreeMap::<_, Vec<_>>::new();
-        for dir in disk.list_dirs()? {
-            if let Some((key, generation)) = partition_of_directory(&dir)
-                && !is_unwritten(disk, &dir)?
-                && !is_unfinished_copy(disk, &dir)?
-            {
-                replicas.entry(key).or_default().push(generation);
-            }
-        }
-        Ok((Survivor { source, node, directory, replicas }, inventory, last_entry(&log)?))
-    }
-
-    /// Like [`read`](Self::read), for a disk that is only read, so that nothing on it can be completed first.
-    fn read_other(source: Source) -> Result<(Survivor, Inventory, (Term, Index)), RecoveryError> {
-        if read_owner(&*source.disk)?.is_none() {
-            return Err(RecoveryError::EmptySource);
-        }
-        if recovery_marker::read(&*source.disk)?.is_some() {
+    fn read(Source { name, disk }: Source) -> Result<Survivor, RecoveryError> {
+        if recovery_marker::is_restoring(&*disk)? {
             return Err(RecoveryError::RecoveringSource);
         }
-        if journal::is_replay_needed(&*source.disk)? {
-            return Err(RecoveryError::UnreplayedJournal);
+        let node = read_owner(&*disk)?.ok_or(RecoveryError::EmptySource)?;
+        let (directory, initial_members) = read_identity(&*disk)?.ok_or(RecoveryError::EmptySource)?;
+        let (disk, dir) = (ReplayedDisk::open(disk)?, metadata_directory());
+        if is_marked_diverged(&disk, &dir)? {
+            return Err(RecoveryError::CorruptMetadata("it differs from that of the majority".to_owned()));
         }
-        Survivor::read(source)
+        let metadata_files = Arc::new(FrozenLog::capture(&disk, &dir, &Arc::default())?);
+        let metadata = match open_frozen(&metadata_files, &dir)? {
+            Ok(log) => Ok(Metadata {
+                image: read_metadata(&(Arc::clone(&metadata_files) as Arc<dyn Disk>))?,
+                last_entry: last_entry_of(&log)?,
+                term: log.hard_state().term,
+            }),
+            Err(cause) => Err(cause),
+        };
+        let (unfinished_report, replicas) = (recovery_marker::read(&disk)?, BTreeMap::new());
+        let mut survivor = Survivor {
+            name,
+            disk,
+            node,
+            directory,
+            initial_members,
+            metadata_files,
+            metadata,
+            unfinished_report,
+            replicas,
+        };
+        for dir in survivor.disk.list_dirs()? {
+            if let Some((key, generation)) = partition_of_directory(&dir)
+                && (survivor.has_all_copies() || !has_copy_marker(&survivor.disk, &dir)?)
+            {
+                survivor.replicas.entry(key).or_default().push(generation);
+            }
+        }
+        Ok(survivor)
     }
 
-    /// Makes `partition` describe the replica that this survivor, which is the target, will have.
-    fn adopt(&self, partition: &mut PartitionData, best: Option<&Candidate>) {
-        let own = self.replicas.get(&partition.key).into_iter().flatten().copied();
-        let unused = own.fold(partition.assignment().last_generation, u32::max).saturating_add(1);
-        match best {
-            Some(best) if best.survivor == TARGET => *partition = best.data.clone(),
-            // The copy gets a directory of its own, so that the replica that it replaces stays as it is.
-            Some(best) => *partition = PartitionData { generation: unused, ..best.data.clone() },
-            None => partition.generation = unused,
+    /// Whether an interrupted recovery in place has already replaced the metadata, which it does after the copies.
+    /// The other disks then belong to another cluster.
+    pub(crate) fn has_all_copies(&self) -> bool {
+        let is_replaced = self.metadata.as_ref().is_ok_and(|own| own.image.brokers.is_empty());
+        self.unfinished_report.is_some() && self.cluster_id().is_some() && is_replaced
+    }
+
+    fn cluster_id(&self) -> Option<&str> {
+        self.metadata.as_ref().ok()?.image.cluster_id.as_deref()
+    }
+
+    fn check_combines_with(&self, earlier: &Survivor) -> Result<(), RecoveryError> {
+        if self.unfinished_report.is_some() {
+            return Err(RecoveryError::RecoveringSource);
         }
+        if self.directory == earlier.directory {
+            return Err(RecoveryError::RepeatedSource(earlier.name.clone()));
+        }
+        let is_same_cluster = match self.cluster_id().zip(earlier.cluster_id()) {
+            Some((own, other)) => own == other,
+            // The random directory ids of its first nodes identify a cluster too.
+            None => !self.initial_members.is_empty() && self.initial_members == earlier.initial_members,
+        };
+        let (found, first) = (self.cluster_id().unwrap_or("(unknown)").to_owned(), earlier.name.clone());
+        if is_same_cluster { Ok(()) } else { Err(RecoveryError::ForeignSource { found, first }) }
     }
 }
 
-impl Candidate {
-    pub(crate) fn is_corrupt(&self) -> bool {
-        matches!(self.data.condition, Condition::Corrupt(_))
+/// If a metadata log is corrupt, returns the result of all logs together, and the offsets that it lacks.
+fn merge_corrupt_metadata(all: &[Survivor]) -> Result<Option<(Metadata, Option<String>)>, LogError> {
+    if all.iter().all(|survivor| survivor.metadata.is_ok()) {
+        return Ok(None);
     }
-
-    /// Of two equal logs, that of a voter is preferred, and then the one that needs no copy.
-    fn rank(&self) -> impl Ord + use<> {
-        let is_eligible = !self.is_corrupt() && self.last_entry.1.0 > 0;
-        (is_eligible, self.last_entry, self.data.condition == Condition::Intact, self.survivor == TARGET)
-    }
+    let files: Vec<_> = all.iter().map(|survivor| Arc::clone(&survivor.metadata_files)).collect();
+    let (merged, memory) = (MergedLog::plan(&files)?, Arc::new(MemDisk::new()) as Arc<dyn Disk>);
+    merged.write(&*memory, &metadata_directory())?;
+    let metadata =
+        Metadata { image: read_metadata(&memory)?, last_entry: merged.last_entry, term: merged.term };
+    // A snapshot has the effect of all entries before it.
+    Ok(Some((metadata, describe_lost_offsets(&merged, &(Offset::ZERO..merged.offsets.end)))))
 }
 
-fn last_entry(log: &PartitionLog) -> Result<(Term, Index), LogError> {
+fn find_unused_logs(all: &[Survivor], image: &MetaImage) -> Result<Vec<String>, DiskError> {
+    let mut unused = Vec::new();
+    for Survivor { name, disk, .. } in all {
+        for dir in disk.list_dirs()? {
+            if let Some((key, _)) = partition_of_directory(&dir).filter(|(key, _)| *key != PartitionKey::META)
+                && (image.assignment(key).is_none() || is_marked_diverged(disk, &dir)?)
+                && !is_unwritten(disk, &dir)?
+            {
+                unused.push(format!("{name}/{dir}"));
+            }
+        }
+    }
+    Ok(unused)
+}
+
+pub(crate) fn has_copy_marker(disk: &dyn Disk, dir: &str) -> Result<bool, DiskError> {
+    Ok(partition_of_directory(dir).is_some() && disk.list(dir)?.iter().any(|name| name == COPY_MARKER_FILE))
+}
+
+fn last_entry_of(log: &PartitionLog) -> Result<(Term, Index), LogError> {
     let index = log.last_index();
     Ok((if index.0 == 0 { Term(0) } else { log.term(index)? }, index))
 }
 
 /// Returns a function that adds the name of a source to an error.
-pub(crate) fn in_source(name: String) -> impl Fn(RecoveryError) -> RecoveryError {
+fn in_source(name: String) -> impl Fn(RecoveryError) -> RecoveryError {
     move |cause| RecoveryError::InSource { name: name.clone(), cause: Box::new(cause) }
 }

@@ -3,12 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, TryLockError};
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::sync::Arc;
 
 use chronik_broker::DiskUser;
-use chronik_log::{Disk, ReadOnlyDisk};
+use chronik_log::{Disk, recovery_marker};
 use chronik_wire::types::{DirectoryId, NodeId};
 
 use super::joining::{admin_handshake, build_runtime};
@@ -16,6 +16,7 @@ use super::options::NodeOptions;
 use crate::error::NodeError;
 use crate::network::address::HostPort;
 use crate::peers::tcp::{ANY_NODE, Handshake, HandshakeError, PeerSecurity, admin, hash_identifier};
+use crate::platform::{create_private_directory, create_private_file};
 use crate::system::data_dir::{DataDirLock, open_data_dir};
 use crate::system::descriptors;
 use crate::system::random::os_random_u64;
@@ -40,7 +41,6 @@ impl LockedDirectory {
 /// A data directory that is only read, and on which no node can start until this value is dropped.
 #[derive(Debug)]
 pub struct StoppedDirectory {
-    pub disk: Arc<dyn Disk>,
     _lock: Option<File>,
 }
 
@@ -62,8 +62,25 @@ impl StoppedDirectory {
         // Other errors come from file systems without locks, on which no node runs.
         let is_running =
             matches!(lock.as_ref().map(File::try_lock_shared), Some(Err(TryLockError::WouldBlock)));
-        Ok((!is_running).then(|| StoppedDirectory { disk: Arc::new(ReadOnlyDisk::new(path)), _lock: lock }))
+        Ok((!is_running).then_some(StoppedDirectory { _lock: lock }))
     }
+}
+
+/// Creates a data directory with the marker of a restore. It waits for no sync, unlike [`LockedDirectory::open`], so a
+/// restore that is killed early does not leave a directory on which a node would found an empty cluster.
+///
+/// # Errors
+/// The directory is not writable, or a node has used it.
+pub fn mark_for_restore(path: &Path) -> io::Result<()> {
+    create_private_directory(path)?;
+    let (lock, dir) = (create_private_file(&path.join("lock"))?, path.join(recovery_marker::DIR));
+    if matches!(lock.try_lock(), Err(TryLockError::WouldBlock))
+        || dir.read_dir().is_ok_and(|mut found| found.next().is_some())
+    {
+        return Err(io::Error::other("another process is using it"));
+    }
+    create_private_directory(&dir)?;
+    create_private_file(&dir.join(recovery_marker::FILE)).map(drop)
 }
 
 /// Lets this process open as many files as its hard limit allows.

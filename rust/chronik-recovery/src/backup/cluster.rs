@@ -149,8 +149,10 @@ fn assemble(
         metadata_log(stored, node, Term(cut.metadata.position.term), progress)?,
     );
     let data_bytes = logs.values().map(|frozen| size_of_files(frozen)).sum();
-    let header = BackupHeader { level: Level::LATEST, node, instant_ms: now_ms, data_bytes, cluster_id };
-    Ok(Backup { header, warning: describe_missing(&missing, image.partition_count()), corruption, logs })
+    let warning = describe_missing(&missing, image.partition_count());
+    let header =
+        BackupHeader { level: Level::LATEST, node, instant_ms: now_ms, data_bytes, cluster_id, warning };
+    Ok(Backup { header, corruption, logs })
 }
 
 fn describe_missing(missing: &[String], total: usize) -> Option<String> {

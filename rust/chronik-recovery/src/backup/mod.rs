@@ -23,9 +23,7 @@ use crate::progress::Progress;
 #[derive(Debug)]
 pub struct Backup {
     pub header: BackupHeader,
-    /// Lists the partitions that the backup lacks, if there are any.
-    pub warning: Option<String>,
-    /// Describes the first of them that is corrupt.
+    /// Describes the first corruption because of which the backup lacks records.
     pub corruption: Option<String>,
     /// The logs, by their directory in the backup.
     logs: BTreeMap<String, Arc<FrozenLog>>,

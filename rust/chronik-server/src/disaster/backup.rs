@@ -28,14 +28,17 @@ pub(super) fn run(settings: &Settings, path: &Path, allow_incomplete: bool) -> C
     } else {
         output::write_stdout(&format!("{summary}\n"))?;
     }
-    let Some(warning) = backup.warning else { return Ok(()) };
+    let Some(warning) = backup.header.warning else { return Ok(()) };
     output::write_stderr_line(warning);
     if allow_incomplete {
         return Ok(());
     }
     // A scheduled job sees only the exit code. The file is kept, because it is better than no backup.
     let remedy = source.remedy_for_missing_partitions();
-    Err(format!("the backup was written, but lacks partitions; {remedy}, or pass --allow-incomplete").into())
+    Err(format!(
+        "the backup was written, but is incomplete or not current; {remedy}, or pass --allow-incomplete"
+    )
+    .into())
 }
 
 /// Writes the backup under a temporary name first, so that `path` is either complete or absent.
@@ -77,9 +80,7 @@ fn write_to(source: &BackupSource, out: impl Write, allow_incomplete: bool) -> C
     with_progress(|progress| {
         let backup = source.capture(progress)?;
         if let Some(corruption) = backup.corruption.as_ref().filter(|_| !allow_incomplete) {
-            return Err(
-                format!("{corruption}; pass --allow-incomplete to back up all other partitions").into()
-            );
+            return Err(format!("{corruption}; pass --allow-incomplete to back up everything else").into());
         }
         match backup.write(BufWriter::new(out), progress) {
             Err(RecoveryError::Log(error)) => Err(format!("{error}; try again").into()),

@@ -6,15 +6,16 @@
 use std::sync::{Arc, Mutex, PoisonError};
 
 use chronik_broker::backup::{BackupRequest, BackupResponse};
-use chronik_log::{ReadOnlyDisk, read_owner};
+use chronik_log::journal::ReplayedDisk;
+use chronik_log::{Disk, ReadOnlyDisk, read_owner};
 use chronik_node::offline::{StoppedDirectory, find_running_nodes};
 use chronik_node::{BackupClient, HostPort, NodeId};
 use chronik_recovery::{Backup, BackupNodes, Inventory, PinnedReader, Progress, RecoveryError};
 use chronik_wire::types::PartitionKey;
 
 use super::common::{CommandResult, wall_ms};
+use crate::serve;
 use crate::settings::Settings;
-use crate::{output, serve};
 
 /// The origin of a backup's data. It must be kept until the backup is written.
 pub(super) enum BackupSource {
@@ -24,7 +25,7 @@ pub(super) enum BackupSource {
         node: NodeId,
     },
     Stopped {
-        disk: ReadOnlyDisk,
+        disk: Arc<dyn Disk>,
         _lock: StoppedDirectory,
     },
 }
@@ -37,9 +38,9 @@ impl BackupSource {
     pub(super) fn find(settings: &Settings) -> CommandResult<BackupSource> {
         let (path, options) = (&settings.data_dir.value, serve::node_options(settings));
         // The view keeps no file open, so the number of files is not limited.
-        let disk = ReadOnlyDisk::uncached(path);
+        let disk: Arc<dyn Disk> = Arc::new(ReadOnlyDisk::uncached(path));
         let mut seeds: Vec<HostPort> = options.join.iter().chain(options.peers.values()).cloned().collect();
-        let Some(owner) = read_owner(&disk)? else {
+        let Some(owner) = read_owner(&*disk)? else {
             if seeds.is_empty() {
                 return Err(format!(
                     "{}, or --node-id and --join to reach a running node",
@@ -67,7 +68,7 @@ impl BackupSource {
             ));
         };
         // If the metadata is unusable, the backup of the directory reports that.
-        let Ok(inventory) = Inventory::read(&disk) else {
+        let Ok(inventory) = Inventory::read(&ReplayedDisk::open(Arc::clone(&disk))?) else {
             return Ok(BackupSource::Stopped { disk, _lock: lock });
         };
         let registered = inventory.image.brokers.iter().filter_map(|(node, broker)| {
@@ -77,12 +78,6 @@ impl BackupSource {
             registered.chain(options.peers.clone()).filter(|(node, _)| *node != owner).collect();
         let running = find_running_nodes(&options, inventory.cluster_id(), &others)?;
         if running.is_empty() {
-            if inventory.image.brokers.keys().any(|node| *node != owner) {
-                output::write_stderr_line(format_args!(
-                    "WARNING: node {owner} is stopped, and no other node of its cluster responds. The backup has only \
-                     what this node had received."
-                ));
-            }
             return Ok(BackupSource::Stopped { disk, _lock: lock });
         }
         seeds =
@@ -105,7 +100,7 @@ impl BackupSource {
                 let contacts = client.0.lock().unwrap_or_else(PoisonError::into_inner).contacts().to_vec();
                 Ok(Backup::of_cluster(&mut client.clone(), &contacts, *node, wall_ms(), progress)?)
             }
-            BackupSource::Stopped { disk, .. } => match Backup::of_stopped_node(disk, wall_ms(), progress) {
+            BackupSource::Stopped { disk, .. } => match Backup::of_stopped_node(Arc::clone(disk), wall_ms(), progress) {
                 // The error's own remedy does not apply to a single node.
                 Err(RecoveryError::CorruptMetadata(cause)) => Err(format!(
                     "the metadata log is unusable: {cause}; run the command on another node if there is one, and \

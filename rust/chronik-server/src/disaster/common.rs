@@ -21,22 +21,12 @@ pub(super) fn wall_ms() -> i64 {
     SystemTime::UNIX_EPOCH.elapsed().map_or(0, |elapsed| elapsed.as_millis() as i64)
 }
 
-pub(super) fn new_cluster() -> NewCluster {
+/// Returns a cluster whose node has the configured id, or else that of the data's `owner`.
+pub(super) fn new_cluster(settings: &Settings, owner: NodeId) -> NewCluster {
     let (cluster_id, directory) = offline::new_cluster_ids();
-    NewCluster { cluster_id, directory, now_ms: wall_ms() }
-}
-
-/// Rejects settings that name another node than `owner`, because the node could not start with them.
-pub(super) fn check_node_id(settings: &Settings, owner: NodeId) -> CommandResult {
-    let id = &settings.node_id;
-    if id.source == Source::Default || id.value == owner.0 {
-        return Ok(());
-    }
-    Err(format!(
-        "the data belongs to node {owner}, but the node id is {} (from {}); use the settings of node {owner}",
-        id.value, id.source
-    )
-    .into())
+    let node =
+        if settings.node_id.source == Source::Default { owner } else { NodeId(settings.node_id.value) };
+    NewCluster { cluster_id, node, directory, now_ms: wall_ms() }
 }
 
 pub(super) fn describe_backup(header: &BackupHeader) -> String {
@@ -45,7 +35,8 @@ pub(super) fn describe_backup(header: &BackupHeader) -> String {
 }
 
 /// Prints the report of a restore or recovery, and the next steps.
-pub(super) fn print_outcome(report: &str, node: NodeId, cluster: &NewCluster) -> CommandResult {
+pub(super) fn print_outcome(report: &str, cluster: &NewCluster) -> CommandResult {
+    let node = cluster.node;
     Ok(output::write_stdout(&format!(
         "{report}\nNode {node} is now the only member of the new cluster {}. Start it with node id {node}. Then start \
          other nodes with empty data directories and --join, and restart the clients.\n",

@@ -7,6 +7,7 @@ mod common;
 mod progress;
 mod recover;
 mod restore;
+mod source_directories;
 
 use std::path::PathBuf;
 
@@ -21,20 +22,26 @@ pub(crate) enum DisasterCommand {
     Backup {
         /// The file to create, or - for standard output
         file: PathBuf,
-        /// Succeed even if some partitions are unavailable or corrupt, and leave them out
+        /// Succeed even if some partitions are unavailable or corrupt, or if only one stopped node of several is copied
         #[arg(long)]
         allow_incomplete: bool,
     },
-    /// Fill an empty data directory from a backup. A node that starts on it forms a new cluster.
+    /// Write a cluster with a new id into an empty data directory, from a backup or from the data directories of stopped
+    /// nodes. The sources are only read. If the command is interrupted, repeat it.
     Restore {
-        /// The backup, or - for standard input
-        file: PathBuf,
-        /// Only verify the backup
+        /// One backup, - for standard input, or all surviving data directories
+        #[arg(required = true, value_name = "SOURCE")]
+        sources: Vec<PathBuf>,
+        /// Only verify the sources, and fail if they lack data
         #[arg(long)]
         dry_run: bool,
+        /// Continue without the records that corruption has made unusable in all sources
+        #[arg(long)]
+        accept_loss: bool,
     },
-    /// Make this stopped node the only member of a new cluster, after the majority of its cluster was lost
-    /// permanently. Writes that no given disk had received are lost. This cannot be undone.
+    /// Like `restore` with this stopped node's data directory as the first source, but change that directory in place.
+    /// This cannot be undone.
+    #[command(hide = true)]
     Recover {
         /// Only report what would be kept and lost
         #[arg(long)]
@@ -57,8 +64,12 @@ pub(crate) fn run(command: &DisasterCommand, settings: &Settings) -> Result<(), 
         DisasterCommand::Backup { file, allow_incomplete } => {
             backup::run(settings, file, *allow_incomplete).map_err(|error| format!("cannot back up: {error}"))
         }
-        DisasterCommand::Restore { file, dry_run } => restore::run(settings, file, *dry_run)
-            .map_err(|error| format!("cannot restore {}: {error}", file.display())),
+        DisasterCommand::Restore { sources, dry_run, accept_loss } => {
+            restore::run(settings, sources, *dry_run, *accept_loss).map_err(|error| {
+                let names: Vec<_> = sources.iter().map(|source| source.to_string_lossy()).collect();
+                format!("cannot restore {}: {error}", names.join(", "))
+            })
+        }
         DisasterCommand::Recover { dry_run, discard_corrupt, from } => {
             recover::run(settings, from, *dry_run, *discard_corrupt)
                 .map_err(|error| format!("cannot recover {directory}: {error}"))

@@ -1,17 +1,20 @@
-//! `chronik-server restore`. If it fails, it removes what it has written.
+//! `chronik-server restore`. It contacts no node, so it can also copy a cluster that is still running elsewhere. If it
+//! fails, it removes what it has written.
 
 use std::fs::{self, File};
 use std::io::{self, BufReader, ErrorKind, Read};
 use std::path::{Path, PathBuf};
 
 use chronik_admin::format;
-use chronik_node::offline::LockedDirectory;
-use chronik_recovery::{BackupReader, RecoveryError, restore};
-
-use super::common::{
-    CommandResult, STANDARD_STREAM, check_node_id, describe_backup, new_cluster, print_outcome,
+use chronik_log::{ReadOnlyDisk, recovery_marker};
+use chronik_node::offline::{LockedDirectory, mark_for_restore};
+use chronik_recovery::{
+    BackupReader, Condition, NewCluster, RecoveryError, Survivors, begin_restore, restore, verify_backup,
 };
+
+use super::common::{CommandResult, STANDARD_STREAM, describe_backup, new_cluster, print_outcome};
 use super::progress::with_progress;
+use super::source_directories::{lock_all, print_dry_run, source, warn_of_surviving_majority};
 use crate::layers::Source;
 use crate::output;
 use crate::settings::Settings;
@@ -19,33 +22,123 @@ use crate::settings::Settings;
 /// The entries that an empty data directory may have: the node's lock file, and what `mkfs` creates.
 const IGNORED_ENTRIES: [&str; 3] = ["lock", "lost+found", crate::health_address::FILE_NAME];
 
+const ACCEPT_LOSS: &str = "--accept-loss";
+
 type Backup = BackupReader<Box<dyn Read>>;
 
-pub(super) fn run(settings: &Settings, path: &Path, dry_run: bool) -> CommandResult {
-    let backup = open_backup(path)?;
-    let header = backup.header().clone();
-    if dry_run {
-        with_progress(|progress| backup.verify(progress))?;
-        return Ok(output::write_stdout(&format!(
-            "The backup of {} is intact.\n",
-            describe_backup(&header)
-        ))?);
+pub(super) fn run(
+    settings: &Settings,
+    sources: &[PathBuf],
+    dry_run: bool,
+    accept_loss: bool,
+) -> CommandResult {
+    match sources.iter().find(|path| *path == Path::new(STANDARD_STREAM) || !path.is_dir()) {
+        Some(path) if sources.len() > 1 => {
+            Err(format!("{} is not a directory; pass one backup, or only data directories", path.display())
+                .into())
+        }
+        Some(path) if dry_run => check_backup(path, accept_loss),
+        Some(path) => fill_data_directory(settings, |target| {
+            let backup = open_backup(path)?;
+            let (cluster, description) =
+                (new_cluster(settings, backup.header().node), describe_backup(backup.header()));
+            check_free_space(target, backup.header().data_bytes)?;
+            let report = with_progress(|progress| restore(backup, &target.disk, &cluster, progress))?;
+            Ok((format!("Restored {description}.\n\n{report}"), cluster))
+        }),
+        None if dry_run => check_directories(sources, accept_loss),
+        None => {
+            check_outside(&settings.data_dir.value, sources)?;
+            let _locks = lock_all(sources)?;
+            fill_data_directory(settings, |target| {
+                let survivors = verify_directories(sources)?;
+                if !accept_loss {
+                    survivors.reject_losses(ACCEPT_LOSS)?;
+                }
+                let cluster = new_cluster(settings, survivors.inventory().node);
+                Ok((with_progress(|progress| survivors.restore(&target.disk, &cluster, progress))?, cluster))
+            })
+        }
     }
-    check_node_id(settings, header.node)?;
+}
+
+fn check_backup(path: &Path, accept_loss: bool) -> CommandResult {
+    let backup = open_backup(path)?;
+    let description = describe_backup(backup.header());
+    let Some(warning) = with_progress(|progress| verify_backup(backup, progress))? else {
+        return Ok(output::write_stdout(&format!("The backup of {description} is intact.\n"))?);
+    };
+    output::write_stdout(&format!("The backup of {description} is readable.\n{warning}\n"))?;
+    if accept_loss {
+        return Ok(());
+    }
+    Err(format!("the backup is incomplete or not current; use another backup, or pass {ACCEPT_LOSS}").into())
+}
+
+fn check_directories(sources: &[PathBuf], accept_loss: bool) -> CommandResult {
+    let _locks = lock_all(sources)?;
+    let survivors = verify_directories(sources)?;
+    print_dry_run(&survivors)?;
+    if accept_loss {
+        return Ok(());
+    }
+    survivors.reject_losses(ACCEPT_LOSS)?;
+    if survivors.inventory().partitions.iter().all(|partition| partition.condition == Condition::Intact) {
+        return Ok(());
+    }
+    Err(format!(
+        "partitions are lost or incomplete; add the directory of another node, or pass {ACCEPT_LOSS}"
+    )
+    .into())
+}
+
+fn verify_directories(paths: &[PathBuf]) -> CommandResult<Survivors> {
+    let mut survivors = Survivors::read(paths.iter().map(|path| source(path)).collect())?;
+    warn_of_surviving_majority(&survivors, &ReadOnlyDisk::new(&paths[0]))?;
+    with_progress(|progress| survivors.verify(progress))?;
+    Ok(survivors)
+}
+
+/// Runs `write`, which returns the report, on the empty data directory. The directory is marked before any source is
+/// read, because that can take long.
+fn fill_data_directory(
+    settings: &Settings,
+    write: impl FnOnce(&LockedDirectory) -> CommandResult<(String, NewCluster)>,
+) -> CommandResult {
     let directory = &settings.data_dir.value;
-    check_empty(directory)?;
     let created: Vec<&Path> = directory.ancestors().take_while(|path| !path.exists()).collect();
+    let is_repeated = recovery_marker::is_restoring(&ReadOnlyDisk::new(directory)).unwrap_or(false);
+    if !is_repeated {
+        check_empty(directory)?;
+        mark_for_restore(directory).map_err(|error| {
+            format!("cannot write to {}: {error}; set --data-dir to another directory", directory.display())
+        })?;
+    }
     let locked = LockedDirectory::open(directory)?;
-    // A node may have used the directory before it was locked.
-    check_empty(directory)?;
-    let cluster = new_cluster();
-    let restored = check_free_space(&locked, header.data_bytes)
-        .and_then(|()| Ok(chronik_node::mark_if_new(&*locked.disk)?))
-        .and_then(|()| Ok(with_progress(|progress| restore(backup, &locked.disk, &cluster, progress))?));
+    begin_restore(&*locked.disk)?;
+    chronik_node::mark_if_new(&*locked.disk)?;
+    let written = write(&locked);
     locked.disk.wait_for_removals();
-    let report = restored.inspect_err(|_| remove_restored_files(locked, directory, &created))?;
+    // After an interruption the marker stays, so that still no node starts.
+    let (report, cluster) = written.inspect_err(|_| {
+        if !is_repeated {
+            remove_restored_files(locked, directory, &created);
+        }
+    })?;
     warn_of_kafka_variables(settings);
-    print_outcome(&format!("Restored {}.\n\n{report}", describe_backup(&header)), header.node, &cluster)
+    print_outcome(&report, &cluster)
+}
+
+fn check_outside(directory: &Path, sources: &[PathBuf]) -> CommandResult {
+    let existing = std::path::absolute(directory)?
+        .ancestors()
+        .find_map(|path| path.canonicalize().ok())
+        .unwrap_or_default();
+    let is_around =
+        |source: &&PathBuf| source.canonicalize().is_ok_and(|source| existing.starts_with(source));
+    let Some(source) = sources.iter().find(is_around) else { return Ok(()) };
+    let (directory, source) = (directory.display(), source.display());
+    Err(format!("the data directory {directory} is in the source {source}; set --data-dir to an empty directory elsewhere").into())
 }
 
 /// A backup does not record whether its cluster ignored Kafka's variables, and their retention could delete its records.
@@ -89,6 +182,13 @@ fn list_contents(directory: &Path) -> io::Result<Vec<PathBuf>> {
 fn check_empty(directory: &Path) -> CommandResult {
     let problem = match list_contents(directory).as_deref() {
         Ok([]) => return Ok(()),
+        // A restore was killed just before it created its marker.
+        Ok([only])
+            if only.ends_with(recovery_marker::DIR)
+                && list_contents(only).is_ok_and(|found| found.is_empty()) =>
+        {
+            return Ok(());
+        }
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
         Ok([first, ..]) => format!("is not empty: it contains {:?}", first.file_name().unwrap_or_default()),
         Err(error) => format!("cannot be read: {error}"),

@@ -6,13 +6,16 @@ use std::sync::Arc;
 use chronik_broker::check_identity_or_prepare_new_disk;
 use chronik_broker::stored::partition_of_directory;
 use chronik_log::{Disk, MemDisk};
-use chronik_recovery::{BackupReader, NewCluster, Progress, restore};
+use chronik_recovery::{BackupReader, NewCluster, Progress, begin_restore, restore};
 use chronik_wire::types::DirectoryId;
 
 use crate::FuzzOutcome;
 use crate::memory::with_memory_limit;
 
-const SAMPLE: &[u8] = include_bytes!("../../../../../tests/data/backups/version-1.backup");
+const SAMPLES: [&[u8]; 2] = [
+    include_bytes!("../../../../../tests/data/backups/version-1.backup"),
+    include_bytes!("../../../../../tests/data/backups/version-2.backup"),
+];
 /// The length of the magic bytes and the version.
 const HEADER_BYTES: usize = 16;
 const BYTES_PER_INPUT_BYTE: usize = 256;
@@ -23,7 +26,13 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     let file = with_valid_checksums(data);
     let Ok(backup) = BackupReader::open(file.as_slice()) else { return FuzzOutcome::Rejected };
     let disk: Arc<dyn Disk> = Arc::new(MemDisk::new());
-    let cluster = NewCluster { cluster_id: "a".repeat(22), directory: DirectoryId(1), now_ms: 0 };
+    let cluster = NewCluster {
+        cluster_id: "a".repeat(22),
+        node: backup.header().node,
+        directory: DirectoryId(1),
+        now_ms: 0,
+    };
+    begin_restore(&*disk).expect("an empty disk");
     let restored =
         with_memory_limit("restoring a backup", BYTES_PER_INPUT_BYTE * data.len() + SLACK_BYTES, || {
             restore(backup, &disk, &cluster, &Progress::default())
@@ -47,7 +56,7 @@ fn with_valid_checksums(data: &[u8]) -> Vec<u8> {
     file
 }
 
-/// Returns the stored sample of format version 1.
+/// Returns the stored sample of each format version.
 pub fn seeds() -> Vec<Vec<u8>> {
-    vec![SAMPLE.to_vec()]
+    SAMPLES.map(<[u8]>::to_vec).into()
 }

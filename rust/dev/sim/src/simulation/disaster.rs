@@ -14,7 +14,9 @@ use bytes::Bytes;
 use chronik_broker::check_identity_or_prepare_new_disk;
 use chronik_broker::stored::partition_of_directory;
 use chronik_log::{Disk, FrozenLog, LogConfig, MemDisk, PartitionLog, UnsyncedPolicy, read_identity};
-use chronik_recovery::{Backup, BackupReader, Inventory, NewCluster, Progress, recover, restore};
+use chronik_recovery::{
+    Backup, BackupReader, Inventory, NewCluster, Progress, Source, Survivors, begin_restore, restore,
+};
 use chronik_wire::types::{DirectoryId, NodeId, PartitionKey};
 
 use super::Simulation;
@@ -43,7 +45,8 @@ type Checked<T = ()> = Result<T, Box<dyn Error>>;
 /// The data from which the new cluster is made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Disaster {
-    /// One node survives a run with faults. Its recovery is interrupted by power cuts, and must keep every batch.
+    /// One node survives a run with faults. Its recovery is interrupted by power cuts, and must keep every batch. The
+    /// new cluster starts from that disk, or from a restore of it.
     Recover,
     /// Backups are taken under faults. Each one that succeeds must have all that was committed before it began, and
     /// exactly-once copies must stay exact across a restore.
@@ -167,19 +170,31 @@ impl Simulation {
         // The copy has none of the original's injected faults.
         let files = MemDisk::new();
         files.restore_image(&original.capture_image());
+        // A restore reads the disk before its journal is replayed.
+        let ((survivors, progress), restored) = (verify_survivor(&files)?, MemDisk::new());
+        begin_restore(&restored)?;
+        survivors.restore(
+            &(Arc::new(restored.clone()) as _),
+            &new_cluster(survivor, now_ms, random),
+            &progress,
+        )?;
+        restored.crash(UnsyncedPolicy::Drop);
+        let report = verify_survivor(&files)?.0.report();
         chronik_broker::replay_journal(
             &(Arc::new(files.clone()) as _),
             chronik_broker::DiskUser::OfflineTool,
         )?;
         let disk: Arc<dyn Disk> = Arc::new(files.clone());
+        if verify_survivor(&files)?.0.report() != report {
+            return Err(format!("the replay of the journal changed this report:\n{report}").into());
+        }
         let (identity, before) = (read_identity(&files)?, read_batches(&files)?);
         for attempt in 0..=POWER_CUTS.0 {
-            let (mut inventory, progress) = (Inventory::read(&files)?, Progress::default());
-            inventory.verify(&files, &progress)?;
+            let (survivors, progress) = verify_survivor(&files)?;
             if attempt < POWER_CUTS.0 {
                 files.cut_power_after(random.below(POWER_CUTS.1));
             }
-            let result = recover(&disk, &inventory, &new_cluster(now_ms, random), false, &progress);
+            let result = survivors.recover_in_place(&disk, &new_cluster(survivor, now_ms, random), &progress);
             let is_interrupted = files.is_power_cut();
             files.crash(policy(random));
             if !is_interrupted {
@@ -195,7 +210,7 @@ impl Simulation {
         let after = read_batches(&files)?;
         match before.iter().find(|(dir, (_, batches))| !after[*dir].1.starts_with(batches)) {
             Some((dir, _)) => Err(format!("the recovery changed the batches of {dir}").into()),
-            None => Ok((survivor, files)),
+            None => Ok((survivor, if random.below(2) == 0 { files } else { restored })),
         }
     }
 
@@ -225,13 +240,19 @@ impl Simulation {
         let (mut archive, progress) = (Vec::new(), Progress::default());
         let sessions = &mut SimulatedSessions::new(self, random.fork(3));
         let written = Backup::of_cluster(sessions, &contacts, node, now_ms, &progress)
-            .and_then(|backup| backup.write(&mut archive, &progress).map(|()| backup.warning));
+            .and_then(|backup| backup.write(&mut archive, &progress).map(|()| backup.header.warning));
         if let Some(reason) = written.unwrap_or_else(|error| Some(error.to_string())) {
             return Ok(Err(reason));
         }
         let files = MemDisk::new();
         let disk: Arc<dyn Disk> = Arc::new(files.clone());
-        restore(BackupReader::open(archive.as_slice())?, &disk, &new_cluster(now_ms, random), &progress)?;
+        begin_restore(&files)?;
+        restore(
+            BackupReader::open(archive.as_slice())?,
+            &disk,
+            &new_cluster(node, now_ms, random),
+            &progress,
+        )?;
         files.crash(UnsyncedPolicy::Drop);
         let mut inventory = Inventory::read(&files)?;
         inventory.verify(&files, &progress)?;
@@ -288,9 +309,17 @@ impl Simulation {
     }
 }
 
-fn new_cluster(now_ms: i64, random: &mut Random) -> NewCluster {
+fn verify_survivor(disk: &MemDisk) -> Checked<(Survivors, Progress)> {
+    let source = Source { name: "survivor".to_owned(), disk: Arc::new(disk.clone()) };
+    let (mut survivors, progress) = (Survivors::read(vec![source])?, Progress::default());
+    survivors.verify(&progress)?;
+    survivors.reject_losses("no flag")?;
+    Ok((survivors, progress))
+}
+
+fn new_cluster(node: NodeId, now_ms: i64, random: &mut Random) -> NewCluster {
     let directory = DirectoryId(random.next_u64().into());
-    NewCluster { cluster_id: "simulated-cluster-id-1".to_owned(), directory, now_ms }
+    NewCluster { cluster_id: "simulated-cluster-id-1".to_owned(), node, directory, now_ms }
 }
 
 /// Returns the last Raft index and the readable batches of each log but the metadata's.

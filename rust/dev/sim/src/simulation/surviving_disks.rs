@@ -1,4 +1,4 @@
-//! Tests that a recovery from several disks has the same result wherever a power cut interrupts it.
+//! Tests that a recovery or restore from several disks has the same result wherever a power cut interrupts it.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -9,9 +9,7 @@ use bytes::Bytes;
 use chronik_broker::check_identity_or_prepare_new_disk;
 use chronik_broker::stored::{InternalTopic, directory_of_partition, partition_of_directory};
 use chronik_log::{Disk, FrozenLog, LogConfig, MemDisk, PartitionLog, UnsyncedPolicy, read_identity};
-use chronik_recovery::{
-    Inventory, NewCluster, Progress, RecoveryError, Source, Survivors, has_chosen_replicas, recover,
-};
+use chronik_recovery::{Inventory, NewCluster, Progress, RecoveryError, Source, Survivors, begin_restore};
 use chronik_wire::types::{DirectoryId, NodeId, PartitionKey};
 
 use super::Simulation;
@@ -52,22 +50,37 @@ fn copy(disk: &MemDisk) -> MemDisk {
     copy
 }
 
-/// Takes the steps of `chronik-server recover`, and returns the report.
-fn recover_from(target: &MemDisk, other: Option<&MemDisk>) -> Result<String, RecoveryError> {
-    let source = |name: &str, disk: &MemDisk| Source { name: name.to_owned(), disk: Arc::new(disk.clone()) };
-    let (disk, progress) = (source("", target).disk, Progress::default());
-    let cluster =
-        NewCluster { cluster_id: "simulated-cluster-id-1".to_owned(), directory: DirectoryId(7), now_ms: 0 };
-    let mut inventory = Inventory::read(target)?;
-    match other {
-        Some(other) if !has_chosen_replicas(target, &inventory)? => {
-            let mut survivors = Survivors::read(source("stale", target), vec![source("recent", other)])?;
-            survivors.verify(&progress)?;
-            inventory = survivors.gather(&disk, &cluster, false, &progress)?;
+/// Takes the steps of `chronik-server restore` if there is a `target`, and else those of `recover`. Returns the report.
+fn make_cluster(disks: &[&MemDisk], target: Option<&MemDisk>) -> Result<String, RecoveryError> {
+    let share = |disk: &MemDisk| Arc::new(disk.clone()) as Arc<dyn Disk>;
+    let sources = disks
+        .iter()
+        .zip(["stale", "recent"])
+        .map(|(disk, name)| Source { name: name.to_owned(), disk: share(disk) });
+    let (mut survivors, progress) = (Survivors::read(sources.collect())?, Progress::default());
+    let cluster = NewCluster {
+        cluster_id: "simulated-cluster-id-1".to_owned(),
+        node: NodeId(1),
+        directory: DirectoryId(7),
+        now_ms: 0,
+    };
+    survivors.verify(&progress)?;
+    survivors.reject_losses("no flag")?;
+    match target {
+        Some(target) => {
+            begin_restore(target).and_then(|()| survivors.restore(&share(target), &cluster, &progress))
         }
-        _ => inventory.verify(target, &progress)?,
+        None => survivors.recover_in_place(&share(disks[0]), &cluster, &progress),
     }
-    recover(&disk, &inventory, &cluster, false, &progress)
+}
+
+/// Corrupts the first entry of each log of `recent` that `stale` has too.
+fn corrupt_shared_entries(stale: &MemDisk, recent: &MemDisk) {
+    const FIRST_SEGMENT: &str = "00000000-00000000000000000001.log";
+    let dirs = stale.list_dirs().expect("a readable disk");
+    let shared =
+        dirs.iter().filter(|dir| stale.file_length(dir, FIRST_SEGMENT).is_some_and(|length| length > 500));
+    assert!(shared.filter(|dir| recent.flip_bit(dir, FIRST_SEGMENT, 60, 0)).count() > 1);
 }
 
 /// Returns the batches of the user partitions that the disk's metadata assigns to its node.
@@ -87,16 +100,40 @@ fn batches(disk: &MemDisk) -> BTreeMap<PartitionKey, Vec<Bytes>> {
 
 #[test]
 #[ignore = "long; `make test-extended` runs it"]
+fn a_restore_can_be_repeated_after_a_power_cut_at_any_step() {
+    let [stale, recent] = stale_and_recent_disks();
+    let best = batches(&recent);
+    corrupt_shared_entries(&stale, &recent);
+    for changes in 0.. {
+        let target = MemDisk::new();
+        begin_restore(&target).expect("an empty disk");
+        target.cut_power_after(changes);
+        let result = make_cluster(&[&stale, &recent], Some(&target));
+        if !target.is_power_cut() {
+            return assert!(result.is_ok() && changes > 20, "{result:?} after {changes} changes");
+        }
+        target.crash(UnsyncedPolicy::Torn { seed: changes });
+        if check_identity_or_prepare_new_disk(&(Arc::new(copy(&target)) as Arc<dyn Disk>)).is_err() {
+            make_cluster(&[&stale, &recent], Some(&target)).expect("a repeated restore");
+            target.crash(UnsyncedPolicy::Drop);
+        }
+        assert!(batches(&target) == best, "after {changes} changes");
+    }
+}
+
+#[test]
+#[ignore = "long; `make test-extended` runs it"]
 fn a_power_cut_at_any_step_does_not_change_the_result() {
     let [stale, recent] = stale_and_recent_disks();
     let (own, best) = (batches(&stale), batches(&recent));
     assert!(own.iter().any(|(key, own)| best.get(key).is_some_and(|best| best.len() > own.len())));
+    corrupt_shared_entries(&stale, &recent);
     let table = |report: String| report.split("Records from each").next().map(str::to_owned);
-    let expected = table(recover_from(&copy(&stale), Some(&recent)).expect("an uninterrupted recovery"));
+    let expected = table(make_cluster(&[&copy(&stale), &recent], None).expect("an uninterrupted recovery"));
     for changes in 0.. {
         let target = copy(&stale);
         target.cut_power_after(changes);
-        let _ = recover_from(&target, Some(&recent));
+        let _ = make_cluster(&[&target, &recent], None);
         if !target.is_power_cut() {
             return assert!(changes > 20, "only {changes} steps were tested");
         }
@@ -110,12 +147,11 @@ fn a_power_cut_at_any_step_does_not_change_the_result() {
             );
             continue;
         }
-        // The other disk may have failed in the meantime.
-        let alone = copy(&target);
-        recover_from(&alone, None).expect("a recovery without the other disk");
-        assert!([&own, &best].contains(&&batches(&alone)), "after {changes} changes");
-
-        let report = recover_from(&target, Some(&recent)).expect("a repeated recovery");
+        assert!(
+            make_cluster(&[&target], None).is_err(),
+            "the other disk is forgotten after {changes} changes"
+        );
+        let report = make_cluster(&[&target, &recent], None).expect("a repeated recovery");
         target.crash(UnsyncedPolicy::Drop);
         assert_eq!(table(report), expected, "after {changes} changes");
         assert!(batches(&target) == best, "after {changes} changes");
