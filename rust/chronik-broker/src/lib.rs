@@ -58,6 +58,7 @@ pub mod holding {
         Decision, Exchange, HeldRequest, Holders, RequestHolder, Stage,
     };
 }
+pub use state::backup_status::BackupStatus;
 pub use state::cluster::readiness_state::ReadinessState;
 pub use state::interception::registry::{InterceptedRequest, Interception, Interceptions};
 pub use state::interception::rule::{Chance, InterceptionAction, InterceptionError, InterceptionRule};

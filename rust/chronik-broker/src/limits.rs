@@ -304,3 +304,5 @@ pub const BACKUP_GATE_RETRY_MS: u64 = 10;
 pub const BACKUP_PARTITIONS_MAX: usize = 8_192;
 /// Maximum size of one read of a backup, in bytes.
 pub const BACKUP_READ_BYTES_MAX: usize = 1 << 20;
+/// Interval at which a node checks whether a backup keeps deleted files without reading, in milliseconds.
+pub(crate) const BACKUP_STALL_CHECK_MS: u64 = 5_000;

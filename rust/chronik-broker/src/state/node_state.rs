@@ -14,6 +14,7 @@ use crate::state::authentication::credentials::CredentialStore;
 use crate::state::authorization::access_control::AccessControl;
 use crate::state::background_tasks::BackgroundTasks;
 use crate::state::backup_pause::BackupPause;
+use crate::state::backup_status::BackupStatus;
 use crate::state::cluster::node_membership::NodeMembership;
 use crate::state::cluster::readiness_state::ReadinessState;
 use crate::state::cluster::shared_view::SharedView;
@@ -74,6 +75,8 @@ pub struct NodeState {
     pub(crate) share: Arc<ShareTable>,
     pub(crate) credentials: CredentialStore,
     pub(crate) backup_pause: BackupPause,
+    /// The time of the last backup, and the space that running ones keep.
+    pub backups: BackupStatus,
     pub(crate) quotas: ClientQuotas,
     pub(crate) rejected_batches: Arc<RejectedBatches>,
     pub(crate) replication_throttle: Arc<ReplicationThrottle>,
@@ -113,6 +116,7 @@ impl NodeState {
             readiness: ReadinessState::new(),
             credentials: CredentialStore::new(Arc::clone(&config), Arc::clone(&metadata)),
             backup_pause: BackupPause::default(),
+            backups: BackupStatus::default(),
             quotas: ClientQuotas::default(),
             rejected_batches: Arc::default(),
             replication_throttle: Arc::default(),

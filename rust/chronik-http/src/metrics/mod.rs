@@ -4,6 +4,7 @@
 //! Each node reports only the replicas that it hosts, the partitions that it leads and the groups that it
 //! coordinates, so a sum over all nodes counts everything once.
 
+mod backups;
 mod counters;
 mod disk_stalls;
 mod expiry;
@@ -42,6 +43,7 @@ pub(crate) async fn scrape(
         scrub::write(&mut out, context.state());
         expiry::write(&mut out, context.state());
         set_aside::write(&mut out, context.state());
+        backups::write(&mut out, context.state());
         disk_stalls::write(&mut out, context.state());
         topics::write(&mut out, &context);
         replicas::write(&mut out, &context).await;

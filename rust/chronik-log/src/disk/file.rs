@@ -130,6 +130,10 @@ impl Disk for FileDisk {
         self.pins.pin(self.root.join(dir).join(name))
     }
 
+    fn pinned_bytes(&self) -> u64 {
+        self.pins.linked_bytes()
+    }
+
     fn uncached_view(&self) -> Option<Arc<dyn Disk>> {
         Some(Arc::new(ReadOnlyDisk::uncached(&self.root)))
     }

@@ -193,6 +193,11 @@ pub trait Disk: Send + Sync + fmt::Debug {
         })
     }
 
+    /// Returns the size of the removed files that pins keep on the volume.
+    fn pinned_bytes(&self) -> u64 {
+        0
+    }
+
     /// Returns a read-only view whose reads bypass the page cache, or `None` if the disk has no such cache.
     fn uncached_view(&self) -> Option<Arc<dyn Disk>> {
         None

@@ -30,14 +30,15 @@ struct Table {
     /// The pins of the files that still have their own name.
     pins: BTreeMap<PathBuf, Weak<Pin>>,
     links_created: u64,
+    linked_bytes: u64,
 }
 
 #[derive(Debug)]
 struct Pin {
     table: Arc<Mutex<Table>>,
     path: PathBuf,
-    /// The name of the file after its removal. The file is lost if that link could not be created.
-    link: Mutex<Option<PathBuf>>,
+    /// The name and size of the file after its removal. The file is lost if that link could not be created.
+    link: Mutex<Option<(PathBuf, u64)>>,
 }
 
 impl Pins {
@@ -59,8 +60,12 @@ impl Pins {
         Arc::new(move || {
             // The lock keeps the file from losing its name between the lookup and the open.
             let link = pin.link.lock();
-            open_read_only(link.as_ref().unwrap_or(&pin.path))
+            open_read_only(link.as_ref().map_or(&pin.path, |(name, _)| name))
         })
+    }
+
+    pub(super) fn linked_bytes(&self) -> u64 {
+        self.table.lock().linked_bytes
     }
 
     /// Links the pinned file at `path`, or those in that directory. Call it before they lose their names.
@@ -75,17 +80,20 @@ impl Pins {
         for (number, pin) in (first..).zip(pins) {
             let (mut link, name) = (pin.link.lock(), self.root.join(format!("{LINK_PREFIX}{number}")));
             // A backup must not keep the node from freeing space. Without the link, reading the file fails.
-            let _ = fs::hard_link(&pin.path, &name);
-            *link = Some(name);
+            let linked = fs::hard_link(&pin.path, &name).and_then(|()| fs::metadata(&name));
+            let bytes = linked.map_or(0, |file| file.len());
+            self.table.lock().linked_bytes += bytes;
+            *link = Some((name, bytes));
         }
     }
 }
 
 impl Drop for Pin {
     fn drop(&mut self) {
-        if let Some(link) = self.link.get_mut() {
+        if let Some((link, bytes)) = self.link.get_mut() {
             // If this fails, the next start deletes the link.
             let _ = platform::remove_file(link);
+            self.table.lock().linked_bytes -= *bytes;
             return;
         }
         let mut table = self.table.lock();

@@ -75,6 +75,10 @@ impl Disk for JournaledDisk {
         self.inner.pin(dir, name)
     }
 
+    fn pinned_bytes(&self) -> u64 {
+        self.inner.pinned_bytes()
+    }
+
     fn uncached_view(&self) -> Option<Arc<dyn Disk>> {
         self.inner.uncached_view()
     }

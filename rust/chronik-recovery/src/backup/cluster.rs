@@ -152,7 +152,13 @@ fn assemble(
     let warning = describe_missing(&missing, image.partition_count());
     let header =
         BackupHeader { level: Level::LATEST, node, instant_ms: now_ms, data_bytes, cluster_id, warning };
-    Ok(Backup { header, corruption, logs })
+    let participants = image
+        .brokers
+        .keys()
+        .copied()
+        .filter(|node| image.level >= Level::V7 && !sessions.is_down(*node))
+        .collect();
+    Ok(Backup { header, corruption, logs, participants })
 }
 
 fn describe_missing(missing: &[String], total: usize) -> Option<String> {

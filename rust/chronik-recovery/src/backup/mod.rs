@@ -12,7 +12,9 @@ use std::collections::BTreeMap;
 use std::io::Write;
 use std::sync::Arc;
 
+use chronik_broker::backup::BackupRequest;
 use chronik_log::FrozenLog;
+use chronik_wire::types::NodeId;
 
 pub use self::nodes::{BackupNodes, PinnedReader};
 use crate::archive::{BackupHeader, BackupWriter};
@@ -27,6 +29,8 @@ pub struct Backup {
     pub corruption: Option<String>,
     /// The logs, by their directory in the backup.
     logs: BTreeMap<String, Arc<FrozenLog>>,
+    /// The nodes that are notified of the result.
+    participants: Vec<NodeId>,
 }
 
 impl Backup {
@@ -41,5 +45,16 @@ impl Backup {
             frozen.files().iter().try_for_each(|(name, file)| writer.write_file(dir, name, &**file))?;
         }
         writer.finish()
+    }
+
+    /// Notifies the nodes that the file is stored, for their logs and metrics. A failure does not affect the backup.
+    pub fn announce(&self, nodes: &mut dyn BackupNodes) {
+        let (data_bytes, is_complete) = (self.header.data_bytes, self.header.warning.is_none());
+        nodes.call(
+            self.participants
+                .iter()
+                .map(|node| (*node, BackupRequest::Finish { data_bytes, is_complete }))
+                .collect(),
+        );
     }
 }

@@ -60,7 +60,7 @@ impl<'a> Sessions<'a> {
         self.down.clear();
     }
 
-    fn is_down(&self, node: NodeId) -> bool {
+    pub(super) fn is_down(&self, node: NodeId) -> bool {
         self.down.contains_key(&node)
     }
 

@@ -58,6 +58,6 @@ impl Backup {
             cluster_id: inventory.cluster_id().to_owned(),
             warning: journal.chain(inventory.backup_warning()).reduce(|first, second| first + "\n" + &second),
         };
-        Ok(Backup { header, corruption, logs })
+        Ok(Backup { header, corruption, logs, participants: Vec::new() })
     }
 }

@@ -22,6 +22,7 @@ pub(super) fn run(settings: &Settings, path: &Path, allow_incomplete: bool) -> C
         true => write_to(&source, io::stdout().lock(), allow_incomplete)?,
         false => write_file(path, |file| write_to(&source, file, allow_incomplete))?,
     };
+    source.announce(&backup);
     let summary = format!("Backed up {}.", describe_backup(&backup.header));
     if is_streamed {
         output::write_stderr_line(summary);

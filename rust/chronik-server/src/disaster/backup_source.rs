@@ -112,6 +112,13 @@ impl BackupSource {
         }
     }
 
+    /// Notifies a running cluster that `backup` is stored.
+    pub(super) fn announce(&self, backup: &Backup) {
+        if let BackupSource::Cluster { client, .. } = self {
+            backup.announce(&mut client.clone());
+        }
+    }
+
     /// Returns what the operator can do about partitions that the backup lacks.
     pub(super) fn remedy_for_missing_partitions(&self) -> &'static str {
         match self {

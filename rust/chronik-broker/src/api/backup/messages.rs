@@ -26,6 +26,8 @@ pub enum BackupRequest {
     ListFiles(PartitionKey),
     /// Returns the `Data` in a range of a pinned file.
     Read { key: PartitionKey, name: String, position: u64, length: u32 },
+    /// Reports that the file is written. It needs cluster level 7.
+    Finish { data_bytes: u64, is_complete: bool },
 }
 
 /// The response to a [`BackupRequest`].
@@ -57,6 +59,7 @@ coded_enum!(BackupRequest, "backup request" {
     3 => PassGates { keys, metadata_offset, pin },
     4 => ListFiles(key),
     5 => Read { key, name, position, length },
+    6 => Finish { data_bytes, is_complete },
 });
 
 coded_enum!(BackupResponse, "backup response" {
@@ -98,6 +101,7 @@ mod tests {
         check(&BackupRequest::ListFiles(key), &[&[4], key_bytes]);
         let read = BackupRequest::Read { key, name: "a".to_owned(), position: 7, length: 1 };
         check(&read, &[&[5], key_bytes, one, b"a", seven, one]);
+        check(&BackupRequest::Finish { data_bytes: 7, is_complete: true }, &[&[6], seven, &[1]]);
         check(&BackupResponse::Done, &[&[0]]);
         let position = ReplicaPosition {
             term: 7,

@@ -11,6 +11,7 @@ use chronik_replica::{GateError, GateErrorKind, GatePass, Host};
 use chronik_wire::types::{Offset, PartitionKey};
 use tokio::sync::oneshot;
 
+use super::activity::Activity;
 use super::messages::{BackupRequest, BackupResponse, METADATA_IMAGE_FILE, ReplicaPosition};
 use crate::api::parts::BrokerParts;
 use crate::limits;
@@ -23,6 +24,7 @@ const STOPPING: &str = "the node is stopping";
 /// The state that one backup has on one node.
 pub struct BackupSession {
     broker: Rc<BrokerParts>,
+    activity: Rc<Activity>,
     /// The timer of a pause takes the guard. Each pause has its own cell, so that an earlier timer cannot.
     pause: RefCell<Rc<RefCell<Option<PauseGuard>>>>,
     /// At most one log per replica of this node.
@@ -31,7 +33,12 @@ pub struct BackupSession {
 
 impl BackupSession {
     pub(crate) fn new(broker: Rc<BrokerParts>) -> BackupSession {
-        BackupSession { broker, pause: RefCell::default(), logs: RefCell::default() }
+        BackupSession {
+            activity: Activity::begin(&broker),
+            broker,
+            pause: RefCell::default(),
+            logs: RefCell::default(),
+        }
     }
 
     /// Executes one request.
@@ -57,7 +64,12 @@ impl BackupSession {
             ),
             BackupRequest::Read { key, name, position, length } => {
                 let read = move |log: &PinnedLog| log.read(&name, position, length as usize);
+                self.activity.has_read.set(true);
                 self.read_log(key, read).await.map(BackupResponse::Data)
+            }
+            BackupRequest::Finish { data_bytes, is_complete } => {
+                self.activity.finish(&self.broker, data_bytes, is_complete);
+                Ok(BackupResponse::Done)
             }
         };
         result.unwrap_or_else(BackupResponse::Failed)
