@@ -252,6 +252,18 @@ def test_a_removal_that_would_fill_a_disk_is_rejected_until_there_is_space(volum
     assert sorted(replicas) == [1, 2, 5 if remedy == "add a node" else 4]
 
 
+def test_a_backup_does_not_fill_the_data_volume(volume, tmp_path):
+    backup, file = [SERVER, "--data-dir", volume.data, "backup"], volume.data.with_name("backup")
+    with volume.serve() as server:
+        run(server.address, "produce orders", input=(b"x" * (MIB // 2) + b"\n") * 8)
+        volume.fill(free_bytes=130 * MIB)
+        assert volume.run(*backup, file) == 1
+        assert volume.run("sh", "-c", '"$@" - > "$0.streamed"', file, *backup) == 1
+        assert volume.run(*backup, tmp_path / "elsewhere") == 0
+        volume.fill(free_bytes=140 * MIB)
+        assert volume.run(*backup, file) == 0
+
+
 def test_a_recovery_from_other_disks_is_rejected_until_the_copies_fit(volume, processes):
     processes[1].kill()
     # kafka-python's admin client does not retry if it picks the killed node.

@@ -26,5 +26,6 @@ pub(crate) const LOST_TERMS_MAX: u64 = 1_000;
 /// Maximum number of records in a batch that recovery appends to an internal topic.
 pub(crate) const BATCH_RECORDS_MAX: usize = 16;
 
-/// Disk space that must be left after the replicas of other disks are copied, so that the node accepts records.
-pub(crate) const COPY_FREE_BYTES_MIN: u64 = chronik_metadata::limits::RECEIVER_FREE_BYTES_MIN;
+/// Disk space that must be left on a data volume after replicas or a backup are copied to it, so that the node
+/// accepts records.
+pub const COPY_FREE_BYTES_MIN: u64 = chronik_metadata::limits::RECEIVER_FREE_BYTES_MIN;

@@ -10,7 +10,7 @@ use bytes::Bytes;
 
 use super::open_files::retry_if_out_of_descriptors;
 use super::reading::{list_directories, list_names, read_file};
-use super::{Disk, DiskError, DiskFile, uncached};
+use super::{Disk, DiskError, DiskFile, platform, uncached};
 
 /// A [`Disk`] on the operating system's files on which every mutating operation fails.
 #[derive(Debug)]
@@ -28,6 +28,11 @@ impl ReadOnlyDisk {
     /// Creates a view whose reads bypass the page cache. Each read opens its file by name.
     pub fn uncached(root: &Path) -> ReadOnlyDisk {
         ReadOnlyDisk { bypasses_cache: true, ..ReadOnlyDisk::new(root) }
+    }
+
+    /// Returns the free space of the directory's volume, or `None` if it is unknown.
+    pub fn volume_free_bytes(&self) -> Option<u64> {
+        Some(platform::volume_space(&self.root).ok()?.available_bytes)
     }
 
     fn reject<T>(&self, action: &'static str, dir: &str, name: &str) -> Result<T, DiskError> {

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use chronik_recovery::{Backup, RecoveryError};
 
+use super::backup_output::BackupOutput;
 use super::backup_source::BackupSource;
 use super::common::{CommandResult, STANDARD_STREAM, describe_backup};
 use super::progress::with_progress;
@@ -18,9 +19,12 @@ pub(super) fn run(settings: &Settings, path: &Path, allow_incomplete: bool) -> C
         return Err("standard output is a terminal; redirect it, or name a file".into());
     }
     let source = BackupSource::find(settings)?;
+    let (data_dir, folder) = (&settings.data_dir.value, path.with_file_name("."));
     let backup = match is_streamed {
-        true => write_to(&source, io::stdout().lock(), allow_incomplete)?,
-        false => write_file(path, |file| write_to(&source, file, allow_incomplete))?,
+        true => write_to(&source, BackupOutput::new(io::stdout().lock(), None, data_dir), allow_incomplete)?,
+        false => write_file(path, |file| {
+            write_to(&source, BackupOutput::new(file, Some(&folder), data_dir), allow_incomplete)
+        })?,
     };
     source.announce(&backup);
     let summary = format!("Backed up {}.", describe_backup(&backup.header));
@@ -77,12 +81,17 @@ fn create_locked(path: &Path) -> io::Result<File> {
     Ok(file)
 }
 
-fn write_to(source: &BackupSource, out: impl Write, allow_incomplete: bool) -> CommandResult<Backup> {
+fn write_to(
+    source: &BackupSource,
+    out: BackupOutput<impl Write>,
+    allow_incomplete: bool,
+) -> CommandResult<Backup> {
     with_progress(|progress| {
         let backup = source.capture(progress)?;
         if let Some(corruption) = backup.corruption.as_ref().filter(|_| !allow_incomplete) {
             return Err(format!("{corruption}; pass --allow-incomplete to back up everything else").into());
         }
+        out.check_fits(backup.header.data_bytes).map_err(RecoveryError::Write)?;
         match backup.write(BufWriter::new(out), progress) {
             Err(RecoveryError::Log(error)) => Err(format!("{error}; try again").into()),
             written => Ok(written.map(|()| backup)?),

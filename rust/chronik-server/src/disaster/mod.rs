@@ -2,6 +2,7 @@
 //! cluster's nodes; `chronik-recovery` does the work.
 
 mod backup;
+mod backup_output;
 mod backup_source;
 mod common;
 mod progress;

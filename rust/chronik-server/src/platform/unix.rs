@@ -78,3 +78,9 @@ pub(crate) fn create_private_file(path: &Path) -> io::Result<File> {
 pub(crate) fn sync_directory(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
 }
+
+/// Whether `path`, or else standard output, is known to be on the volume of `directory`.
+pub(crate) fn is_on_volume_of(directory: &Path, path: Option<&Path>) -> bool {
+    let device = |path: &Path| path.metadata().ok().as_ref().map(std::os::unix::fs::MetadataExt::dev);
+    device(directory).is_some_and(|own| Some(own) == device(path.unwrap_or(Path::new("/dev/stdout"))))
+}

@@ -62,6 +62,12 @@ pub(crate) fn sync_directory(path: &Path) -> io::Result<()> {
     File::options().write(true).custom_flags(FILE_FLAG_BACKUP_SEMANTICS).open(path)?.sync_all()
 }
 
+/// Whether `path` is on the drive of `directory`. The drive of standard output, which `None` selects, is unknown.
+pub(crate) fn is_on_volume_of(directory: &Path, path: Option<&Path>) -> bool {
+    let drive = |path: &Path| Some(path.canonicalize().ok()?.components().next()?.as_os_str().to_owned());
+    drive(directory).is_some_and(|own| Some(own) == path.and_then(drive))
+}
+
 /// Returns the name of this machine.
 pub(crate) fn host_name() -> String {
     std::env::var("COMPUTERNAME").unwrap_or_else(|_| "localhost".to_owned())
