@@ -9,6 +9,7 @@ import shutil
 import subprocess
 import sys
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -36,6 +37,7 @@ from tests.support.ports import free_ports
 from tests.support.registry import Registry, record
 from tests.support.servers import SERVER, server_cluster, set_flags, single_server
 from tests.support.tiers import slow
+from tests.support.web import WebClient
 from tests.tools.stored_data import DATA_DIR, read_contents, read_users_acls_and_quotas, unpack
 
 # A backup of the data that `fill` writes.
@@ -102,14 +104,15 @@ def test_backup_of_a_running_node_restores_to_a_new_cluster(tmp_path):
         check_filled_and_append(server)
 
 
+@pytest.mark.parametrize("version", [1, 2])
 @takes_backups
-def test_stored_backup_is_restored_and_copied_again_through_a_pipe(tmp_path):
+def test_stored_backup_is_restored_and_copied_again_through_a_pipe(version, tmp_path):
     first, second = tmp_path / "first", tmp_path / "second"
     (first / "lost+found").mkdir(parents=True)
-    command(first, "restore", SAMPLE)
+    command(first, "restore", SAMPLE.with_stem(f"version-{version}"), "--node-id=7")
     stream = subprocess.run([SERVER, "backup", "-", "--data-dir", first], capture_output=True, check=True).stdout
     subprocess.run([SERVER, "restore", "-", "--data-dir", second], input=stream, capture_output=True, check=True)
-    with serve(second) as server:
+    with serve(second, "--node-id=7") as server:
         check_filled_and_append(server)
 
 
@@ -118,7 +121,7 @@ def test_stored_backup_is_restored_and_copied_again_through_a_pipe(tmp_path):
 def test_data_of_an_earlier_release_is_backed_up_and_restored(release, tmp_path):
     expected = unpack(DATA_DIR / release / "cluster-stopped.tar.xz", tmp_path)["contents"]
     old = sorted(tmp_path.rglob("node/identity"))[1].parent.parent
-    command(old, "backup", tmp_path / "backup")
+    command(old, "backup", tmp_path / "backup", "--allow-incomplete")
     assert "Start it with node id 2" in command(tmp_path / "new", "restore", tmp_path / "backup")
     expected["ends"]["refunds/0"] += 1  # The marker that aborts the open transaction.
     partitions = [(name.split("/")[0], int(name.split("/")[1])) for name in expected["ends"]]
@@ -134,6 +137,24 @@ def test_backup_that_lacks_partitions_fails_unless_that_is_allowed(tmp_path):
     assert "pass --allow-incomplete" in command(node, "backup", tmp_path / "first", code=1)
     assert "no complete replica of 2 of 3" in command(node, "backup", tmp_path / "second", "--allow-incomplete")
     assert command(tmp_path / "new", "restore", tmp_path / "first").count("LOST") == 2
+    # Release 0.6 wrote the stored file from such a node, and recorded nothing about its quality.
+    for file in (tmp_path / "first", SAMPLE.with_stem("version-1-incomplete")):
+        error = command(tmp_path / "none", "restore", file, "--dry-run", code=1)
+        assert re.search(r"older than its date.* 2 of 3 partitions.* orders: \d, \d", error)
+        command(tmp_path / "none", "restore", file, "--dry-run", "--accept-loss")
+
+
+def test_running_test_cluster_is_backed_up_and_its_nodes_expose_the_time(tmp_path):
+    with chronik.Cluster(3, data_dir=tmp_path / "data", http=True) as cluster:
+        cluster.create_topic("orders", partitions=3, replication_factor=1)
+        cluster.produce("orders", "first", partition=0)
+        web, metric = WebClient(cluster.http_url), "chronik_backup_last_success_timestamp_seconds"
+        assert web.scrape().values(metric) == [0, 0, 0]
+        started = int(time.time())
+        command(tmp_path / "data/node-2", "backup", tmp_path / "backup")
+        assert [value >= started for value in web.scrape().values(metric)] == [True] * 3
+    with restored(tmp_path / "backup") as server:
+        assert values(server.address, "orders") == [b"first"]
 
 
 @takes_backups
@@ -144,13 +165,15 @@ def test_backup_of_a_replacement_replica_is_incomplete_until_it_votes(tmp_path):
         node.wipe()
         node.restart()
         wait_for(lambda: any(b"first" in path.read_bytes() for path in data.glob("*/*.log")), TIMEOUT)
-        assert "has no backup endpoint" in command(data, "backup", tmp_path / "running", code=1)
         node.stop()
+        assert "has no backup endpoint" in command(data, "backup", tmp_path / "running", code=1)
         early = shutil.copytree(data, tmp_path / "copy", ignore=shutil.ignore_patterns("lock"))
         assert "no complete replica" in command(early, "backup", tmp_path / "early", code=1)
         node.restart()
         node.readmit()
-    assert "only what this node had received" in command(data, "backup", tmp_path / "late")
+    error = command(data, "backup", tmp_path / "late", code=1)
+    assert "only what this node had received" in error
+    assert "no complete replica" not in error
     # Without its promotion, which is in its log, the new replica could still be copying.
     for segment in data.glob("*/*.log"):
         if b"first" in segment.read_bytes():
@@ -308,6 +331,8 @@ def test_unavailable_partition_or_majority_fails_the_backup_and_the_remedies_wor
         error = command(data, "backup", tmp_path / "failed", code=1)
         assert re.search(r"1 of 2 partitions .* alone-0 \(node 3: cannot connect .* pass --allow-incomplete", error)
         command(data, "backup", tmp_path / "partial", "--allow-incomplete")
+        assert "alone-0 (node 3" in command(data, "restore", tmp_path / "partial", "--dry-run", code=1)
+        servers[2].wait_for_log("backup lacks partitions")
         servers[2].kill()
         assert "or stop all nodes" in command(data, "backup", tmp_path / "minority", "--allow-incomplete", code=1)
         servers[1].kill()
@@ -369,7 +394,9 @@ def test_single_node_with_corrupt_metadata_and_a_corrupt_partition_backs_up_the_
 @takes_backups
 def test_files_that_are_deleted_while_the_backup_is_written_stay_in_it_and_are_freed_afterwards(tmp_path):
     data, records = tmp_path / "data", [bytes([number]) * 500_000 for number in range(10)]
-    with serve(data) as server, Connection(server.address, timeout=TIMEOUT) as connection:
+    (port,) = free_ports(1)
+    web, log = WebClient(f"http://127.0.0.1:{port}"), data.with_suffix(".log")
+    with serve(data, f"--metrics-port={port}") as server, Connection(server.address, timeout=TIMEOUT) as connection:
         for topic in ("deleted", "purged"):
             connection.create_topic(topic, config={"segment.bytes": str(2**20)})
             produce(server, topic, *records)
@@ -383,9 +410,13 @@ def test_files_that_are_deleted_while_the_backup_is_written_stay_in_it_and_are_f
                 purge.result(TIMEOUT)
             wait_for(lambda: not any(path.exists() for path in segments), TIMEOUT)
             assert any(data.glob("backup.pinned-*"))
+            assert web.scrape().sum("chronik_backup_pinned_bytes") > 2 * sum(map(len, records))
+            wait_for_text(log, "a backup keeps the space of deleted files")
             (tmp_path / "backup").write_bytes(start + backup.stdout.read())
         assert backup.returncode == 0
         wait_for(lambda: not any(data.glob("backup.pinned-*")), TIMEOUT)
+        wait_for(lambda: web.scrape().values("chronik_backup_pinned_bytes") == [0], TIMEOUT)
+        wait_for_text(log, "backup finished")
     with restored(tmp_path / "backup") as server:
         assert values(server.address, "deleted") == values(server.address, "purged") == records
 
@@ -506,7 +537,10 @@ def test_unsuitable_directory_is_rejected_and_nothing_changes(tmp_path):
     corrupt_record(data, b"first")
     before = tree(tmp_path)
     assert "is not empty" in command(data, "restore", SAMPLE, code=1)
-    assert "belongs to node 1" in command(tmp_path / "other", "restore", SAMPLE, "--node-id=2", code=1)
+    assert "belongs to node 1" in command(data, "recover", "--node-id=2", code=1)
+    assert "is in the source" in command(data / "inside", "restore", data, code=1)
+    assert "pass one backup, or only" in command(tmp_path / "other", "restore", data, SAMPLE, code=1)
+    assert "holds no data" in command(tmp_path / "other", "restore", data / "node", code=1)
     assert "orders-0 is corrupt" in command(data, "backup", tmp_path / "backup", code=1)
     assert "holds no data" in command(tmp_path / "other", "backup", tmp_path / "backup", code=1)
     assert "holds no data" in command(tmp_path / "other", "recover", code=1)
@@ -526,6 +560,9 @@ def test_restore_shows_progress_and_no_node_starts_after_it_is_killed(tmp_path):
         wait_for_text(log, "(100%)")
         process.kill()
     assert "was interrupted" in command(data, f"--bind=127.0.0.1:{free_ports(1)[0]}", code=1)
+    command(data, "restore", SAMPLE)
+    with serve(data) as server:
+        check_filled_and_append(server)
 
 
 PEAK_MEMORY = """import resource, subprocess, sys

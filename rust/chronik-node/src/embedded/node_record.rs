@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use chronik_broker::{Interceptions, NodeState, NodeStatus, ProducerIdBase, Timeline};
@@ -106,6 +107,8 @@ pub(crate) struct NodeRecord {
     pub(crate) host: String,
     pub(crate) addresses: NodeAddresses,
     pub(crate) disk: NodeDisk,
+    /// `None` if the disk is in memory.
+    pub(crate) directory: Option<PathBuf>,
     run_state: Mutex<RunState>,
     clock: Clock,
 }
@@ -287,6 +290,7 @@ pub(crate) fn prepare_node(
             host: options.host.clone(),
             addresses,
             disk,
+            directory,
             run_state,
             clock: context.clock.clone(),
         },

@@ -20,6 +20,7 @@ use crate::error::NodeError;
 use crate::launch::{self, BoundListeners, PeerSetup};
 use crate::limits;
 use crate::network::admission::ConnectionLimiter;
+use crate::peers::tcp::backup_endpoint::BackupEndpoint;
 use crate::peers::tcp::{PeerSecurity, PeersConfig};
 use crate::shard::Shard;
 use crate::shard::hosted::NodePlan;
@@ -281,10 +282,16 @@ impl NodeRunner {
     /// the work.
     pub(super) fn open_listeners(&self, nodes: Vec<(NodeId, BoundListeners)>) -> Result<(), ClusterError> {
         nodes.iter().try_for_each(|(node, _)| self.registry.open(*node))?;
+        let with_directory =
+            |(node, _): &(NodeId, _)| Some((*node, self.nodes.get(*node).ok()?.directory.clone()?));
+        let directories: Vec<_> = nodes.iter().filter_map(with_directory).collect();
         let (limiter, runner) = (Arc::clone(&self.limiter), self.this.clone());
         self.shards
             .call(0, "the nodes to open their listeners", move |shard| {
                 nodes.iter().for_each(|(node, _)| metadata_stop::watch(&shard, *node, runner.clone()));
+                directories
+                    .iter()
+                    .for_each(|(node, directory)| BackupEndpoint::start(*node, directory, &shard));
                 let open = |(node, listeners)| launch::open_listeners(&shard, node, listeners, &limiter);
                 launch::ready_future(nodes.into_iter().try_for_each(open))
             })?

@@ -258,19 +258,12 @@ impl NodeServer {
         Ok(server)
     }
 
-    /// A failure is only logged, because a node must also start on a full disk.
     fn start_backup_endpoint(&self, data_dir: PathBuf) -> Result<(), NodeError> {
         let node = self.node;
-        let start =
-            move |shard: Rc<Shard>| launch::ready_future(BackupEndpoint::start(node, &data_dir, &shard));
-        if let Err(error) = self.wait_for_startup_step(&self.ports[0].call(start))? {
-            tracing::warn!(
-                %error,
-                "cannot open the backup endpoint; until the next start, `chronik-server backup` needs --join with a \
-                 Raft address, or a stopped node"
-            );
-        }
-        Ok(())
+        self.wait_for_startup_step(&self.ports[0].call(move |shard| {
+            BackupEndpoint::start(node, &data_dir, &shard);
+            launch::ready_future(())
+        }))
     }
 
     fn spawn_disk_space_monitor(&self, disk_space: DiskSpaceMonitor) -> Result<(), NodeError> {

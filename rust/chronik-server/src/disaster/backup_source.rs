@@ -58,7 +58,7 @@ impl BackupSource {
             if seeds.is_empty() {
                 return Err(format!(
                     "node {owner} is running, but has no backup endpoint, because it is starting, runs a release \
-                     before 0.6, belongs to a test cluster, or has logged why; stop its cluster and try again"
+                     before 0.6, is stopped in a test cluster, or has logged why; use another node, or stop the cluster"
                 )
                 .into());
             }

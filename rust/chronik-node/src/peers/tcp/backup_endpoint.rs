@@ -16,7 +16,7 @@ use chronik_broker::security::SharedSecret;
 use chronik_wire::coded::Coded;
 use chronik_wire::types::NodeId;
 use tokio::net::TcpStream;
-use tokio::sync::Semaphore;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
 use super::HandshakeError;
@@ -79,8 +79,19 @@ impl BackupEndpoint {
         }
     }
 
-    /// Starts the endpoint of `node`, which runs on `data_dir`. `shard` must be its first shard.
-    pub(crate) fn start(node: NodeId, data_dir: &Path, shard: &Rc<Shard>) -> io::Result<()> {
+    /// Starts the endpoint of `node`, which runs on `data_dir`. `shard` must be its first shard. A failure is only
+    /// logged, because a node must also start on a full disk.
+    pub(crate) fn start(node: NodeId, data_dir: &Path, shard: &Rc<Shard>) {
+        if let Err(error) = BackupEndpoint::listen(node, data_dir, shard) {
+            tracing::warn!(
+                %error,
+                "cannot open the backup endpoint; until the next start, `chronik-server backup` needs --join with a \
+                 Raft address, or a stopped node"
+            );
+        }
+    }
+
+    fn listen(node: NodeId, data_dir: &Path, shard: &Rc<Shard>) -> io::Result<()> {
         let Some(hosted) = shard.hosted_node(node) else { return Ok(()) };
         let port = BoundPort::bind_address((Ipv4Addr::LOCALHOST, 0).into())?;
         let secret = format!("{:032x}", u128::from_be_bytes(secret_random().into_bytes()));
@@ -112,8 +123,7 @@ impl BackupEndpoint {
             };
             let (secret, shard) = (self.secret.clone(), Weak::clone(&shard));
             scope.spawn(async move {
-                let _slot = slot;
-                if let Err(error) = serve(socket, &secret, own, &shard).await {
+                if let Err(error) = serve(socket, slot, &secret, own, shard).await {
                     tracing::debug!(%error, "backup connection ended");
                 }
             });
@@ -130,9 +140,10 @@ impl Drop for PublishedFile {
 
 async fn serve(
     socket: TcpStream,
+    slot: OwnedSemaphorePermit,
     secret: &PeerSecret,
     own: NodeId,
-    shard: &Weak<Shard>,
+    shard: Weak<Shard>,
 ) -> Result<(), HandshakeError> {
     socket.set_nodelay(true)?;
     let mut stream = PeerStream::Plain(socket);
@@ -142,17 +153,24 @@ async fn serve(
     };
     let Ok(node) = timeout(limits::PEER_HANDSHAKE_TIMEOUT, opening).await else { return Ok(()) };
     let node = node?;
-    let peers = shard.upgrade().and_then(|shard| shard.hosted_node(own)?.peers.borrow().clone());
-    let nodes = peers.as_ref().map_or_else(BTreeMap::new, |peers| peers.member_addresses());
-    let target = match peers {
-        _ if node == own => BackupTarget::own(own, shard),
-        Some(peers) => peers.relay_backup(node).await,
-        None => Err(format!("node {own} has no Raft listener through which to reach it")),
-    };
-    BackupTarget::serve(
-        target,
-        AdminResponse::Members { initial_members: BTreeMap::new(), nodes },
-        &mut stream,
-    )
-    .await
+    // The nodes of an embedded cluster share their shards. A session is a task of its node, so that it ends with it.
+    let hosted = shard.upgrade().and_then(|shard| shard.hosted_node(node).or_else(|| shard.hosted_node(own)));
+    let Some(hosted) = hosted else { return Ok(()) };
+    let (is_local, peers) = (hosted.node == node, hosted.peers.borrow().clone());
+    hosted.scope.spawn(async move {
+        let _slot = slot;
+        let nodes = peers.as_ref().map_or_else(BTreeMap::new, |peers| peers.member_addresses());
+        let target = match peers {
+            _ if is_local => BackupTarget::own(node, &shard),
+            Some(peers) => peers.relay_backup(node).await,
+            None => {
+                Err(format!("it is stopped, or node {own} has no Raft listener through which to reach it"))
+            }
+        };
+        let accepted = AdminResponse::Members { initial_members: BTreeMap::new(), nodes };
+        if let Err(error) = BackupTarget::serve(target, accepted, &mut stream).await {
+            tracing::debug!(%error, "backup session ended");
+        }
+    });
+    Ok(())
 }
