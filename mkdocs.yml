@@ -65,6 +65,7 @@ nav:
       - operating/scaling.md
       - operating/restart-and-upgrade.md
       - operating/backup.md
+      - operating/restore.md
       - operating/recovery.md
   - Concepts:
       - concepts/how-it-works.md

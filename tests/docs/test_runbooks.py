@@ -273,9 +273,18 @@ def test_recover_from_one_node(operator):
 def test_recover_from_several_disks(operator):
     operator.destroy(3)
     operator.produce()
-    operator.follow("Several surviving disks")
-    operator.check_output("Several surviving disks")
+    operator.run("kill -9 $node2; wait $node2 || true")
+    operator.follow("Lost majority")
     operator.follow("Start the new cluster")
+    operator.check_cluster(1, 2, 3)
+
+
+@LONG
+def test_rehearsal_with_copies_does_not_affect_the_cluster(operator):
+    operator.run("kill -STOP $node1 $node2 $node3; cp -a data copies; kill -CONT $node1 $node2 $node3")
+    operator.follow("Rehearse with copies")
+    operator.run("export CHRONIK_BOOTSTRAP_SERVER=localhost:9095; echo rehearsed | chronik produce orders")
+    operator.run(f"test $(chronik consume orders | wc -l) = {PARTITIONS + 1}")
     operator.check_cluster(1, 2, 3)
 
 

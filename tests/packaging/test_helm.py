@@ -459,11 +459,11 @@ def test_pods_restore_a_backup_and_recover_from_a_lost_majority(pods, operator):
     pods.terminate(2)
     write(pods, b"after the restore")
     pods.kill(0)
-    assert "dry run" in operator.follow("Lost majority")
-    assert "Node 1 is now the only member" in operator.follow("Lost majority", 1)
+    operator.follow("Lost majority")
+    assert "Node 0 is now the only member" in operator.follow("Lost majority", 1)
     operator.follow("Start the new cluster")
     assert pods.host_name(2) in operator.follow("Manage the cluster")
-    pods.kill(1)
+    pods.kill(0)
     assert_stored(pods, [b"backed up", b"after the restore"])
 
 
