@@ -310,7 +310,7 @@ mod tests {
     #[test]
     fn corruption_found_by_a_read_is_confirmed_by_a_recheck() {
         let disk = MemDisk::new();
-        let mut log = indexed_log(&disk);
+        let log = indexed_log(&disk);
         assert!(log.begin_segment_job().is_none());
         assert!(disk.flip_bit(DIR, &file_names_with_suffix(&disk, ".log")[1], 300, 2));
         let read = log.entries(Index(1), Index(LAST), u64::MAX);
