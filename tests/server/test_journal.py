@@ -85,7 +85,7 @@ def test_a_corrupt_journal_prevents_the_start_until_the_loss_is_accepted(written
     journal.write_bytes(journal.read_bytes().replace(written[-5].encode(), written[-5].upper().encode()))
     error = command(data, f"--bind=127.0.0.1:{free_ports(1)[0]}", code=1)
     assert "node/journal is corrupt at byte" in error
-    assert "run `chronik-server accept-data-loss --all`" in error
+    assert "run `chronik-server repair`" in error
     for arguments in (["backup", tmp_path / "backup"], ["dump"], ["recover"]):
         assert "node/journal is corrupt at byte" in command(data, *arguments, code=1)
     command(data, "accept-data-loss")
