@@ -125,6 +125,13 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> i32 {
                 return config_error_code;
             }
         };
+    if invocation.check
+        && invocation.action == Action::Start
+        && let Err(error) = chronik_node::NodeServer::check(&serve::node_options(&settings))
+    {
+        output::write_stderr_line(format_args!("chronik-server: {error}"));
+        return config_error_code;
+    }
     let printed = output::write_stdout(&table::format_settings_table(&settings));
     if let Some(summary) = summary {
         for finding in findings.warnings.iter().chain(&findings.notes) {

@@ -42,16 +42,7 @@ pub(super) fn resolve_membership(
     security: &PeerSecurity,
 ) -> Result<StartupMembership, NodeError> {
     let node = options.node;
-    let to_node_error = |error: LogError| match (error, &options.data_dir) {
-        (LogError::DiskOfAnotherNode { owner, .. }, Some(folder)) => NodeError::DataDirectory {
-            path: folder.display().to_string(),
-            problem: format!(
-                "it belongs to node {owner}, but this is node {node}; start with node id {owner}, or give \
-                 node {node} its own directory"
-            ),
-        },
-        (error, _) => NodeError::Start { node, problem: error.to_string() },
-    };
+    let to_node_error = |error: LogError| NodeError::Start { node, problem: error.to_string() };
     let new_directory_id = DirectoryId((u128::from(os_random_u64()) << 64) | u128::from(os_random_u64()));
     chronik_broker::check_identity_or_prepare_new_disk(disk).map_err(to_node_error)?;
     let mut identity = NodeIdentity::open(Arc::clone(disk), new_directory_id, node).map_err(to_node_error)?;

@@ -2,6 +2,7 @@
 
 mod admin_client;
 mod backup;
+mod checks;
 mod disk_space;
 mod http;
 mod joining;
@@ -21,7 +22,7 @@ use std::time::{Duration, Instant};
 
 use chronik_broker::{DiskUser, LocalFuture};
 use chronik_log::{Disk, MemDisk};
-use chronik_metadata::{Endpoint, config_catalogue};
+use chronik_metadata::Endpoint;
 use chronik_replica::{GateMode, SyncMode};
 use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
@@ -30,24 +31,23 @@ use tokio::sync::watch;
 
 pub use self::admin_client::AdminClient;
 pub use self::backup::BackupClient;
+use self::checks::CheckedOptions;
 use self::disk_space::DiskSpaceMonitor;
 pub use self::levels::{LevelClient, NodeRelease};
 pub use self::options::{AutoReadmit, NodeOptions};
 pub use self::removal::RemovalClient;
 use self::second_cluster::SecondClusterGuard;
 use self::watchdog::Watchdog;
-use crate::client_security::ClientSecurity;
 use crate::error::NodeError;
 use crate::launch::{self, BoundListeners, NodeSetup, PeerSetup};
 use crate::limits;
 use crate::listeners::http::{HttpListener, RunningNode};
 use crate::network::address::HostPort;
 use crate::network::admission::{ClientLocation, ConnectionLimiter};
-use crate::network::kafka_listeners::{KafkaListener, kafka_listeners};
+use crate::network::kafka_listeners::KafkaListener;
 use crate::network::ports::BoundPort;
 use crate::peers::tcp::backup_endpoint::BackupEndpoint;
-use crate::peers::tcp::{PeerSecurity, PeersConfig, hash_identifier};
-use crate::security_review::review_security;
+use crate::peers::tcp::{PeersConfig, hash_identifier};
 use crate::shard::port::ShardPort;
 use crate::shard::{PeerTransport, Shard, ShardConfig, ShardThread, shutdown};
 use crate::system::clock::Clock;
@@ -89,26 +89,23 @@ struct BoundPorts {
 }
 
 impl NodeServer {
+    /// Runs the checks with which [`NodeServer::start`] begins. It binds no port and writes no file, so the node may be
+    /// running.
+    pub fn check(options: &NodeOptions) -> Result<(), NodeError> {
+        checks::check(options).map(drop)
+    }
+
     /// Starts the node and returns once it accepts client connections. Opening its logs and connecting to its
     /// peers may take longer; see [`NodeServer::wait_ready`].
     pub fn start(options: NodeOptions) -> Result<NodeServer, NodeError> {
-        options.validate()?;
+        let CheckedOptions { config, warnings, profile, named, security, peer_security } =
+            checks::check(&options)?;
         // This also raises the file descriptor limit, so it must run before any log is opened.
         let limiter = ConnectionLimiter::new(
             ClientLocation::OtherProcesses,
             options.data_dir.is_some(),
             options.schema_registry.is_some(),
         );
-        let (config, warnings) =
-            config_catalogue::check_broker_config(&options.config).map_err(NodeError::InvalidConfig)?;
-        let profile = options
-            .profile
-            .with_config(&config)
-            .map_err(|error| NodeError::InvalidOption(error.to_string()))?;
-        let named = kafka_listeners(&config).map_err(NodeError::InvalidOption)?;
-        review_security(&config, options.raft.is_some()).map_err(NodeError::InvalidConfig)?;
-        let security = ClientSecurity::read(&config, None, &named).map_err(NodeError::InvalidOption)?;
-        let peer_security = PeerSecurity::read(&config).map_err(NodeError::InvalidOption)?;
         let (bound, mut listeners) = bind_all(&options, named)?;
         let advertised = advertised_endpoint(&options, &bound);
         if let Some(name) = &bound.listeners.default_listener_name {
@@ -542,18 +539,8 @@ fn bind_all(
     let (mut others, mut endpoints) = (Vec::new(), BTreeMap::new());
     for listener in named.into_iter().skip(1) {
         let port = bind(&listener.bind)?;
-        let name = &listener.name;
-        let advertised_address = match listener.advertised {
-            Some(advertised_address) => advertised_address,
-            None if port.address().ip().is_unspecified() => {
-                return Err(NodeError::InvalidOption(format!(
-                    "listener {name} is bound to {}, which is not a routable address; set its address in \
-                     advertised.listeners",
-                    listener.bind
-                )));
-            }
-            None => HostPort { host: listener.bind.host, port: 0 },
-        };
+        let advertised_address =
+            listener.advertised.unwrap_or(HostPort { host: listener.bind.host, port: 0 });
         let advertised_port =
             if advertised_address.port == 0 { port.address().port() } else { advertised_address.port };
         endpoints

@@ -8,6 +8,7 @@
 //! does not apply to a recovered node, whose former peers are expected to call.
 
 use std::fmt;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -47,9 +48,6 @@ impl SecondClusterGuard {
         disk: Arc<dyn Disk>,
         is_founding: bool,
     ) -> Result<Self, String> {
-        if disk.list(DIR).map_err(|error| error.to_string())?.iter().any(|name| name == FILE) {
-            return Err(explain(&format!("another cluster has connected to it (see {DIR}/{FILE})")));
-        }
         let is_recovered = recovery_marker::is_finished(&*disk).map_err(|error| error.to_string())?;
         let (founded_at, stop_reason) = (is_founding.then(Instant::now), watch::Sender::new(None));
         Ok(SecondClusterGuard { state, disk, founded_at, is_recovered, stop_reason })
@@ -89,6 +87,14 @@ impl ForeignPeerObserver for SecondClusterGuard {
         }
         self.stop_reason.send_replace(Some(explain(&evidence)));
     }
+}
+
+/// Rejects a data directory on which the guard has stopped a node.
+pub(super) fn check_marker(data_dir: &Path) -> Result<(), String> {
+    if data_dir.join(DIR).join(FILE).exists() {
+        return Err(explain(&format!("another cluster has connected to it (see {DIR}/{FILE})")));
+    }
+    Ok(())
 }
 
 fn explain(evidence: &str) -> String {

@@ -77,6 +77,26 @@ impl Drop for FileLock {
     }
 }
 
+/// Checks, without writing anything, that this release can use a path as a data directory.
+pub(crate) fn check_data_dir(directory: &Path) -> Result<(), String> {
+    // Other errors in the node's identity file are reported when the node opens it.
+    if let Err(error @ LogError::UnsupportedLevel { .. }) = read_levels(&ReadOnlyDisk::new(directory)) {
+        return Err(error.to_string());
+    }
+    if DirectoryContents::of(directory) == DirectoryContents::ApacheKafka {
+        return Err(DirectoryContents::KAFKA_ERROR.to_owned());
+    }
+    match directory.symlink_metadata() {
+        Ok(_) if !directory.is_dir() => {
+            Err("not a directory; move the existing file, or choose another directory".to_owned())
+        }
+        Err(error) if error.kind() == io::ErrorKind::NotADirectory => {
+            Err(DiskError::from_io("create", directory, error).to_string())
+        }
+        _ => Ok(()),
+    }
+}
+
 /// Opens a data directory: creates it, locks it, replays its journal, and returns its disk and the lock.
 pub(crate) fn open_data_dir(
     directory: &Path,
@@ -87,20 +107,8 @@ pub(crate) fn open_data_dir(
     let failed_at = |action: &'static str, path: &Path, source: io::Error| {
         failed(DiskError::from_io(action, path, source).to_string())
     };
-    // Check the cluster level before anything is written. Other errors in the node's identity file are
-    // reported when the node opens it.
-    if let Err(error @ LogError::UnsupportedLevel { .. }) = read_levels(&ReadOnlyDisk::new(directory)) {
-        return Err(failed(error.to_string()));
-    }
-    if DirectoryContents::of(directory) == DirectoryContents::ApacheKafka {
-        return Err(failed(DirectoryContents::KAFKA_ERROR.to_owned()));
-    }
-    create_private_directory(directory).map_err(|source| match source.kind() {
-        io::ErrorKind::AlreadyExists => {
-            failed("not a directory; move the existing file, or choose another directory".to_owned())
-        }
-        _ => failed_at("create", directory, source),
-    })?;
+    check_data_dir(directory).map_err(failed)?;
+    create_private_directory(directory).map_err(|source| failed_at("create", directory, source))?;
     let claim = DirectoryClaim::new(directory).map_err(|source| failed_at("open", directory, source))?;
     let path = directory.join("lock");
     let lock = create_private_file(&path).map_err(|source| failed_at("write", &path, source))?;

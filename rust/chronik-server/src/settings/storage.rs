@@ -29,10 +29,6 @@ const SHARDS: Setting = Setting { flag: Some("--shards"), variable: Some(env::SH
 
 const DATA_DIR_DEFAULT: &str = "./data";
 const SEGMENT_BYTES_DEFAULT: u64 = 250 << 20;
-/// Below this size, the overhead per segment outweighs the data that it holds.
-const SEGMENT_BYTES_MIN: u64 = 64 << 10;
-/// Kafka's `log.segment.bytes` is a 32-bit number.
-const SEGMENT_BYTES_MAX: u64 = i32::MAX as u64;
 /// The maximum number of shard threads in one process.
 const SHARDS_MAX: usize = 64;
 
@@ -66,7 +62,9 @@ pub(super) fn resolve(
             .parse_value(DURABILITY, findings, parse_durability)
             .unwrap_or(Sourced::default_value(Durability::Fsync)),
         segment_bytes: kafka_config
-            .resolve_with_alias(layers, SEGMENT_SIZE, KAFKA_SEGMENT_BYTES, findings, parse_segment_bytes)
+            .resolve_with_alias(layers, SEGMENT_SIZE, KAFKA_SEGMENT_BYTES, findings, |text| {
+                parse_segment_bytes(text, inputs)
+            })
             .unwrap_or(Sourced::default_value(SEGMENT_BYTES_DEFAULT)),
         shards: match shards {
             Some(shards) => Sourced { value: shards.value as usize, source: shards.source },
@@ -148,10 +146,10 @@ fn parse_durability(text: &str) -> Result<Durability, String> {
     }
 }
 
-fn parse_segment_bytes(text: &str) -> Result<u64, String> {
+fn parse_segment_bytes(text: &str, inputs: &ConfigInputs<'_>) -> Result<u64, String> {
     let bytes = parse_size(text).map_err(|error| error.to_string())?;
-    if (SEGMENT_BYTES_MIN..=SEGMENT_BYTES_MAX).contains(&bytes) {
-        return Ok(bytes);
+    match (inputs.check_kafka_key)(KAFKA_SEGMENT_BYTES, &bytes.to_string()) {
+        Ok(_) => Ok(bytes),
+        Err(_) => Err(format!("segment size {text} is out of range; expected 1MB to 2047MB")),
     }
-    Err(format!("segment size {text} is out of range; expected 64KB to 2047MB"))
 }
