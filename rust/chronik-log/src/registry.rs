@@ -59,6 +59,19 @@ impl ReplicaRegistry {
     /// # Errors
     /// The disk fails, or the file is [missing or corrupt](LogError::corrupt_file).
     pub fn open(disk: Arc<dyn Disk>) -> Result<ReplicaRegistry, LogError> {
+        let replicas = ReplicaRegistry::read(&*disk)?;
+        // A killed process may have left its last append or rename in the page cache only.
+        disk.open(DIR, FILE)?.sync()?;
+        disk.sync_dir(DIR)?;
+        // The first change rewrites the file, which drops a torn append and the bytes of a failed sync.
+        Ok(ReplicaRegistry::new(disk, replicas))
+    }
+
+    /// Returns the registered replicas of a disk that may be read-only.
+    ///
+    /// # Errors
+    /// Those of [`open`](Self::open).
+    pub fn read(disk: &dyn Disk) -> Result<BTreeSet<ReplicaId>, LogError> {
         let corrupt =
             |position: usize, reason| LogError::corrupt(format!("{DIR}/{FILE}"), position as u64, reason);
         let file = disk.open(DIR, FILE)?;
@@ -75,12 +88,7 @@ impl ReplicaRegistry {
                 _ => return Err(corrupt((number + 1) * RECORD_BYTES, "a record is invalid")),
             }
         }
-        // The first change rewrites the file, which drops a torn append and the bytes of a failed sync.
-        let registry = ReplicaRegistry::new(disk, replicas);
-        // A killed process may have left its last append or rename in the page cache only.
-        file.sync()?;
-        registry.disk.sync_dir(DIR)?;
-        Ok(registry)
+        Ok(replicas)
     }
 
     /// Whether the replica was created on this disk and has not been removed since.
