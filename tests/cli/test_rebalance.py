@@ -77,7 +77,7 @@ def test_a_partition_without_a_leader_does_not_block_the_others(cluster):
     assert [row["partition"] for row in run_json(survivor, "cluster rebalance --dry-run")["stuck"]] == [index]
     errors = run(survivor, "cluster rebalance --exclude 3", code=1).errors
     assert f"balanced except for 1 partition: single/{index} has no leader (replicas 3)" in errors
-    assert "--allow-empty" in errors
+    assert "chronik-server repair" in errors
     assert counts(survivor, "replicas") == {1: 9, 2: 9, 3: 1, 4: 9}
 
     cluster.node(3).restart()

@@ -189,7 +189,8 @@ def assert_flags_in_help(words: list[str], *command: str) -> None:
 
 
 def check_server(words: list[str], folder: Path = ROOT) -> None:
-    result = run([*words, "--check"], folder)
+    # With --check, `cluster describe` would connect to a cluster.
+    result = run([*words, "--help" if "describe" in words else "--check"], folder)
     assert (result.returncode, result.stderr) == (0, "")
 
 

@@ -91,7 +91,7 @@ def test_a_single_node_reports_lost_replicas_and_continues_once_the_loss_is_acce
             shutil.rmtree(directory)
         node.restart()
         wait_for(lambda: fetch_at(node, "orders", wait_ms=0).error_code == KAFKA_STORAGE_ERROR, SECONDS)
-        wait_for(lambda: has_logged(node, "run `chronik-server accept-data-loss`"), SECONDS)
+        wait_for(lambda: has_logged(node, "run `chronik-server repair`"), SECONDS)
         assert "check --data-dir" in command(tmp_path, "accept-data-loss", code=1)
         command(tmp_path / "node-1", "accept-data-loss", "--all")
         command(tmp_path / "node-1", "accept-data-loss", "--cancel")

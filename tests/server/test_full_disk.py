@@ -153,6 +153,7 @@ def test_nearly_full_disk_rejects_only_produce_requests(volume, server, topics):
     volume.fill(free_bytes=40 * MIB)
     assert produce(server, "kept", b"refused") == KAFKA_STORAGE_ERROR
     server.wait_for_log(FULL_DISK_WARNING)
+    wait_for(lambda: "problem: node 1 has a full disk" in run(server.address, "cluster describe").output.decode(), 20)
     assert_group_can_consume_and_commit(server, end=1)
     assert server.terminate() == 0
     server.start()

@@ -90,7 +90,7 @@ def test_a_corrupt_journal_prevents_the_start_until_the_loss_is_accepted(written
         assert "node/journal is corrupt at byte" in command(data, *arguments, code=1)
     command(data, "accept-data-loss")
     assert "node/journal is corrupt at byte" in command(data, f"--bind=127.0.0.1:{free_ports(1)[0]}", code=1)
-    command(data, "accept-data-loss", "--all")
+    assert "Replay it up to the corruption" in command(data, "repair", "--accept-loss")
     assert stored_values(data) == written[:-5]
 
 

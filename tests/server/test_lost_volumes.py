@@ -62,7 +62,7 @@ def test_a_volume_that_was_given_up_is_set_aside_until_the_operator_removes_it(p
     node.command.append("--auto-readmit=always")
     volume = unmount(node)
     node.spawn()
-    node.wait_for_log("`chronik-server cluster elect --unclean`")
+    node.wait_for_log("`chronik-server repair`")
     processes.wait_until_healthy()
     cli.run(node.address, "cluster elect --unclean --yes")
     mount(node, volume)
@@ -86,7 +86,7 @@ def test_the_records_of_a_volume_that_was_given_up_can_be_elected(processes):
     node.command.append(always)
     node.start()
     mount(node, volume)
-    for remedy, message in [([], "restart it with --join"), ([join], "restart once with --auto-readmit always")]:
+    for remedy, message in [([], "another disk, run `chronik-server repair`"), ([join], "reattach the previous disk")]:
         node.command[:] = [flag for flag in node.command if flag not in (join, always)] + remedy
         node.spawn()
         node.wait_for_log(message)
@@ -115,7 +115,7 @@ def test_a_partition_of_a_dead_node_restarts_empty(processes):
     processes[3].kill()
     wait_for(lambda: len(processes[1].metadata().brokers) == len(processes[2].metadata().brokers) == 2, TIMEOUT)
     elect = "cluster elect --unclean --yes"
-    assert b"--unclean --allow-empty" in cli.run(processes[1].address, elect, code=1).output
+    assert b"chronik-server repair" in cli.run(processes[1].address, elect, code=1).output
     assert b"Rebuilt from an empty replica" in cli.run(processes[1].address, elect, "--allow-empty").output
     cli.run(processes[1].address, "produce single", input=b"new\n")
     assert values(processes[1].address, "single") == [b"new"]
@@ -164,7 +164,7 @@ def test_only_an_unclean_stop_without_syncs_suspends_votes(tmp_path):
         survivors = servers[1], servers[2]
         for server in survivors:
             server.spawn()
-        servers[1].wait_for_log("run `chronik-server accept-data-loss --all` on each node that did not stop")
+        servers[1].wait_for_log("if one cannot return, run `chronik-server repair`")
         for server in survivors:
             server.kill()
             (server.data / "node/accept-data-loss").write_text("all")

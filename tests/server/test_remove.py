@@ -72,7 +72,7 @@ def test_an_offline_partition_does_not_block_the_other_moves(processes, remedy):
     code, message = run(processes.remove_command(3))
     assert code == 1
     assert "all other replicas have moved, but partition scratch-0 cannot move" in message
-    assert "--allow-empty" in message
+    assert "chronik-server repair" in message
     assert sorted(processes[1].metadata(["orders"]).topics[0].partitions[0].replicas) == [1, 2, 4]
 
     if remedy == "restart the node":

@@ -71,7 +71,7 @@ def test_the_loss_can_be_accepted_in_a_segment_that_a_start_does_not_read(tmp_pa
         write_and_corrupt(cluster, node, tmp_path)
         for value in (b"second", b"third"):
             cluster.produce("orders", value)
-        wait_for(lambda: any("`chronik-server accept-data-loss`" in str(line) for line in node.logs()), SECONDS)
+        wait_for(lambda: any("`chronik-server repair`" in str(line) for line in node.logs()), SECONDS)
         node.stop()
         (tmp_path / "node-1" / "node" / "accept-data-loss").touch()
         node.restart()

@@ -22,7 +22,7 @@ const TOPIC_NAME_RULE: &str =
 pub struct Client<'a> {
     transport: &'a mut dyn Transport,
     pub(crate) console: &'a dyn Console,
-    timeout: Duration,
+    pub(crate) timeout: Duration,
     /// The running nodes, from the latest Metadata response.
     pub(crate) nodes: BTreeMap<i32, MetadataResponseBroker>,
     /// The controller's id from the latest Metadata response, or -1.
@@ -37,6 +37,10 @@ impl<'a> Client<'a> {
 
     pub(crate) fn is_running(&self, node: i32) -> bool {
         self.nodes.contains_key(&node)
+    }
+
+    pub(crate) fn members(&self) -> Vec<i32> {
+        self.transport.members()
     }
 
     pub(crate) fn rack(&self, node: i32) -> Option<String> {
@@ -73,7 +77,7 @@ impl<'a> Client<'a> {
         self.call(Some(self.controller), &request, Some(self.timeout + limits::BEST_EFFORT_TIMEOUT))
     }
 
-    fn call<R: Request>(
+    pub(crate) fn call<R: Request>(
         &mut self,
         node: Option<i32>,
         request: &R,

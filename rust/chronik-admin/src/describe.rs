@@ -1,7 +1,8 @@
-//! `cluster describe`: shows the nodes, the controller, unhealthy partitions and background tasks.
+//! `cluster describe`: shows the nodes, the controller, unhealthy partitions, background tasks and problems.
 
 use std::collections::BTreeSet;
 
+use chronik_wire::messages::describe_log_dirs::{METADATA_TOPIC, ReplicaReport};
 use chronik_wire::messages::describe_quorum::{DescribeQuorumRequest, PartitionRequest, TopicRequest};
 use chronik_wire::messages::list_partition_reassignments::ListPartitionReassignmentsRequest;
 use chronik_wire::messages::metadata::{MetadataResponsePartition, MetadataResponseTopic};
@@ -12,7 +13,9 @@ use crate::client::Client;
 use crate::console::{Console, Report};
 use crate::error::{Error, Result, best_effort};
 use crate::partitions::{Reassignments, TopicPartition, index_reassignments};
-use crate::storage::{Storages, Task, read_storage, replica_size};
+use crate::problems::{self, Problem};
+use crate::storage::{Storages, Task, replica_size};
+use crate::survey::{NodeState, Survey};
 use crate::{format, limits};
 
 const BAR_WIDTH: usize = 10;
@@ -32,12 +35,13 @@ struct ClusterState {
     partitions_in_trouble: Vec<PartitionRow>,
     work: Vec<Task>,
     notes: BTreeSet<String>,
+    problems: Vec<Problem>,
 }
 
 #[derive(Serialize)]
 struct NodeRow {
     node: i32,
-    state: &'static str,
+    state: NodeState,
     address: Option<String>,
     rack: Option<String>,
     leaders: Option<usize>,
@@ -56,15 +60,23 @@ struct PartitionRow {
 }
 
 impl PartitionRow {
-    fn new(topic: &MetadataResponseTopic, partition: &MetadataResponsePartition) -> PartitionRow {
-        let (replicas, in_sync) = (partition.replica_nodes.clone(), partition.isr_nodes.clone());
-        let leader = (partition.leader_id >= 0).then_some(partition.leader_id);
+    fn new(
+        survey: &Survey,
+        topic: &MetadataResponseTopic,
+        partition: &MetadataResponsePartition,
+    ) -> PartitionRow {
+        let key = TopicPartition::new(topic.name.as_deref().unwrap_or_default(), partition.partition_index);
+        let group = &survey.partitions[&key];
+        let (replicas, mut in_sync) = (partition.replica_nodes.clone(), partition.isr_nodes.clone());
+        in_sync.retain(|node| {
+            !matches!(group.state_on(*node), Some(ReplicaReport::STOPPED | ReplicaReport::NOT_VOTING))
+        });
+        let leader = (!survey.is_offline(group)).then_some(partition.leader_id);
         let state = match leader {
             None => OFFLINE,
             Some(_) if in_sync.len() < replicas.len() => UNDER_REPLICATED,
             Some(_) => HEALTHY,
         };
-        let key = TopicPartition::new(topic.name.as_deref().unwrap_or_default(), partition.partition_index);
         PartitionRow { key, state, leader, replicas, in_sync }
     }
 }
@@ -78,39 +90,34 @@ pub fn describe(client: &mut Client) -> Result<Report> {
     Ok(Report::new(&state, format_state(client.console, &state)?))
 }
 
-fn read_state(client: &mut Client) -> Result<ClusterState> {
-    let (mut metadata, mut notes) = (client.read_nodes()?, BTreeSet::new());
-    match client.read_all_topics() {
-        Ok(complete) => metadata = complete,
-        // A chronik node without a quorum lists the other nodes, but no topics.
-        Err(Error::Unavailable(_)) => notes.extend([
-            "the responding node cannot list topics and may omit itself; restore a majority of the nodes"
-                .to_owned(),
-        ]),
-        Err(error) => return Err(error),
+/// Prints the state of the cluster.
+///
+/// # Errors
+/// No node responds, the cluster has a problem, or a node has rejected the request for its state.
+pub fn check(client: &mut Client) -> Result {
+    let state = read_state(client)?;
+    client.console.print(&Report::new(&state, format_state(client.console, &state)?))?;
+    match (state.problems.len(), state.notes.first()) {
+        (0, None) => Ok(()),
+        (0, Some(note)) => Err(Error::Failed(format!("cannot check every node: {note}"))),
+        (count, _) => Err(Error::Failed(format!("found {}", format::count(count, "problem")))),
     }
-    let has_topics = notes.is_empty();
-    metadata.topics.sort_by(|a, b| (a.is_internal, &a.name).cmp(&(b.is_internal, &b.name)));
-    let topics = metadata.topics.iter();
-    let mut partitions: Vec<PartitionRow> = topics
-        .flat_map(|topic| topic.partitions.iter().map(move |row| PartitionRow::new(topic, row)))
-        .collect();
-    let (controller, voters) = read_quorum(client)?;
+}
 
-    // A Metadata response omits a node that is down, but the replica lists of its partitions still include it.
+fn read_state(client: &mut Client) -> Result<ClusterState> {
+    let mut survey = Survey::collect(client)?;
+    survey.metadata.topics.sort_by(|a, b| (a.is_internal, &a.name).cmp(&(b.is_internal, &b.name)));
+    let topics = survey.metadata.topics.iter();
+    let mut partitions: Vec<PartitionRow> = topics
+        .flat_map(|topic| topic.partitions.iter().map(|row| PartitionRow::new(&survey, topic, row)))
+        .collect();
+    let problems = problems::find(&survey);
+    let (controller, voters) =
+        if survey.has_topics { read_quorum(client)? } else { (-1, survey.quorum.voters()) };
+    let Survey { metadata, has_topics, storages, notes, .. } = survey;
     let replicas = || partitions.iter().flat_map(|row| &row.replicas);
-    let ids: BTreeSet<i32> = client.nodes.keys().copied().chain(replicas().copied()).collect();
-    let (mut nodes, mut storages) = (Vec::new(), Storages::new());
-    for node in ids {
-        let mut state = "up";
-        match read_storage(client, node) {
-            Ok(storage) => storages.extend([(node, storage)]),
-            Err(Error::Unavailable(_)) => {
-                state = if client.is_running(node) { "unreachable" } else { "down" }
-            }
-            Err(Error::Aborted) => return Err(Error::Aborted),
-            Err(error) => notes.extend([client.console.explain(error)?]),
-        }
+    let mut nodes = Vec::new();
+    for (node, state) in survey.nodes {
         nodes.push(NodeRow {
             node,
             state,
@@ -134,6 +141,7 @@ fn read_state(client: &mut Client) -> Result<ClusterState> {
         work: collect_tasks(client, &storages, &partitions)?,
         partitions_in_trouble: partitions,
         notes,
+        problems,
     })
 }
 
@@ -142,7 +150,7 @@ fn read_state(client: &mut Client) -> Result<ClusterState> {
 /// DescribeQuorum is preferred because Apache Kafka's Metadata response names an arbitrary broker as the controller.
 fn read_quorum(client: &mut Client) -> Result<(i32, Vec<i32>)> {
     let partitions = vec![PartitionRequest { partition_index: 0 }];
-    let topics = vec![TopicRequest { topic_name: "__cluster_metadata".to_owned(), partitions }];
+    let topics = vec![TopicRequest { topic_name: METADATA_TOPIC.to_owned(), partitions }];
     let response = best_effort(client.request(client.controller, &DescribeQuorumRequest { topics }))?;
     let mut quorums =
         response.into_iter().flat_map(|response| response.topics).flat_map(|topic| topic.partitions);
@@ -223,6 +231,7 @@ fn format_state(console: &dyn Console, state: &ClusterState) -> Result<Vec<Strin
         lines.push(String::new());
         lines.extend(table);
     }
+    lines.extend(state.problems.iter().flat_map(Problem::lines));
     Ok(lines)
 }
 

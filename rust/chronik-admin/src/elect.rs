@@ -50,7 +50,8 @@ pub fn elect(client: &mut Client, options: &ElectOptions) -> Result {
     if options.allow_empty && !options.unclean {
         return Err(Error::Usage("--allow-empty requires --unclean".to_owned()));
     }
-    let selected = select_partitions(client, options)?;
+    let selected =
+        select_partitions(client, options.topic.as_deref(), &options.partitions)?.map(|topic| vec![topic]);
     if options.unclean && !options.yes && !client.console.confirm(&unclean_prompt(options))? {
         return Err(Error::Failed("no election was held".to_owned()));
     }
@@ -94,24 +95,28 @@ fn unclean_prompt(options: &ElectOptions) -> String {
     format!("Rebuild {scope} that have no majority? Acknowledged records may be lost.{warning}")
 }
 
-/// Returns the partitions for the request, or `None` for all.
-fn select_partitions(client: &mut Client, options: &ElectOptions) -> Result<Option<Vec<TopicPartitions>>> {
-    let Some(topic) = &options.topic else {
-        return match options.partitions[..] {
+/// Returns the partitions that --topic and --partition select, or `None` for all.
+pub(crate) fn select_partitions(
+    client: &mut Client,
+    topic: Option<&str>,
+    partitions: &[i32],
+) -> Result<Option<TopicPartitions>> {
+    let Some(topic) = topic else {
+        return match partitions {
             [] => Ok(None),
             _ => Err(Error::Usage("--partition requires --topic".to_owned())),
         };
     };
     let all = 0..client.find_topic(topic)?.partitions.len() as i32;
-    if let Some(unknown) = options.partitions.iter().find(|partition| !all.contains(partition)) {
+    if let Some(unknown) = partitions.iter().find(|partition| !all.contains(partition)) {
         let last = all.end - 1;
         return Err(Error::Failed(format!(
             "topic '{topic}' has no partition {unknown}; expected 0 to {last}"
         )));
     }
-    let requested: BTreeSet<i32> = options.partitions.iter().copied().collect();
+    let requested: BTreeSet<i32> = partitions.iter().copied().collect();
     let partitions = all.filter(|partition| requested.is_empty() || requested.contains(partition)).collect();
-    Ok(Some(vec![TopicPartitions { topic: topic.clone(), partitions }]))
+    Ok(Some(TopicPartitions { topic: topic.to_owned(), partitions }))
 }
 
 fn request_elections(
@@ -125,6 +130,7 @@ fn request_elections(
         topic_partitions,
         timeout_ms,
         allow_empty: options.allow_empty,
+        ..Default::default()
     })?;
     check_code(response.error_code, "electing leaders", None)?;
     let mut outcomes = Vec::new();

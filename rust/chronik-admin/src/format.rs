@@ -4,6 +4,8 @@ use std::fmt::Display;
 
 use serde_json::Value;
 
+use crate::limits;
+
 /// Formats a number with thousands separators, such as `2,000`.
 pub(crate) fn number(value: impl Display) -> String {
     let mut text = value.to_string();
@@ -39,6 +41,15 @@ pub fn bar(done: i64, total: i64, width: usize) -> String {
 
 pub(crate) fn join(items: impl IntoIterator<Item = impl Display>, separator: &str) -> String {
     items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(separator)
+}
+
+/// Names the first items and counts the others, such as `a, b and 3 more`.
+pub(crate) fn first_of(mut items: impl Iterator<Item = impl Display>) -> String {
+    let named = join(items.by_ref().take(limits::PARTITIONS_NAMED_MAX), ", ");
+    match items.count() {
+        0 => named,
+        more => format!("{named} and {} more", number(more)),
+    }
 }
 
 /// The alignment of a table column.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use chronik_wire::messages::describe_log_dirs::METADATA_TOPIC;
 use chronik_wire::messages::list_partition_reassignments::{
     ListPartitionReassignmentsResponse, OngoingPartitionReassignment,
 };
@@ -21,6 +22,14 @@ pub(crate) type Reassignments = BTreeMap<TopicPartition, OngoingPartitionReassig
 impl TopicPartition {
     pub(crate) fn new(topic: &str, partition: i32) -> TopicPartition {
         TopicPartition { topic: topic.to_owned(), partition }
+    }
+
+    pub(crate) fn metadata() -> TopicPartition {
+        TopicPartition::new(METADATA_TOPIC, 0)
+    }
+
+    pub(crate) fn is_metadata(&self) -> bool {
+        self.topic == METADATA_TOPIC
     }
 }
 

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use chronik_wire::messages::describe_log_dirs::{DescribeLogDirsRequest, WorkProgress};
+use chronik_wire::messages::describe_log_dirs::{
+    DescribeLogDirsRequest, DescribeLogDirsResponse, WorkProgress,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::client::Client;
@@ -44,7 +46,11 @@ impl Task {
 }
 
 pub(crate) fn read_storage(client: &mut Client, node: i32) -> Result<NodeStorage> {
-    let response = client.request(node, &DescribeLogDirsRequest { topics: None, include_progress: true })?;
+    let request = DescribeLogDirsRequest { topics: None, include_progress: true, include_diagnosis: false };
+    to_storage(client.request(node, &request)?)
+}
+
+pub(crate) fn to_storage(response: DescribeLogDirsResponse) -> Result<NodeStorage> {
     check_code(response.error_code, "reading sizes and progress", None)?;
     let mut sizes = BTreeMap::new();
     for topic in response.results.iter().flat_map(|directory| &directory.topics) {

@@ -25,6 +25,11 @@ pub trait Transport {
         timeout: Option<Duration>,
     ) -> Result<(i16, Bytes)>;
 
+    /// Returns the nodes that the transport can reach even if no Metadata response lists them.
+    fn members(&self) -> Vec<i32> {
+        Vec::new()
+    }
+
     /// Reports the running nodes of the latest Metadata response.
     ///
     /// # Errors

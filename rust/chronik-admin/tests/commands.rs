@@ -27,11 +27,19 @@ struct FakeCluster {
     /// The number of Metadata responses that still name no controller.
     without_controller: u32,
     requests: Vec<ApiKey>,
+    /// What every node reports, or `None` for nodes of release 0.6.
+    findings: Option<Vec<Finding>>,
 }
 
 impl FakeCluster {
     fn new(partitions: i32) -> FakeCluster {
-        FakeCluster { partitions, free_bytes: i64::MAX, without_controller: 0, requests: Vec::new() }
+        FakeCluster {
+            partitions,
+            free_bytes: i64::MAX,
+            without_controller: 0,
+            requests: Vec::new(),
+            findings: None,
+        }
     }
 
     fn run<T>(&mut self, screen: &Screen, command: impl FnOnce(&mut Client) -> Result<T>) -> Result<T> {
@@ -73,7 +81,12 @@ impl FakeCluster {
         let partitions = (0..self.partitions).filter(|_| node == Some(1)).map(replica).collect();
         let topics = vec![DescribeLogDirsTopic { name: "t".to_owned(), partitions }];
         let directory = DescribeLogDirsResult { topics, usable_bytes: self.free_bytes, ..Default::default() };
-        DescribeLogDirsResponse { results: vec![directory], ..Default::default() }
+        DescribeLogDirsResponse {
+            results: vec![directory],
+            diagnosed_by: node.filter(|_| self.findings.is_some()).unwrap_or(-1),
+            findings: self.findings.clone().unwrap_or_default(),
+            ..Default::default()
+        }
     }
 }
 
@@ -184,6 +197,24 @@ fn an_election_waits_for_a_controller() {
     let mut cluster = FakeCluster { without_controller: 3, ..FakeCluster::new(1) };
     cluster.run(&Screen::default(), |client| chronik_admin::elect(client, &ElectOptions::default())).unwrap();
     assert_eq!(cluster.requests, [&[ApiKey::Metadata; 4][..], &[ApiKey::ElectLeaders]].concat());
+}
+
+#[test]
+fn each_finding_is_reported_once_even_if_its_kind_is_unknown() {
+    let finding = |kind: &str| Finding { kind: kind.to_owned(), node: 2, cause: kind.to_owned() };
+    let findings = Some([Finding::CLOCK_DEVIATION, "of a later release"].map(finding).to_vec());
+    let screen = Screen::default();
+    let result = FakeCluster { findings, ..FakeCluster::new(1) }.run(&screen, chronik_admin::check);
+    assert_eq!(result, Err(Error::Failed("found 2 problems".to_owned())));
+    assert!(screen.0.borrow().join("\n").contains("problem: clock_deviation\nremedy:  synchronize"));
+}
+
+#[test]
+fn no_repair_is_requested_from_an_earlier_release() {
+    let mut cluster = FakeCluster::new(1);
+    let result = cluster.run(&Screen::default(), |client| chronik_admin::repair(client, &Default::default()));
+    assert!(result.unwrap_err().to_string().contains("upgrade one to release 0.7"));
+    assert!(!cluster.requests.contains(&ApiKey::ElectLeaders));
 }
 
 #[test]

@@ -38,7 +38,7 @@ pub use shard::data_directory::{
     set_aside_unknown_topics,
 };
 pub use shard::internal_rpc::controller::ControllerError;
-pub use shard::stored;
+pub use shard::{stopped_directory, stored};
 pub use state::authorization::access_control::AccessControl;
 pub use state::background_tasks::{BackgroundTaskKind, BackgroundTasks};
 pub use state::client_api::ClientApi;

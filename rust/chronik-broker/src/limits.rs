@@ -197,6 +197,8 @@ pub const DELETED_TOPIC_COUNTERS_MAX: usize = 1_000;
 pub const REPAIRS_PER_COMMAND_MAX: usize = 1_000;
 /// Maximum partitions in one survey of replicas, and in the command that records their unclean elections.
 pub const UNCLEAN_ELECTIONS_PER_COMMAND_MAX: usize = 1_000;
+/// How long a node waits for the election of a replica that it has just salvaged.
+pub const SALVAGE_ELECTION_TIMEOUT_MS: u64 = 30_000;
 /// Time for which a corrupt replica's partition must have had the same leader on another node before the
 /// replica is replaced, as a multiple of the peer timeout. It keeps the copying away from a group that is still failing over.
 pub const REPAIR_DELAY_PEER_TIMEOUTS: u64 = 20;

@@ -110,7 +110,7 @@ fn replicas_that_were_created_on_an_empty_mount_point_are_replaced() {
 fn a_partition_without_a_running_replica_restarts_empty_only_on_request() {
     let mut cluster = start(3, &[3]);
     cluster.kill(NodeId(3));
-    elect(&mut cluster, ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE, "--allow-empty");
+    elect(&mut cluster, ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE, "chronik-server repair");
     let response = cluster.call(NodeId(1), 2, &ElectLeadersRequest { allow_empty: true, ..request() });
     assert_eq!(response.replica_election_results[0].partition_result[0].error_code, ErrorCode::NONE);
     assert_eq!(cluster.produce_value("t", "b"), 0);

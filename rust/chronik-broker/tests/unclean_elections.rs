@@ -45,7 +45,7 @@ pub(crate) fn request() -> ElectLeadersRequest {
         election_type: 1,
         topic_partitions: Some(vec![topic]),
         timeout_ms: 8_000,
-        allow_empty: false,
+        ..Default::default()
     }
 }
 

@@ -116,7 +116,8 @@ impl<'a> RequestContext<'a> {
         to: NodeId,
         topics: Vec<DescribableLogDirTopic>,
     ) -> Option<DescribeLogDirsResponse> {
-        let request = DescribeLogDirsRequest { topics: Some(topics), include_progress: true };
+        let request =
+            DescribeLogDirsRequest { topics: Some(topics), include_progress: true, ..Default::default() };
         let response_frame =
             self.send_frame(to, None, request_frame(LOG_DIRS_VERSION, 0, CLIENT_ID, &request)).await.ok()?;
         Some(decode_response::<DescribeLogDirsRequest>(response_frame, LOG_DIRS_VERSION).ok()?.1)

@@ -187,8 +187,7 @@ impl RemovalCheck<'_> {
         (!offline.is_empty()).then(|| {
             format!(
                 "{offline} cannot move without a live majority, because {}. Restart the unavailable nodes with their \
-                 data. If the data is lost, run `chronik-server cluster elect --unclean`, with --allow-empty if no replica \
-                 is left, or delete the affected topics",
+                 data. If the data is lost, run `chronik-server repair`",
                 self.describe_unavailable(&unavailable)
             )
         })

@@ -140,10 +140,24 @@ impl RunningReplica {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ElectionPlan {
     pub election: UncleanElection,
-    /// What the election keeps and may lose, for the operator.
-    pub report: String,
-    /// Whether the survivor is known to have every record that was acknowledged with `acks=all`.
+    /// Whether the elected log is known to have every acknowledged record.
     pub is_lossless: bool,
+    /// The end offset of the elected log.
+    pub log_end: Offset,
+    /// The elected log, and what the election may lose.
+    details: String,
+}
+
+impl ElectionPlan {
+    /// Describes the election for the operator before it is held.
+    pub fn proposal(&self) -> String {
+        format!("Rebuild from {}", self.details)
+    }
+
+    /// Describes the election for the operator after it was held.
+    pub fn report(&self) -> String {
+        format!("Rebuilt from {}", self.details)
+    }
 }
 
 /// What an election can use in addition to the assigned replicas.
@@ -214,8 +228,7 @@ pub fn plan(
     let empty = empty.as_ref().map(|(node, log)| Candidate { node: *node, log, kind: "an empty replica" });
     let Some(survivor) = best.filter(is_eligible).or(empty) else {
         return Err(unavailable(
-            "Start a node that has the records, or salvage a corrupt replica with `chronik-server accept-data-loss`. To \
-             give up the records, run `chronik-server cluster elect --unclean --allow-empty`, which needs cluster \
+            "Start a node that has the records, or run `chronik-server repair`. Giving up the records needs cluster \
              level 6.",
         ));
     };
@@ -233,7 +246,12 @@ pub fn plan(
         term,
         first_generation,
     };
-    Ok(ElectionPlan { election, report: format_report(survivor, is_lossless, statuses), is_lossless })
+    Ok(ElectionPlan {
+        election,
+        is_lossless,
+        log_end: survivor.log.log_end,
+        details: format_details(survivor, is_lossless, statuses),
+    })
 }
 
 /// Fails if a majority of the voters is running. Otherwise returns whether the running replicas are known to have
@@ -266,7 +284,11 @@ fn check_majority_is_lost(
         && voting.iter().all(|replica| replica.log.voters == voters))
 }
 
-fn format_report(survivor: Candidate<'_>, is_lossless: bool, statuses: &[(NodeId, ReplicaStatus)]) -> String {
+fn format_details(
+    survivor: Candidate<'_>,
+    is_lossless: bool,
+    statuses: &[(NodeId, ReplicaStatus)],
+) -> String {
     let Candidate { node, log, kind } = survivor;
     // Above its high watermark, the survivor may have records that a later leader replaced.
     let loss = if is_lossless {
@@ -274,8 +296,7 @@ fn format_report(survivor: Candidate<'_>, is_lossless: bool, statuses: &[(NodeId
     } else {
         format!("Acknowledged records from offset {} on may be lost.", log.high_watermark)
     };
-    let mut report =
-        format!("Rebuilt from {kind} on node {node}, with log end offset {}. {loss}", log.log_end);
+    let mut report = format!("{kind} on node {node}, with log end offset {}. {loss}", log.log_end);
     let is_survivor = |status: &ReplicaStatus| matches!(status, ReplicaStatus::Running(own) if **own == *log);
     let others = describe(statuses.iter().filter(|(other, status)| *other != node || !is_survivor(status)));
     if !others.is_empty() {
@@ -344,7 +365,7 @@ mod tests {
         let plan =
             plan_for(&[running(replica(5, 2, 90)), running(replica(5, 3, 10)), Down, Failed, wiped(5)]);
         assert_eq!(
-            plan.unwrap().report,
+            plan.unwrap().report(),
             "Rebuilt from the replica on node 2, with log end offset 10. Acknowledged records from offset 5 on \
              may be lost. The other replicas are fenced, and their files are kept: node 1 has log end offset 90, \
              node 3 is down, node 4 has a corrupt or unreadable replica, node 5 has an empty replica."
@@ -401,7 +422,7 @@ mod tests {
 
     #[test]
     fn a_loss_is_ruled_out_only_for_a_reliable_half_of_the_voters() {
-        let may_lose = |statuses: &[_]| plan_for(statuses).unwrap().report.contains("may be lost");
+        let may_lose = |statuses: &[_]| plan_for(statuses).unwrap().report().contains("may be lost");
         assert!(!may_lose(&[running(replica(2, 1, 8)), Down]));
         assert!(may_lose(&[running(replica(3, 1, 8)), Down, Down]));
         assert!(may_lose(&[running(RunningReplica { is_reliable: false, ..replica(2, 1, 8) }), Down]));

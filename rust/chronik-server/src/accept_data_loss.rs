@@ -1,5 +1,5 @@
-//! `chronik-server accept-data-loss`: writes the file that makes the node's next start discard corrupt data. The image
-//! has no shell with which an operator could create it.
+//! Writes the file that makes the node's next start discard corrupt data, for `repair`. The hidden command
+//! `chronik-server accept-data-loss` does so without a plan.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
@@ -15,14 +15,21 @@ pub(crate) struct AcceptDataLossOptions {
     /// Also accept it in partitions with three or more replicas, in the journal, and after a disk rollback or an
     /// unclean stop. This can discard acknowledged records on the other nodes too
     #[arg(long)]
-    all: bool,
+    pub(crate) all: bool,
     /// Undo this command before the node has started
     #[arg(long, conflicts_with = "all")]
-    cancel: bool,
+    pub(crate) cancel: bool,
 }
 
 /// Runs the command. The error is the message for the user.
 pub(crate) fn run(options: AcceptDataLossOptions, data_dir: &Path) -> Result<(), String> {
+    let outcome = change_marker(options, data_dir)?;
+    output::write_stdout(&format!("At its next start, the node in {} {outcome}\n", data_dir.display()))
+        .map_err(|error| format!("cannot write to standard output: {error}"))
+}
+
+/// Writes or removes the file, and returns what the next start will do.
+pub(crate) fn change_marker(options: AcceptDataLossOptions, data_dir: &Path) -> Result<&'static str, String> {
     let (directory, name) = ACCEPT_DATA_LOSS;
     let (directory, shown) = (data_dir.join(directory), data_dir.display());
     // The node's identity is not checked, because it may be among the corrupt files.
@@ -46,8 +53,7 @@ pub(crate) fn run(options: AcceptDataLossOptions, data_dir: &Path) -> Result<(),
     changed.map_err(|error| {
         format!("cannot change {}: {error}; run the command as the node's user", file.display())
     })?;
-    output::write_stdout(&format!("At its next start, the node in {shown} {outcome}\n"))
-        .map_err(|error| format!("cannot write to standard output: {error}"))
+    Ok(outcome)
 }
 
 fn write(path: &Path, contents: &str) -> io::Result<()> {

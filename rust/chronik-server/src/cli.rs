@@ -13,6 +13,7 @@ use crate::accept_data_loss::AcceptDataLossOptions;
 use crate::cluster::ClusterOptions;
 use crate::disaster::DisasterCommand;
 use crate::dump::DumpOptions;
+use crate::repair::RepairOptions;
 use crate::set_aside::SetAsideOptions;
 use crate::{compat, env};
 
@@ -58,8 +59,12 @@ enum Command {
     /// List the replica directories that this node keeps because they may hold the only copy of records, or remove
     /// them. The node may be running.
     SetAside(SetAsideOptions),
+    /// Repair offline partitions, corrupt replicas and nodes without a vote. Prints a plan, does all that loses
+    /// nothing, and exits with 1 while something remains. If this node is stopped, checks its data directory instead.
+    Repair(RepairOptions),
     /// Make this node's next start keep what is readable of its corrupt replicas, and discard the rest. The node may
     /// be running.
+    #[command(hide = true)]
     AcceptDataLoss(AcceptDataLossOptions),
     /// Print the release and the cluster level of every node, or raise the level after an upgrade.
     Level {
@@ -108,7 +113,7 @@ struct Options {
     /// Raft listeners of a running cluster to join, or to remove a node from: host:port,...
     #[arg(long, global = true, value_name = "ADDRESSES")]
     join: Option<String>,
-    /// When a node on an empty disk regains its vote by itself: never, safe or always
+    /// When a node on an empty disk regains its vote by itself: never or safe
     #[arg(long, global = true, value_name = "WHEN")]
     auto_readmit: Option<String>,
     /// Port of a second listener on which this node serves reads from its own replicas
@@ -144,7 +149,7 @@ struct Options {
     /// Kafka broker setting; may be repeated
     #[arg(long, global = true, value_name = "NAME=VALUE")]
     set: Vec<String>,
-    /// Validate the configuration, print it and exit
+    /// Validate the configuration, print it and exit. With `cluster describe`: exit with 1 if there is a problem
     #[arg(long, global = true)]
     check: bool,
 }
@@ -166,6 +171,8 @@ pub(crate) enum Action {
     Disaster(DisasterCommand),
     /// List or remove set-aside directories.
     SetAside(SetAsideOptions),
+    /// Repair the running cluster, or the data directory of a stopped node.
+    Repair(RepairOptions),
     /// Make the next start discard corrupt data, or undo that.
     AcceptDataLoss(AcceptDataLossOptions),
     /// Show the cluster level, after raising it if `raise` is set.
@@ -212,6 +219,7 @@ pub(crate) fn parse(args: impl IntoIterator<Item = std::ffi::OsString>) -> Resul
         Some(Command::Dump(options)) => Action::Dump(options),
         Some(Command::Disaster(command)) => Action::Disaster(command),
         Some(Command::SetAside(options)) => Action::SetAside(options),
+        Some(Command::Repair(options)) => Action::Repair(options),
         Some(Command::AcceptDataLoss(options)) => Action::AcceptDataLoss(options),
         Some(Command::Level { raise }) => Action::Level { raise },
     };

@@ -36,6 +36,7 @@ mod misplaced;
 mod notify;
 mod output;
 mod platform;
+mod repair;
 mod security;
 mod serve;
 mod set_aside;
@@ -94,8 +95,11 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> i32 {
         return config_error_code;
     };
     let finished = match &invocation.action {
+        Action::Cluster(options) if !invocation.check || options.is_describe() => {
+            return cluster::run(options, &settings, invocation.check);
+        }
         _ if invocation.check => None,
-        Action::Cluster(options) => return cluster::run(options, &settings),
+        Action::Repair(options) => return repair::run(options, &settings),
         Action::Level { raise } => Some(level::run(&settings, *raise).map_err(|error| error.to_string())),
         Action::Disaster(command) => Some(disaster::run(command, &settings)),
         Action::SetAside(options) => Some(set_aside::run(options, &settings.data_dir.value)),

@@ -42,12 +42,10 @@ pub(crate) enum ServeError {
     },
     /// Data that the node needs in order to start, such as its identity, is corrupt. Peers cannot repair it,
     /// because they restore data only to a running node.
-    #[error("the node did not start: {corruption}; {remedy}")]
+    #[error("the node did not start: {corruption}; run `chronik-server repair` with the same settings")]
     Corrupt {
         /// A description of the corrupt data.
         corruption: String,
-        /// What the operator should do.
-        remedy: &'static str,
     },
     /// The node did not start.
     #[error("the node did not start: {0}")]
@@ -211,18 +209,7 @@ fn explain_start_error(error: NodeError, settings: &Settings) -> ServeError {
             }
         }
         NodeError::Start { problem, .. } => match problem.strip_suffix(PARTITION_REMEDY_SUFFIX) {
-            Some(corruption) => {
-                // The first node of a cluster that has grown with --join has only a Raft address.
-                let remedy = if node_options(settings).raft.is_some() {
-                    "restart it with an empty data directory and --join; in a cluster of fewer than three nodes, \
-                     restore a backup instead, or run `chronik-server accept-data-loss` to keep the readable part of \
-                     the metadata log"
-                } else {
-                    "no other node has its data; restore the data directory from a backup, or, if part of the \
-                     metadata log is readable, run `chronik-server accept-data-loss` to keep that part"
-                };
-                ServeError::Corrupt { corruption: corruption.to_owned(), remedy }
-            }
+            Some(corruption) => ServeError::Corrupt { corruption: corruption.to_owned() },
             None => ServeError::Start(error),
         },
         _ => ServeError::Start(error),

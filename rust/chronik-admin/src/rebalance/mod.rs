@@ -63,7 +63,7 @@ pub fn rebalance(client: &mut Client, options: &RebalanceOptions) -> Result {
         execution::execute(client, &mut scope, &plan.moves)?;
     }
     let goal = resize.as_ref().map_or_else(|| "the cluster is balanced".to_owned(), Resize::describe_goal);
-    let stuck = scope.describe_stuck(console.program());
+    let stuck = scope.describe_stuck();
     let lines = if dry_run || stuck.is_some() { Vec::new() } else { vec![goal.clone()] };
     console.print(&Report::new(&Outcome { plan: &plan, dry_run, stuck: scope.stuck_partitions() }, lines))?;
     match stuck {

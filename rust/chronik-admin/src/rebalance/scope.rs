@@ -94,7 +94,7 @@ impl Scope {
     }
 
     /// Names the first stuck partitions with their reasons, and the remedies. Returns `None` if none is stuck.
-    pub(super) fn describe_stuck(&self, program: &str) -> Option<String> {
+    pub(super) fn describe_stuck(&self) -> Option<String> {
         let named = self.stuck.iter().take(limits::PARTITIONS_NAMED_MAX);
         let mut clauses: Vec<String> =
             named.map(|(key, problem)| format!("{key} {}", problem.reason())).collect();
@@ -103,7 +103,7 @@ impl Scope {
             0 => {}
             unnamed => clauses.push(format!("and {unnamed} more, which --json lists")),
         }
-        let remedies: BTreeSet<String> = self.stuck.values().map(|problem| problem.remedy(program)).collect();
+        let remedies: BTreeSet<&str> = self.stuck.values().map(Problem::remedy).collect();
         let count = format::count(self.stuck.len(), "partition");
         Some(format!("{count}: {}. {}", clauses.join("; "), format::join(remedies, ". ")))
     }
@@ -142,13 +142,13 @@ impl Problem {
         }
     }
 
-    fn remedy(&self, program: &str) -> String {
+    fn remedy(&self) -> &'static str {
         match self {
-            Problem::NoLeader { .. } => format!(
+            Problem::NoLeader { .. } => {
                 "Start a majority of the replicas of a partition without a leader. If their data is lost, run \
-                 `{program} cluster elect --unclean`, with --allow-empty if no replica is left, or delete the topic"
-            ),
-            Problem::ReceiverDown(_) => "Start or remove the node that a move waits for".to_owned(),
+                 `chronik-server repair`"
+            }
+            Problem::ReceiverDown(_) => "Start or remove the node that a move waits for",
         }
     }
 }

@@ -79,7 +79,7 @@ pub fn replay_journal(disk: &Arc<dyn Disk>, user: DiskUser) -> Result<usize, Log
 
 /// Whether the metadata and every partition on the disk have a replica on another node, in a cluster that can suspend
 /// the votes of this one. Every acknowledged record is then on another disk too.
-fn is_replicated_elsewhere(disk: &Arc<dyn Disk>) -> Result<bool, LogError> {
+pub(super) fn is_replicated_elsewhere(disk: &Arc<dyn Disk>) -> Result<bool, LogError> {
     let image = read_metadata(disk)?;
     let has_other_replica = |(key, _): &ReplicaId| match image.assignment(*key) {
         Some(assignment) => assignment.original_replicas().len().min(assignment.target_members().count()) > 1,

@@ -21,4 +21,5 @@ pub(crate) mod schemas;
 pub(crate) mod scrub;
 pub(crate) mod share_groups;
 mod single_task;
+pub mod stopped_directory;
 pub mod stored;

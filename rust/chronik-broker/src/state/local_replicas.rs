@@ -24,6 +24,8 @@ pub(crate) struct LocalReplicas {
     reconciled_offsets: Mutex<Vec<Offset>>,
     /// The partitions whose replicas were corrupt at a start with `node/accept-data-loss`, until they are repaired.
     accepted_losses: Mutex<BTreeSet<PartitionKey>>,
+    /// The partitions whose replicas have stopped, or have not opened, because they are corrupt.
+    corrupt: Mutex<BTreeSet<PartitionKey>>,
     salvage_queues: Mutex<BTreeMap<usize, mpsc::Sender<SalvageRequest>>>,
     view: Arc<SharedView>,
     wake: Arc<dyn Fn() + Send + Sync>,
@@ -40,6 +42,7 @@ impl LocalReplicas {
             registry: OnceLock::new(),
             reconciled_offsets,
             accepted_losses: Mutex::default(),
+            corrupt: Mutex::default(),
             salvage_queues: Mutex::default(),
             view,
             wake,
@@ -81,6 +84,17 @@ impl LocalReplicas {
     /// Ends the operator's consent, which must not apply to later corruption.
     pub(crate) fn forget_accepted_loss(&self, key: PartitionKey) {
         self.accepted_losses.lock().remove(&key);
+    }
+
+    pub(crate) fn set_corrupt(&self, key: PartitionKey, is_corrupt: bool) {
+        match is_corrupt {
+            true => self.corrupt.lock().insert(key),
+            false => self.corrupt.lock().remove(&key),
+        };
+    }
+
+    pub(crate) fn is_corrupt(&self, key: PartitionKey) -> bool {
+        self.corrupt.lock().contains(&key)
     }
 
     pub(crate) fn open_salvage_queue(&self, shard: usize) -> mpsc::Receiver<SalvageRequest> {

@@ -38,6 +38,7 @@ pub struct SharedScrubStatus {
     /// The files that wait for their verification. The number of the node's files bounds its size.
     suspects: Mutex<BTreeSet<SuspectFile>>,
     has_suspects: Notify,
+    repair_round_ended: Notify,
 }
 
 impl SharedScrubStatus {
@@ -57,6 +58,22 @@ impl SharedScrubStatus {
 
     pub(crate) fn has_finding(&self, key: PartitionKey) -> bool {
         self.corrupt.lock().contains(&key)
+    }
+
+    /// Records that the repair of every finding has been attempted once more.
+    pub(crate) fn end_repair_round(&self) {
+        self.repair_round_ended.notify_waiters();
+    }
+
+    /// Waits until a replica has no finding, or a whole attempt to repair it from other replicas has failed.
+    pub(crate) async fn await_repair_attempt(&self, key: PartitionKey) {
+        // The first round may have begun before the finding was made.
+        for _ in 0..2 {
+            let ended = self.repair_round_ended.notified();
+            if self.has_finding(key) {
+                ended.await;
+            }
+        }
     }
 
     pub(crate) fn add_suspect(&self, suspect: SuspectFile) {

@@ -24,7 +24,7 @@ fn elect_leaders(
         election_type: kind,
         topic_partitions: partitions.map(|partitions| partitions.iter().map(to_topic_partitions).collect()),
         timeout_ms: 5_000,
-        allow_empty: false,
+        ..Default::default()
     };
     let response = cluster.call(node, 2, &request);
     assert_eq!(response.error_code, ErrorCode::NONE);

@@ -127,7 +127,7 @@ fn removing_a_live_node_while_another_is_down_is_rejected_at_every_level() {
 #[test]
 fn an_unclean_election_ends_the_warning_about_an_offline_partition() {
     let mut cluster = TestCluster::new(Level::V4, 5, &[4, 5, 3]);
-    assert!(cluster.check_removal(5, &[1, 2, 3]).unwrap()[0].contains("--unclean"));
+    assert!(cluster.check_removal(5, &[1, 2, 3]).unwrap()[0].contains("chronik-server repair"));
     let elect = |election| {
         Action::ElectUnclean(ElectUnclean {
             elections: [((KEY.topic, KEY.partition), election)].into(),
@@ -174,7 +174,7 @@ fn the_only_replica_on_a_dead_node_is_reported_before_and_after_the_removal_star
         assert!(
             warning.starts_with("partition t-0 cannot move without a live majority, because node 3 is down")
         );
-        assert!(warning.contains("--allow-empty"), "{warning}");
+        assert!(warning.contains("chronik-server repair"), "{warning}");
         cluster.drain(3);
     }
 }

@@ -15,7 +15,7 @@ use self::terminal::Terminal;
 use crate::settings::Settings;
 use crate::{EXIT_FAILED, EXIT_OK, EXIT_USAGE, compat};
 
-const TIMEOUT_SECONDS_MAX: u64 = 86_400;
+pub(crate) const TIMEOUT_SECONDS_MAX: u64 = 86_400;
 
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
 pub(crate) struct ClusterOptions {
@@ -32,7 +32,8 @@ pub(crate) struct ClusterOptions {
 
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
 enum ClusterCommand {
-    /// Show the nodes, unhealthy partitions and background tasks.
+    /// Show the nodes, unhealthy partitions and background tasks, and each problem with its remedy. With --check,
+    /// exits with 1 if there is a problem.
     Describe,
     /// Spread replicas and leaders evenly over the running nodes, or change the replication factor of topics.
     /// Ctrl-C stops only this command: the moves that it has started continue.
@@ -53,13 +54,13 @@ enum ClusterCommand {
         #[arg(short, long)]
         yes: bool,
     },
-    /// Move leaders to the preferred replicas, or rebuild partitions.
+    /// Move leaders to the preferred replicas.
     Elect {
         /// Rebuild partitions that have lost their majority; may lose records
-        #[arg(long)]
+        #[arg(long, hide = true)]
         unclean: bool,
         /// With --unclean: restart a partition empty if no replica is left
-        #[arg(long)]
+        #[arg(long, hide = true)]
         allow_empty: bool,
         /// Only this topic (default: all, including internal topics)
         #[arg(long)]
@@ -105,12 +106,30 @@ impl ClusterOptions {
     pub(crate) fn has_known_command(&self) -> bool {
         !matches!(self.command, None | Some(ClusterCommand::Unknown(_)))
     }
+
+    pub(crate) fn is_describe(&self) -> bool {
+        self.command == Some(ClusterCommand::Describe)
+    }
 }
 
-/// Runs the command, prints its error if it fails, and returns the exit code.
-pub(crate) fn run(options: &ClusterOptions, settings: &Settings) -> i32 {
-    let terminal = Terminal { json: options.json };
-    let Err(error) = connect_and_run(options, settings, &terminal) else { return EXIT_OK };
+/// Runs the command and returns the exit code. With `check`, `describe` fails if the cluster has a problem.
+pub(crate) fn run(options: &ClusterOptions, settings: &Settings, check: bool) -> i32 {
+    with_client(settings, options.timeout, options.json, |client, terminal| {
+        dispatch(options, check, client, terminal)
+    })
+}
+
+/// Connects to the cluster, runs `command`, prints its error if it fails, and returns the exit code.
+pub(crate) fn with_client(
+    settings: &Settings,
+    timeout_seconds: u64,
+    json: bool,
+    command: impl FnOnce(&mut Client, &dyn Console) -> Result,
+) -> i32 {
+    let (terminal, timeout) = (Terminal { json }, Duration::from_secs(timeout_seconds));
+    let result = transports::connect(settings, timeout)
+        .and_then(|mut transport| command(&mut Client::new(&mut *transport, &terminal, timeout), &terminal));
+    let Err(error) = result else { return EXIT_OK };
     let code = if matches!(error, Error::Usage(_)) { EXIT_USAGE } else { EXIT_FAILED };
     // The exit code carries the result, so a failure to print is ignored.
     let _ =
@@ -118,11 +137,9 @@ pub(crate) fn run(options: &ClusterOptions, settings: &Settings) -> i32 {
     code
 }
 
-fn connect_and_run(options: &ClusterOptions, settings: &Settings, terminal: &Terminal) -> Result {
-    let timeout = Duration::from_secs(options.timeout);
-    let mut transport = transports::connect(settings, timeout)?;
-    let client = &mut Client::new(&mut *transport, terminal, timeout);
+fn dispatch(options: &ClusterOptions, check: bool, client: &mut Client, terminal: &dyn Console) -> Result {
     match options.command.clone() {
+        Some(ClusterCommand::Describe) if check => chronik_admin::check(client),
         Some(ClusterCommand::Describe) => terminal.print(&chronik_admin::describe(client)?),
         Some(ClusterCommand::Rebalance { dry_run, exclude, topics, replication_factor, yes }) => {
             chronik_admin::rebalance(

@@ -46,6 +46,10 @@ struct RaftListeners {
 }
 
 impl Transport for RaftListeners {
+    fn members(&self) -> Vec<i32> {
+        self.members.keys().map(|node| node.0).collect()
+    }
+
     fn call(
         &mut self,
         node: Option<i32>,

@@ -159,7 +159,7 @@ fn node_on_a_replaced_disk_logs_how_to_rejoin_at_every_start() {
             let log = cluster.read_log(3);
             let remedies = warnings_and_errors(&log)
                 .into_iter()
-                .filter(|line| line.contains("restart the node with --join"));
+                .filter(|line| line.contains("(not a copy of it) or run `chronik-server repair`"));
             (remedies.count() == starts).then_some(())
         });
         cluster.kill(3);

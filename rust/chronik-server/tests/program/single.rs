@@ -146,19 +146,16 @@ fn corrupt_identity_file_error_suggests_restoring_the_node_not_a_partition() {
     let identity_file = directory.path().join("node/identity");
     std::fs::create_dir(directory.path().join("node")).expect("the node's directory");
     std::fs::write(identity_file, "damaged").expect("the record");
-    for (args, remedy) in [
-        (["--kafka-port", "0"].as_slice(), "restore the data directory from a backup"),
-        (
-            &["--kafka-port", "0", "--node-id", "2", "--raft-addr", "localhost:0", "--join", "localhost:1"],
-            "restart it with an empty data directory and --join",
-        ),
-    ] {
-        let output = server_command().args(args).arg("--data-dir").arg(directory.path()).output();
+    for (command, remedy) in [("start", "`chronik-server repair`"), ("repair", "`chronik-server restore`")] {
+        let output = server_command()
+            .args([command, "--kafka-port", "0", "--data-dir"])
+            .arg(directory.path())
+            .output();
         let output = output.expect("the server runs");
-        let errors = String::from_utf8_lossy(&output.stderr);
-        assert_eq!(output.status.code(), Some(1), "{errors}");
-        assert!(errors.contains("node/identity is corrupt") && errors.contains(remedy), "{errors}");
-        assert!(!errors.contains("restore the partition"), "{errors}");
+        let text = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.code(), Some(1), "{text}");
+        assert!(text.contains("node/identity is") && text.contains(remedy), "{text}");
+        assert!(!text.contains("restore the partition"), "{text}");
     }
 }
 

@@ -2,11 +2,14 @@
 //!
 //! Version 3 adds a top-level error, version 4 the size of the volume, and version 5 cordoned directories.
 //!
-//! Tags from 10,000 on are chronik extensions. Other brokers ignore `include_progress`, and chronik sends the
-//! extension fields only to clients that set it.
+//! Tags from 10,000 on are chronik extensions. Other brokers ignore them, and chronik sends the
+//! extension fields only to clients that request them.
 
 use crate::error_code::ErrorCode;
 use crate::error_response::{ErrorResponse, RequestedTopics};
+
+/// The name of the metadata log in a diagnosis and in a repair.
+pub const METADATA_TOPIC: &str = "__cluster_metadata";
 
 const TOP_LEVEL_ERROR_FROM: i16 = 3;
 
@@ -16,6 +19,8 @@ message! {
         topics: Option<Vec<DescribableLogDirTopic>> [1..],
         /// Whether to return the progress of background tasks and the offsets of each replica.
         include_progress: bool [2.., tag 10_000],
+        /// Whether to return the broker's findings and the state of all its replicas.
+        include_diagnosis: bool [2.., tag 10_001],
     }
 
     pub struct DescribableLogDirTopic {
@@ -29,6 +34,35 @@ message! {
         results: Vec<DescribeLogDirsResult> [1..],
         /// The background tasks that this broker runs, or supervises as a partition leader.
         progress: Vec<WorkProgress> [2.., tag 10_000],
+        /// The node that has made the diagnosis, or -1 if there is none.
+        diagnosed_by: i32 [2.., tag 10_001] = -1,
+        findings: Vec<Finding> [2.., tag 10_002],
+        /// The assigned replicas, including that of [`METADATA_TOPIC`].
+        replica_reports: Vec<ReplicaReport> [2.., tag 10_003],
+    }
+
+    /// A problem of a node or of the cluster.
+    pub struct Finding {
+        /// One of the constants of this type.
+        kind: String [2..],
+        /// -1 for a problem of the cluster.
+        node: i32 [2..],
+        cause: String [2..],
+    }
+
+    /// What a replica reports about itself.
+    pub struct ReplicaReport {
+        topic: String [2..],
+        partition: i32 [2..],
+        /// One of the constants of this type.
+        state: i8 [2..],
+        is_corrupt: bool [2..],
+        /// Empty unless the replica has stopped.
+        stop_reason: String [2..],
+        /// The nodes of the voters that it knows.
+        voters: Vec<i32> [2..],
+        last_term: i64 [2..],
+        last_index: i64 [2..],
     }
 
     /// The progress of one background task.
@@ -78,6 +112,27 @@ message! {
         high_watermark: i64 [2.., tag 10_000] = -1,
         log_start_offset: i64 [2.., tag 10_001] = -1,
     }
+}
+
+impl Finding {
+    pub const FULL_DISK: &str = "full_disk";
+    pub const STALLED_DISK: &str = "stalled_disk";
+    pub const NOT_SERVING: &str = "not_serving";
+    pub const NEEDS_READMISSION: &str = "needs_readmission";
+    pub const DISK_ROLLBACK: &str = "disk_rollback";
+    pub const UNCLEAN_STOP: &str = "unclean_stop";
+    pub const SETTING_DISAGREEMENT: &str = "setting_disagreement";
+    pub const CLOCK_DEVIATION: &str = "clock_deviation";
+}
+
+impl ReplicaReport {
+    pub const OPENING: i8 = 0;
+    pub const VOTING: i8 = 1;
+    /// It would vote but for an unclean stop or a disk rollback.
+    pub const SUSPENDED: i8 = 2;
+    /// It is new, is on a disk that is not admitted, or has a log conflict.
+    pub const NOT_VOTING: i8 = 3;
+    pub const STOPPED: i8 = 4;
 }
 
 impl ErrorResponse for DescribeLogDirsRequest {

@@ -62,7 +62,7 @@ const VERSIONS_UNKNOWN_TO_ORACLE: [(&str, i16); 10] = [
 /// The fields that only one side has, as pairs of message name prefix and field name. They are the oracle's
 /// container for unknown tags, fields of versions that one side does not support, and chronik's extension
 /// tags.
-const IGNORED_FIELDS: [(&str, &str); 19] = [
+const IGNORED_FIELDS: [(&str, &str); 23] = [
     ("", "unknown_tagged_fields"),
     ("InitProducerId", "enable_2_pc"),
     ("InitProducerId", "keep_prepared_txn"),
@@ -72,6 +72,10 @@ const IGNORED_FIELDS: [(&str, &str); 19] = [
     ("DescribeCluster", "health_check"),
     ("DescribeCluster", "readmitted_node"),
     ("ElectLeaders", "allow_empty"),
+    ("ElectLeaders", "apply_repair"),
+    ("ElectLeaders", "accept_loss"),
+    ("ElectLeaders", "readmitted_node"),
+    ("DescribeLogDirs", "include_diagnosis"),
     ("DescribeLogDirs", "is_cordoned"),
     ("DescribeLogDirs", "include_progress"),
     ("DescribeLogDirs", "high_watermark"),
@@ -94,6 +98,7 @@ fn comparable_tokens(message: &str, debug: &str) -> Vec<String> {
     let mut skipping = false;
     // Cut off the chronik extensions that are the last fields of their messages.
     let debug = debug.split(", progress: [").next().unwrap_or_default();
+    let debug = debug.split(", repairs: [").next().unwrap_or_default();
     let debug = debug.split(", checked_by: ").next().unwrap_or_default();
     for word in
         without_byte_strings(&normalize_extension_tags(debug)).split([' ', ',', '(', ')', '[', ']', '{', '}'])
@@ -115,7 +120,7 @@ fn comparable_tokens(message: &str, debug: &str) -> Vec<String> {
 /// Rewrites chronik's extension tags, which the oracle prints as `tag: bytes`, into plain byte strings, so
 /// that `without_byte_strings` removes them.
 fn normalize_extension_tags(debug: &str) -> String {
-    debug.replace("10000: b\"", "(b\"").replace("10001: b\"", "(b\"").replace("10002: b\"", "(b\"")
+    (10_000..=10_003).fold(debug.to_owned(), |debug, tag| debug.replace(&format!("{tag}: b\""), "(b\""))
 }
 
 /// Removes `b"..."` literals. The two sides print byte fields differently, and the byte comparison covers

@@ -1,8 +1,9 @@
-//! The logic behind the admin APIs for ACLs, delegation tokens and unclean elections, and the enforcement of
+//! The logic behind the admin APIs for ACLs, delegation tokens, repairs and unclean elections, and the enforcement of
 //! client quotas.
 
 pub(crate) mod acls;
 pub(crate) mod delegation_tokens;
+pub(crate) mod repair;
 pub(crate) mod throttling;
 pub(crate) mod unclean_elections;
 

@@ -27,6 +27,28 @@ use crate::state::runtime::timeout_at;
 /// For each partition, its election or the reason why it has none.
 pub(crate) type ElectionResults = BTreeMap<PartitionKey, Result<ElectionPlan, ItemError>>;
 
+/// How far a request may go.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Consent {
+    PlanOnly,
+    LosslessOnly,
+    AcceptLoss,
+}
+
+impl Consent {
+    /// Returns whether to perform the step that `proposal` describes.
+    ///
+    /// # Errors
+    /// POLICY_VIOLATION if the step may lose records, and the operator has not accepted that.
+    pub(crate) fn check(self, is_lossless: bool, proposal: &str) -> Result<bool, ItemError> {
+        if self == Consent::LosslessOnly && !is_lossless {
+            let message = format!("Nothing was changed, because this needs --accept-loss: {proposal}");
+            return Err(ItemError { code: ErrorCode::POLICY_VIOLATION, message });
+        }
+        Ok(self != Consent::PlanOnly)
+    }
+}
+
 /// Holds an election for each partition that needs one, and waits for the new leaders. The results omit
 /// partitions that do not exist. The caller has passed the metadata read gate.
 ///
@@ -35,6 +57,7 @@ pub(crate) async fn elect(
     broker: &BrokerParts,
     keys: &[PartitionKey],
     allow_empty: bool,
+    consent: Consent,
     deadline_ms: u64,
 ) -> ElectionResults {
     if let Err(error) = Action::ElectUnclean(ElectUnclean::default()).check_level(broker.node.image().level) {
@@ -57,14 +80,21 @@ pub(crate) async fn elect(
                 empty_on: node_for_empty_log(&image, *key, &survey.live)
                     .filter(|_| allow_empty && has_alternatives),
             };
-            Some((*key, unclean_election::plan(assignment, &statuses, &alternatives)))
+            let plan = unclean_election::plan(assignment, &statuses, &alternatives);
+            Some((
+                *key,
+                plan.and_then(|plan| consent.check(plan.is_lossless, &plan.proposal()).map(|_| plan)),
+            ))
         };
         let mut planned = keys.iter().filter_map(plan).collect();
-        commit(broker, &mut planned, survey.live.into_iter().collect(), deadline_ms).await;
+        if consent != Consent::PlanOnly {
+            commit(broker, &mut planned, survey.live.into_iter().collect(), deadline_ms).await;
+        }
         results.append(&mut planned);
     }
     for (key, result) in &mut results {
         if let Ok(plan) = result
+            && consent != Consent::PlanOnly
             && !await_new_leader(broker, *key, plan.election.term, deadline_ms).await
         {
             *result = Err(timeout_error("is recorded and continues in the background", plan));
@@ -102,7 +132,7 @@ fn level_error(broker: &BrokerParts, key: PartitionKey, cause: &ItemError) -> It
 }
 
 fn timeout_error(state: &str, plan: &ElectionPlan) -> ItemError {
-    let message = format!("The request timed out. The election {state}, with this result: {}", plan.report);
+    let message = format!("The request timed out. The election {state}, with this result: {}", plan.report());
     ItemError { code: ErrorCode::REQUEST_TIMED_OUT, message }
 }
 
@@ -131,7 +161,7 @@ async fn commit(broker: &BrokerParts, planned: &mut ElectionResults, live: Vec<N
                 .is_some_and(|known| known.unclean_election == Some(plan.election))
         {
             tracing::warn!(node = broker.node.config.node.0, topic = %topic.name, partition = key.partition.0,
-                "unclean leader election: {}", plan.report);
+                "unclean leader election: {}", plan.report());
             continue;
         }
         *result = Err(match &is_applied {

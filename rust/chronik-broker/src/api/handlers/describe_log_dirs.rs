@@ -5,7 +5,8 @@
 //! node that stores its records in memory reports -1 as the size of its volume.
 //!
 //! With `include_progress`, a chronik extension, the response also contains the high watermark and log start
-//! offset of each replica, and the progress of background tasks.
+//! offset of each replica, and the progress of background tasks. `include_diagnosis` adds the reports of
+//! `health::diagnosis`.
 //!
 //! Versions:
 //!
@@ -18,12 +19,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use chronik_security::Operation;
 use chronik_wire::messages::describe_log_dirs::{
     DescribeLogDirsPartition, DescribeLogDirsRequest, DescribeLogDirsResponse, DescribeLogDirsResult,
     DescribeLogDirsTopic,
 };
 
 use super::{Context, HandlerResult};
+use crate::api::health::diagnosis;
 use crate::api::inspection::{
     Inventory, ReplicaStatus, collect_inventory, collect_task_and_follower_progress,
 };
@@ -40,7 +43,7 @@ pub(crate) async fn handle(
     });
     let broker = &context.broker;
     let image = broker.node.image();
-    let Inventory { replicas, volume, .. } = collect_inventory(&broker.hosts).await;
+    let Inventory { replicas, volume, is_disk_full } = collect_inventory(&broker.hosts).await;
     let mut topics: BTreeMap<&str, Vec<DescribeLogDirsPartition>> = BTreeMap::new();
     for replica in replicas {
         let Some(topic) = image.topic_by_id(replica.key.topic) else { continue };
@@ -69,11 +72,14 @@ pub(crate) async fn handle(
     } else {
         Vec::new()
     };
-    Ok(Some(DescribeLogDirsResponse {
-        results: vec![directory],
-        progress,
-        ..DescribeLogDirsResponse::default()
-    }))
+    let mut response = DescribeLogDirsResponse { results: vec![directory], progress, ..Default::default() };
+    if request.include_diagnosis {
+        response.diagnosed_by = broker.node.config.node.0;
+        let may_see_settings = context.permissions.allows_on_cluster(Operation::DescribeConfigs);
+        response.findings = diagnosis::findings(&broker.node, is_disk_full, may_see_settings);
+        response.replica_reports = diagnosis::replica_reports(broker).await;
+    }
+    Ok(Some(response))
 }
 
 fn describe_replica(replica: &ReplicaStatus, with_offsets: bool) -> DescribeLogDirsPartition {

@@ -16,6 +16,8 @@
 //! success, the error message reports what may have been lost. It gets ELECTION_NOT_NEEDED while a majority is
 //! alive, and ELIGIBLE_LEADERS_NOT_AVAILABLE if no replica can be elected.
 //!
+//! The election types from 100 on are the steps of `chronik-server repair` (see `admin::repair`).
+//!
 //! Version 1 adds the election type, and version 2 is flexible.
 //!
 //! Tests: tests/administration/elections.rs, tests/unclean_elections.rs.
@@ -27,12 +29,14 @@ use chronik_metadata::{MetaImage, Topic};
 use chronik_replica::ReplicaError;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::elect_leaders::{
-    ElectLeadersRequest, ElectLeadersResponse, PartitionResult, ReplicaElectionResult, TopicPartitions,
+    ElectLeadersRequest, ElectLeadersResponse, PartitionResult, RepairAction, ReplicaElectionResult,
+    TopicPartitions,
 };
 use chronik_wire::types::{NodeId, PartitionIndex, PartitionKey};
 
 use super::{Context, HandlerResult};
-use crate::api::admin::unclean_elections;
+use crate::api::admin::repair;
+use crate::api::admin::unclean_elections::{self, Consent};
 use crate::limits;
 use crate::shard::internal_rpc::peer_requests::PeerRequest;
 use crate::state::connection::CloseReason;
@@ -57,6 +61,13 @@ pub(crate) async fn handle(
         return Err(CloseReason::CannotRespond("too many partitions in ElectLeaders request"));
     }
     let election_type = if context.version < ELECTION_TYPE_FROM { PREFERRED } else { request.election_type };
+    if let Some(action) = RepairAction::from_code(election_type) {
+        // Boxed, so that this rare case does not enlarge the future of every request.
+        return match Box::pin(repair::serve(&context, action, &request)).await {
+            Ok(repairs) => Ok(Some(ElectLeadersResponse { repairs, ..Default::default() })),
+            Err(code) => error_response(code),
+        };
+    }
     if ![PREFERRED, UNCLEAN].contains(&election_type) {
         return error_for_each_partition(request, ErrorCode::INVALID_REQUEST);
     }
@@ -133,9 +144,10 @@ async fn elect_unclean(
     let mut keys: Vec<PartitionKey> = partitions.iter().filter_map(key_of).collect();
     keys.sort_unstable();
     keys.dedup();
-    let results = unclean_elections::elect(&context.broker, &keys, allow_empty, deadline_ms).await;
+    let results =
+        unclean_elections::elect(&context.broker, &keys, allow_empty, Consent::AcceptLoss, deadline_ms).await;
     let outcome = |key: Option<PartitionKey>| match key.and_then(|key| results.get(&key)) {
-        Some(Ok(plan)) => (ErrorCode::NONE, Some(plan.report.clone())),
+        Some(Ok(plan)) => (ErrorCode::NONE, Some(plan.report())),
         Some(Err(error)) => (error.code, Some(error.message.clone())),
         None => (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, None),
     };
@@ -277,7 +289,7 @@ fn forward_to_leaders(
             election_type: PREFERRED,
             topic_partitions: Some(topics.collect()),
             timeout_ms: i32::try_from(remaining_ms).unwrap_or(i32::MAX),
-            allow_empty: false,
+            ..Default::default()
         };
         broker.peers.send(leader, FORWARD_VERSION, &request)
     };

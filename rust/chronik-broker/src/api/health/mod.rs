@@ -1,12 +1,14 @@
 //! The checks on which an orchestrator relies: whether this node is ready (`readiness`), whether it can be
-//! stopped (`safe_to_stop`), and whether a node's new disk can replace its lost one (`readmission`).
+//! stopped (`safe_to_stop`), and whether a node's new disk can replace its lost one (`readmission`). `diagnosis`
+//! reports the details to an operator.
 //!
-//! All of them use one test of whether a replica counts toward its partition's majority (`replicas`). It reads
+//! The checks use one test of whether a replica counts toward its partition's majority (`replicas`). It reads
 //! only local state, so no check wakes a hibernating partition.
 //!
 //! Nodes query each other with tagged fields of DescribeCluster (`peers`). Older releases ignore unknown tags, so
 //! the checks also work during a rolling upgrade, before the cluster level is raised.
 
+pub(crate) mod diagnosis;
 mod peers;
 mod problem;
 pub(crate) mod readiness;

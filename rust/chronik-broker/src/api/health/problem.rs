@@ -14,6 +14,15 @@ pub struct HealthProblem {
 impl HealthProblem {
     /// Returns one line, which names the first affected partitions of the topics for which `is_visible` is true.
     pub fn describe(&self, image: &MetaImage, is_visible: impl Fn(&str) -> bool) -> String {
+        let list = self.list_partitions(image, is_visible);
+        if list.is_empty() { self.summary.clone() } else { format!("{}; this affects {list}", self.summary) }
+    }
+
+    pub(crate) fn list_partitions(
+        &self,
+        image: &MetaImage,
+        is_visible: impl Fn(&str) -> bool,
+    ) -> PartitionList {
         let named =
             self.partitions.iter().filter_map(|key| Some((&*image.topic_by_id(key.topic)?.name, *key)));
         let mut named: Vec<(&str, PartitionKey)> = named.filter(|(topic, _)| is_visible(topic)).collect();
@@ -21,7 +30,7 @@ impl HealthProblem {
         named.sort_unstable_by_key(|(topic, key)| (topic.starts_with("__"), *topic, *key));
         let mut list = PartitionList::default();
         named.into_iter().for_each(|(topic, key)| list.push(topic, key));
-        if list.is_empty() { self.summary.clone() } else { format!("{}; this affects {list}", self.summary) }
+        list
     }
 }
 

@@ -37,7 +37,7 @@ pub fn not_serving_reason(node: &NodeState) -> Option<String> {
         let requirement = match node.membership.startup.has_stopped_uncleanly() {
             true => {
                 "all nodes to be connected after an unclean stop; if one cannot return, run `chronik-server \
-                 accept-data-loss --all` on each node that did not stop cleanly, and restart them"
+                 repair`"
             }
             false => "a majority of the nodes to be connected",
         };
@@ -45,7 +45,7 @@ pub fn not_serving_reason(node: &NodeState) -> Option<String> {
     } else if !node.membership.has_caught_up() {
         // The cluster sends no metadata to a disk that another one has replaced.
         let remedy = match node.membership.startup.is_registered() {
-            true => "; if it last ran on another disk, restart it with --join",
+            true => "; if it last ran on another disk, run `chronik-server repair`",
             false => "",
         };
         Some(format!("node {id} is still catching up with the cluster metadata{remedy}"))
@@ -72,7 +72,7 @@ pub fn not_ready_reason(node: &NodeState) -> Option<HealthProblem> {
     if node.readiness.is_readmission_blocked() {
         return Some(
             format!(
-                "node {id} has no vote: its disk has changed and cannot be readmitted safely; see its log"
+                "node {id} has no vote: its disk has changed and cannot be readmitted safely; run `chronik-server repair`"
             )
             .into(),
         );
@@ -83,7 +83,7 @@ pub fn not_ready_reason(node: &NodeState) -> Option<HealthProblem> {
     if node.membership.needs_readmission() {
         return Some(
             format!(
-                "node {id} has no vote: its disk has changed and has not been readmitted; see --auto-readmit"
+                "node {id} has no vote: its disk has changed and has not been readmitted; run `chronik-server repair`"
             )
             .into(),
         );

@@ -6,7 +6,7 @@
 //!
 //! The controller's node runs the check, because a node on a new disk may receive no metadata before it is readmitted.
 
-use chronik_metadata::{Action, Assignment};
+use chronik_metadata::{Action, Assignment, MetaImage};
 use chronik_wire::messages::describe_cluster::{DescribeClusterRequest, HealthCheck};
 use chronik_wire::types::NodeId;
 
@@ -15,6 +15,15 @@ use super::problem::{HealthProblem, count_groups};
 use super::replicas::{ReplicaHealth, out_of_sync_replicas};
 use crate::api::parts::BrokerParts;
 use crate::limits;
+
+/// Returns the nodes that last registered with a disk other than their admitted one.
+pub(crate) fn waiting_nodes(image: &MetaImage) -> impl Iterator<Item = NodeId> {
+    image
+        .brokers
+        .keys()
+        .copied()
+        .filter(|node| image.quorum_member(*node).is_some() && !image.is_eligible_voter(*node))
+}
 
 /// Returns when this node's disk is admitted, after requesting that if necessary.
 pub(crate) async fn readmit_when_safe(broker: &BrokerParts) {
@@ -43,9 +52,7 @@ pub(crate) async fn readmit_when_safe(broker: &BrokerParts) {
         } else if obstacle != logged {
             tracing::warn!(
                 node = id.0,
-                "{obstacle}; if this persists, reattach the previous disk or delete the affected topics; to give up \
-                 the previous disk and any records that only it has, restart once with --auto-readmit always and \
-                 then rebuild the partitions"
+                "{obstacle}; if this persists, reattach the previous disk or run `chronik-server repair`"
             );
             logged = obstacle;
         }

@@ -125,7 +125,7 @@ impl ReplicaBalancer {
 
     /// Returns the free space and the replica sizes of every node, or `None` if one does not respond.
     async fn describe_disks(&self, nodes: &Nodes) -> Option<BTreeMap<NodeId, DescribeLogDirsResult>> {
-        let request = DescribeLogDirsRequest { topics: None, include_progress: false };
+        let request = DescribeLogDirsRequest { topics: None, ..Default::default() };
         let mut disks = BTreeMap::new();
         for &node in nodes.keys() {
             let deadline_ms = self.context.runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS;

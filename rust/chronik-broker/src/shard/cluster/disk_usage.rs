@@ -18,7 +18,7 @@ pub(super) async fn collect(
     image: &MetaImage,
     deadline_ms: u64,
 ) -> DiskUsage {
-    let request = DescribeLogDirsRequest { topics: None, include_progress: false };
+    let request = DescribeLogDirsRequest { topics: None, ..Default::default() };
     let others = nodes.iter().filter(|node| **node != own);
     let sent: Vec<_> =
         others.map(|&node| (node, peers.send(node, DESCRIBE_LOG_DIRS_VERSION, &request))).collect();

@@ -10,6 +10,7 @@
 //!    quorum. Every write now needs both other nodes.
 //! 3. The node sends `ReadmitBroker` to the controller: immediately if it was started with
 //!    `--auto-readmit always` (see `registration`), or when that is safe (see `api::health::readmission`).
+//!    `chronik-server repair` can request either (see `api::admin::repair`).
 //!    The controller assigns a new generation to each replica that was on the lost disk.
 //! 4. Each Raft group replaces the lost member with the new one, which votes once it has caught up.
 //!
@@ -49,7 +50,7 @@ pub fn lost_disk_warning(
         format!(
             "node {node} is readmitted, but {offline} cannot recover: with a replication factor below \
              {REPLICAS_MIN}, no majority is left without the lost disk; rebuild them with \
-             `chronik-server cluster elect --unclean`, or delete the affected topics and create them again"
+             `chronik-server repair`"
         )
     })
 }

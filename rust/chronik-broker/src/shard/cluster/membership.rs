@@ -22,9 +22,8 @@ use crate::state::runtime::timeout_at;
 
 /// The warning for a node whose disk is not the one that the cluster has registered under its id.
 const UNADMITTED_DISK_WARNING: &str = "this node's disk is not the one registered with the cluster, \
-     so the node is a non-voting follower that serves reads; unless --auto-readmit is set, \
-     restart the node with --join (in Python: readmit()) to admit the new disk, or reattach \
-     the original disk (not a copy of it)";
+     so the node is a non-voting follower that serves reads; unless it readmits itself, reattach the original disk \
+     (not a copy of it) or run `chronik-server repair` (in Python: readmit())";
 
 /// The incarnation in a `VoterStatusReply` that is sent without a request.
 const UNSOLICITED_INCARNATION: u64 = 0;

@@ -105,7 +105,7 @@ impl Registration {
                     node = id.0,
                     count,
                     "replacing the replicas that were created while this node ran on another disk; rebuild those \
-                     with a replication factor below 3 with `chronik-server cluster elect --unclean`"
+                     with a replication factor below 3 with `chronik-server repair`"
                 );
             }
             self.runtime.sleep_until(deadline_ms).await;

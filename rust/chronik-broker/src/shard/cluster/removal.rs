@@ -79,7 +79,7 @@ impl fmt::Display for RemovalProgress {
         if !self.leaderless.is_empty() {
             write!(
                 formatter,
-                "; there is no leader for {}, which may need `chronik-server cluster elect --unclean`",
+                "; there is no leader for {}, which may need `chronik-server repair`",
                 self.leaderless
             )?;
         }

@@ -189,8 +189,8 @@ impl Cluster {
             node = self.config.node.0,
             "this node's disk was restored from an older copy or cloned: {evidence}; its replicas do not vote until \
              they have caught up, which requires all other nodes to run; partitions with one replica have lost the \
-             records written since the copy; if all nodes were restored, stop them, run `chronik-server \
-             accept-data-loss --all` on each, and start them again"
+             records written since the copy; if a node cannot return or several were restored, run \
+             `chronik-server repair`"
         );
         self.hosts.run_on_all_shards(Host::suspend_votes);
     }

@@ -70,6 +70,7 @@ impl CorruptReplicas {
         // Every change of its topic opens the replica again, which must not restart its wait.
         if self.pending.borrow().get(&key).is_none_or(|known| known.generation != generation) {
             self.pending.borrow_mut().insert(key, PendingReplacement { generation, leader_since: None });
+            self.context.node.replicas.set_corrupt(key, true);
             self.log_if_irreplaceable(key);
         }
     }
@@ -78,7 +79,7 @@ impl CorruptReplicas {
     pub(super) fn cancel_replacement(&self, (key, generation): ReplicaId) -> bool {
         let mut pending = self.pending.borrow_mut();
         pending.get(&key).is_some_and(|known| known.generation == generation)
-            && pending.remove(&key).is_some()
+            && pending.remove(&key).inspect(|_| self.context.node.replicas.set_corrupt(key, false)).is_some()
     }
 
     /// Logs instructions for the operator if the cluster cannot replace the replica.
@@ -128,6 +129,7 @@ impl CorruptReplicas {
             self.pending.borrow_mut().retain(|key, old| {
                 let is_pending = self.is_still_assigned(&image, *key, old.generation);
                 if !is_pending {
+                    self.context.node.replicas.set_corrupt(*key, false);
                     self.context.node.replicas.forget_accepted_loss(*key);
                 }
                 is_pending

@@ -57,5 +57,5 @@ pub(crate) async fn choose_remedy(
         return Remedy::Wait;
     }
     let elections = [((key.topic, key.partition), plan.election)].into_iter().collect();
-    Remedy::Elect(ElectUnclean { elections, live: survey.live.into_iter().collect() }, plan.report)
+    Remedy::Elect(ElectUnclean { elections, live: survey.live.into_iter().collect() }, plan.report())
 }

@@ -38,6 +38,8 @@ pub(crate) async fn apply(context: &ShardContext, key: PartitionKey) -> Result<b
         let _ = hosts
             .run_on_host(key, move |host| host.stop_corrupt_replica(key, "the operator has accepted a loss"))
             .await;
+        // The finding ends only while the replica is stopped. It would otherwise be taken for one of the salvaged log.
+        node.scrub.await_repair_attempt(key).await;
     }
     let Some(salvage) = plan(context, key).await? else { return Ok(false) };
     node.replicas.request_salvage(hosts.shard(key), key, salvage).await

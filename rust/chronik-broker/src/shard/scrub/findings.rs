@@ -162,6 +162,7 @@ impl Findings {
             }
             self.corrupt.borrow_mut().retain(|_, finding| !finding.files.is_empty());
             self.publish();
+            self.context.node.scrub.end_repair_round();
             runtime.sleep_until(runtime.now_ms() + limits::REPAIR_POLL_MS).await;
         }
     }

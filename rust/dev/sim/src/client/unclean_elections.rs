@@ -148,7 +148,7 @@ impl Operator {
             election_type: 1,
             topic_partitions: Some(vec![topic]),
             timeout_ms: ADMIN_TIMEOUT_MS,
-            allow_empty: false,
+            ..Default::default()
         };
         let result = self
             .send(ELECT_VERSION, &request)

@@ -1,0 +1,116 @@
+//! What this node reports to `cluster describe` and `repair`: its problems, and the state of each of its replicas.
+//!
+//! It reads only local state, so it also works without a controller.
+
+use chronik_replica::{Host, Replica, ReplicaError};
+use chronik_wire::messages::describe_log_dirs::{Finding, METADATA_TOPIC, ReplicaReport};
+use chronik_wire::types::PartitionKey;
+use futures_util::future::join_all;
+
+use super::replicas::assigned_partitions;
+use super::{readiness, readmission};
+use crate::api::parts::BrokerParts;
+use crate::state::node_state::NodeState;
+
+/// Returns the problems that this node knows. They include the values of settings only if `may_see_settings`.
+pub(crate) fn findings(node: &NodeState, is_disk_full: bool, may_see_settings: bool) -> Vec<Finding> {
+    let (id, image, mut findings) = (node.config.node.0, node.image(), Vec::new());
+    let mut add = |kind: &str, node, cause| findings.push(Finding { kind: kind.to_owned(), node, cause });
+    if is_disk_full {
+        add(Finding::FULL_DISK, id, format!("node {id} has a full disk, and rejects produce requests"));
+    }
+    if let Some(latency) = node.disk.disabling_stall() {
+        add(Finding::STALLED_DISK, id, format!("node {id} has a stalled disk: {latency}"));
+    }
+    if node.clock.deviates() {
+        let seconds = node.clock.deviation_ms() / 1_000;
+        let direction = if seconds > 0 { "ahead of" } else { "behind" };
+        add(
+            Finding::CLOCK_DEVIATION,
+            id,
+            format!("the clock of node {id} is {} s {direction} the others", seconds.abs()),
+        );
+    }
+    if node.membership.is_recovering_from_rollback() {
+        let cause =
+            format!("node {id} runs on an older copy of its disk, so its replicas do not all vote yet");
+        add(Finding::DISK_ROLLBACK, id, cause);
+    } else if node.membership.has_stopped_uncleanly() {
+        add(
+            Finding::UNCLEAN_STOP,
+            id,
+            format!("node {id} did not stop cleanly, so its replicas do not all vote yet"),
+        );
+    }
+    if let Some(reason) = readiness::not_serving_reason(node) {
+        add(Finding::NOT_SERVING, id, reason);
+        // The remaining findings need current metadata.
+        return findings;
+    }
+    // Such a node may receive no metadata, and then cannot report this itself.
+    for other in readmission::waiting_nodes(&image) {
+        let cause = format!("node {other} has no vote: its disk has changed and has not been readmitted");
+        add(Finding::NEEDS_READMISSION, other.0, cause);
+    }
+    for disagreement in image.policy.disagreements() {
+        let mut cause = format!("the nodes disagree on {}", disagreement.setting);
+        if may_see_settings {
+            let values: Vec<_> =
+                disagreement.values.iter().map(|(node, value)| format!("node {node} has {value}")).collect();
+            let applied = disagreement.applied.as_deref().unwrap_or("each node's own value");
+            cause += &format!(": {}; {applied} applies", values.join(", "));
+        }
+        add(Finding::SETTING_DISAGREEMENT, -1, cause);
+    }
+    findings
+}
+
+pub(crate) async fn replica_reports(broker: &BrokerParts) -> Vec<ReplicaReport> {
+    let (node, image) = (&*broker.node, &broker.node.image());
+    let keys = assigned_partitions(image, node.config.node);
+    let reports = keys.iter().map(|&key| async move {
+        let member = image.assignment(key).and_then(|assignment| assignment.member(node.config.node));
+        let generation = member.map(|member| member.generation);
+        ReplicaReport {
+            topic: image.topic_by_id(key.topic).map_or(METADATA_TOPIC, |topic| &topic.name).to_owned(),
+            partition: key.partition.0,
+            is_corrupt: node.scrub.has_finding(key) || node.replicas.is_corrupt(key),
+            ..broker
+                .hosts
+                .run_on_host(key, move |host| inspect(host, key, generation))
+                .await
+                .unwrap_or_default()
+        }
+    });
+    join_all(reports).await
+}
+
+/// `generation` is the assigned one. A replica of another generation is about to be replaced.
+fn inspect(host: &Host, key: PartitionKey, generation: Option<u32>) -> ReplicaReport {
+    let stopped =
+        |stop_reason| ReplicaReport { state: ReplicaReport::STOPPED, stop_reason, ..Default::default() };
+    let is_assigned =
+        |replica: &&Replica| generation.is_none_or(|assigned| assigned == replica.member_id().generation);
+    let Some(replica) = host.replica(key).filter(is_assigned) else {
+        return match host.view(key) {
+            Err(ReplicaError::Stopped { reason, .. }) => stopped(reason),
+            _ => ReplicaReport { state: ReplicaReport::OPENING, ..Default::default() },
+        };
+    };
+    let Some(voting) = host.voting_state(key) else {
+        return stopped(replica.stop_reason().unwrap_or_default().to_owned());
+    };
+    let (log, voters) = (replica.log(), replica.membership().voters);
+    let state = match voters.contains(&replica.member_id()) {
+        true if voting.can_vote => ReplicaReport::VOTING,
+        true if voting.is_only_suspended => ReplicaReport::SUSPENDED,
+        _ => ReplicaReport::NOT_VOTING,
+    };
+    ReplicaReport {
+        state,
+        voters: voters.iter().map(|voter| voter.node.0).collect(),
+        last_term: log.term(log.last_index()).map_or(0, |term| term.0 as i64),
+        last_index: log.last_index().0 as i64,
+        ..Default::default()
+    }
+}
