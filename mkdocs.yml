@@ -87,6 +87,7 @@ nav:
       - reference/control-api.md
       - reference/chronik.md
       - reference/chronik-server.md
+      - reference/repair.md
       - reference/settings.md
       - reference/test-defaults.md
       - reference/metrics.md

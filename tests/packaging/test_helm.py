@@ -341,8 +341,8 @@ def test_pods_give_up_the_only_replica_only_on_request(pods, operator, tmp_path)
     assert_stored(pods, [b"only copy"], "single")
 
     operator.follow("Lost volume")
+    wait_for(lambda: "has no vote" in pods.execute(0, "chronik-server", "cluster", "describe").stdout, SECONDS)
     operator.follow("Lost volume", 1)
-    assert pods.outdated() == [1]
     write(pods, b"rebuilt", "single")
 
 
@@ -356,9 +356,8 @@ def test_a_pod_accepts_the_loss_of_corrupt_data(pods, operator):
             shutil.rmtree(segment.parent)
     pods.start(1)
     pods.publish_names()
-    pods.wait_for_log(1, "run `chronik-server accept-data-loss`")
+    pods.wait_for_log(1, "run `chronik-server repair`")
     operator.follow("Accept data loss")
-    pods.wait_for_log(1, "accepting data loss")
     write(pods, b"new", "single")
     assert_stored(pods, [b"new"], "single")
 
