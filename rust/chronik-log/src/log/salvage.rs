@@ -106,7 +106,7 @@ impl Salvage {
         self.drops_end
     }
 
-    /// Sets the log aside, and then [discards](Self::discard) its corrupt part. Returns the directory of the copy.
+    /// Sets the log aside, and then discards its corrupt part. Returns the directory of the copy.
     ///
     /// # Errors
     /// The disk fails or is full.
@@ -128,11 +128,8 @@ impl Salvage {
         self.discard().map(|()| copy)
     }
 
-    /// Durably discards everything outside the kept range. By itself, it suits only a [`FrozenLog`] or another copy.
-    ///
-    /// # Errors
-    /// The disk fails or is full.
-    pub fn discard(self) -> Result<(), LogError> {
+    /// Durably discards everything outside the kept range.
+    fn discard(self) -> Result<(), LogError> {
         let (disk, dir) = (&*self.disk, &*self.dir);
         disk.create_dir(dir)?;
         let names = DirListing::read(disk, dir)?;
