@@ -156,6 +156,14 @@ fn a_leader_with_stale_metadata_deletes_nothing() {
     }
 }
 
+#[test]
+fn retention_by_size_needs_neither_a_periodic_check_nor_clocks_that_agree() {
+    let mut cluster = start(&[("retention.bytes", "1000"), ("internal.segment.bytes", "500")]);
+    ALL.iter().for_each(|node| cluster.set_clock_offset(*node, i64::from(node.0) * DAY_MS));
+    (0..20).for_each(|_| _ = cluster.produce_value("t", "closes segments"));
+    assert!(cluster.fetch(LEADER, "t", 20, 500).log_start_offset > 0);
+}
+
 /// Checks that each scenario fails when its mutant (injected bug) is enabled.
 #[cfg(feature = "mutants")]
 #[test]

@@ -280,11 +280,8 @@ fn corruption_missed_at_startup_is_detected_later_and_repaired() {
     cluster.wait_for("the replica to be open", |cluster| cluster.node(node).host.borrow().view(key).is_ok());
 
     run_log_tasks(&cluster, node);
-    cluster.wait_for("the new replica to be in sync", |cluster| {
-        let leadership =
-            cluster.node(NodeId(1)).broker.node().with_cluster_view(|view| view.leadership(key).cloned());
-        cluster.node(node).counter_values()["replicas_replaced"] == 1
-            && leadership.is_some_and(|leadership| leadership.isr.len() == 3)
+    cluster.wait_for("the repair", |cluster| {
+        cluster.node(node).broker.node().scrub.get().is_some_and(|status| status.repaired_files == 1)
     });
     let fetched = cluster.fetch(node, "t", 0, 500);
     assert_eq!((fetched.error_code, fetched.high_watermark), (ErrorCode::NONE, 60));

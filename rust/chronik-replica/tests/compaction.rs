@@ -375,8 +375,8 @@ fn retention_by_size_in_the_same_check_does_not_stop_compaction() {
         TopicSettings { retention_bytes: Some(6_000), ..compacted_topic_settings() },
     );
     assert!(!is_compaction_caught_up_on_all_nodes(&mut world, HOUR_MS));
-    // Rolling the aged segment proposes a new log start just before the compaction plan is proposed.
-    world.host(1).run_compaction(HOUR_MS);
+    // The check proposes a new log start just before the compaction plan.
+    world.host(1).run_retention(HOUR_MS);
     world.settle();
     assert!(world.view(1).log_start > Offset(0));
     assert_eq!(compacted_to(&world, 1), Offset(80));

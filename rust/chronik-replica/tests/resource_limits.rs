@@ -66,6 +66,9 @@ fn a_fast_producer_does_not_outrun_retention_by_size() {
     world.create_on_all_nodes(KEY, with_retention_bytes(8 * 1024));
     for _ in 0..200 {
         world.produce(1, batch(&[&kilobyte_value()])).unwrap();
+        for key in world.host(1).take_retention_reports().oversized {
+            world.host(1).enforce_retention_bytes(key);
+        }
     }
     world.settle();
     // The periodic retention check has not run. The log may still hold `retention.bytes`, the active segment

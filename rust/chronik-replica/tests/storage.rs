@@ -853,15 +853,12 @@ fn world_with_a_failed_catch_up_read(fault: DiskFault) -> World {
 }
 
 #[test]
-fn a_leader_that_cannot_read_its_log_stops_and_the_follower_still_catches_up() {
+fn a_leader_that_cannot_read_its_log_reports_the_file_and_retries() {
     for fault in [DiskFault::Read, DiskFault::MisdirectedRead] {
         let mut world = world_with_a_failed_catch_up_read(fault);
-        world.tick_until("another leader", |world| {
-            world.established_leader(KEY).is_some_and(|leader| leader != NodeId(1))
-        });
-        let reason = world.host(1).replica(KEY).unwrap().stop_reason().unwrap().to_owned();
-        assert!(reason.starts_with("log read failed"), "the error must not reach raft-rs: {reason}");
         world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == Offset(10));
+        assert!(world.host(1).take_suspect_files().any(|suspect| suspect.blocks_raft));
+        assert!(!world.view(1).stopped, "the error must not reach raft-rs");
     }
 }
 
@@ -955,7 +952,7 @@ fn a_leader_reads_cold_entries_for_a_lagging_follower_without_blocking() {
 }
 
 #[test]
-fn a_leader_stops_if_a_cold_read_for_a_follower_fails() {
+fn a_leader_reports_the_file_if_a_cold_read_for_a_follower_fails() {
     let mut world = World::with_config(3, |config| HostConfig { tail_bytes_max: 0, ..config });
     world.create_on_all_nodes(KEY, TopicSettings::default());
     world.isolate(3);
@@ -968,8 +965,8 @@ fn a_leader_stops_if_a_cold_read_for_a_follower_fails() {
         world.node(1).disk.inject_fault(FaultPlan { fault, scope, skip: 0, times: u32::MAX });
     }
     world.heal_network();
-    world.tick_until("node 1 stopped", |world| world.view(1).stopped);
-    world.tick_until("another leader", |world| {
-        world.established_leader(KEY).is_some_and(|leader| leader.0 != 1)
+    world.tick_until("the failed read", |world| {
+        world.nodes[&NodeId(1)].disk.faults_fired(DiskFault::Read) > 0
     });
+    assert!(world.host(1).take_suspect_files().any(|suspect| suspect.blocks_raft) && !world.view(1).stopped);
 }

@@ -181,7 +181,9 @@ fn single_node_restarted_with_peers_forms_a_three_node_cluster() {
     }
     // The new nodes know the current voters, so they can elect a controller without node 1.
     let promoted = "change=Promote(MemberId { node: NodeId(";
-    wait_for("three voters", || (cluster.read_log(1).matches(promoted).count() == 2).then_some(()));
+    wait_for("three voters", || {
+        (1..=3).all(|id| cluster.read_log(id).matches(promoted).count() == 2).then_some(())
+    });
     cluster.kill(1);
     wait_for("a controller among the new nodes", || {
         Client::try_connect(cluster.kafka_address(2))?.controller().filter(|controller| *controller != 1)
