@@ -21,6 +21,7 @@ type Settings = BTreeMap<String, String>;
 type Vote = Option<(String, String)>;
 
 const AUTHORIZER: &str = "authorizer.class.name";
+const ANONYMOUS: &str = "chronik.anonymous.super.user";
 
 /// The cluster settings with which a node has started.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -183,6 +184,7 @@ impl ClusterPolicy {
         let describe = |vote: &Vote| match vote {
             // DescribeConfigs hides this value too.
             Some((name, users)) if name == "super.users" => format!("a list of {}", users.split(';').count()),
+            Some((name, value)) if value.is_empty() => format!("an empty {name}"),
             Some((name, value)) => format!("{name}={value}"),
             None => "the default".to_owned(),
         };
@@ -256,8 +258,13 @@ impl ClusterPolicy {
         Err(format!(
             "The cluster enforces ACLs, but node {node} does not set {}. Start it with the cluster's security settings, \
              or set {AUTHORIZER} to an empty value to let it serve clients without ACLs.",
-            missing.join(", ")
+            missing.join(", ").replace(ANONYMOUS, &format!("a TLS or SASL listener (or {ANONYMOUS})"))
         ))
+    }
+
+    /// Whether the cluster has a policy, but no declaration from this disk.
+    pub(crate) fn awaits_declaration(&self, node: NodeId, directory: DirectoryId) -> bool {
+        self.applied.is_some() && self.members.get(&node).is_none_or(|member| member.directory != directory)
     }
 
     /// Whether a declaration of `node` would exceed the limit of `max` members.

@@ -60,6 +60,11 @@ pub(crate) fn register(
             ),
         ));
     }
+    if state.image.policy.awaits_declaration(registration.id, registration.directory) {
+        let message =
+            format!("Broker {} must declare its cluster settings before it registers.", registration.id);
+        return Err(ItemError::new(ErrorCode::UNSUPPORTED_VERSION, message));
+    }
     Arc::make_mut(&mut state.image.brokers).insert(registration.id, Arc::new(registration.clone()));
     state.image.join_quorum(registration);
     fill_vacancies(&mut state.image, registration.id);

@@ -17,6 +17,7 @@ use chronik_metadata::{
     Action, BrokerListeners, BrokerRegistration, CommandReply, ItemError, MetaImage, PolicyDeclaration,
 };
 use chronik_mutants::{Mutant, is_injected};
+use chronik_wire::error_code::ErrorCode;
 use chronik_wire::level::Level;
 use chronik_wire::types::{DirectoryId, Offset};
 
@@ -172,6 +173,28 @@ impl Registration {
         Ok(reply.body.rejection().is_some().then_some(reply))
     }
 
+    /// The settings come first, so that a node whose settings are rejected does not become a member.
+    async fn declare_and_register(
+        &self,
+        directory: DirectoryId,
+        register: Action,
+        deadline_ms: u64,
+    ) -> Result<CommandReply, ControllerError> {
+        loop {
+            if let Some(rejection) = self.declare_policy(directory, deadline_ms).await? {
+                return Ok(rejection);
+            }
+            let reply = self.controller.call(register.clone(), deadline_ms).await?;
+            // A joining node may learn only from this rejection that the cluster has a policy.
+            let needs_declaration =
+                reply.body.rejection().is_some_and(|error| error.code == ErrorCode::UNSUPPORTED_VERSION);
+            if !needs_declaration || self.has_declared_policy.get() {
+                return Ok(reply);
+            }
+            self.recorded_level.set(Level::V7);
+        }
+    }
+
     /// Logs the partitions that were lost with the old disk, after a new disk has been readmitted.
     async fn log_lost_partitions(self: Rc<Self>, readmitted_at: Offset) {
         let node = self.config.node;
@@ -238,12 +261,9 @@ impl Registration {
         if needs_cluster_id && self.controller.call(set_cluster_id, deadline_ms).await.is_err() {
             return false;
         }
-        // The settings come first, so that a node whose settings are rejected does not become a member.
-        let reply = match self.declare_policy(directory, deadline_ms).await {
-            Ok(None) => self.controller.call(register, deadline_ms).await.ok(),
-            rejection => rejection.ok().flatten(),
+        let Ok(reply) = self.declare_and_register(directory, register, deadline_ms).await else {
+            return false;
         };
-        let Some(reply) = reply else { return false };
         // A retry would be rejected too, so only report the error.
         let log_rejection = |error: &ItemError| {
             tracing::error!(
