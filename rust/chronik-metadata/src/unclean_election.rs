@@ -219,7 +219,14 @@ pub fn plan(
     let are_all_known = all.len() == statuses.len() + set_aside.len();
     let is_eligible = |best: &Candidate<'_>| {
         let (term, index) = best.log.last_entry;
-        (index > 0 && term >= assignment.first_term()) || are_all_known || alternatives.empty_on.is_some()
+        // A salvage can take those entries from the replica that the group was rebuilt from.
+        let is_origin = best.log.can_vote
+            && assignment
+                .unclean_election
+                .is_some_and(|last| last.is_survivor(best.node, best.log.generation));
+        (index > 0 && (is_origin || term >= assignment.first_term()))
+            || are_all_known
+            || alternatives.empty_on.is_some()
     };
     let first_generation = assignment.last_generation + 1;
     let empty = alternatives.empty_on.map(|(node, incarnation)| {

@@ -48,6 +48,7 @@ pub fn repair(client: &mut Client, options: &RepairOptions) -> Result {
     check_preconditions(client, &survey, options)?;
     let mut repair = Repair::new(options, &survey);
     let (mut planner, mut backoff, mut copied) = (Planner::default(), client.backoff(), 0);
+    let mut fewest_waiting = usize::MAX;
     loop {
         let broken = broken_subjects(&survey, options);
         let starting = survey.nodes_with(Finding::NOT_SERVING);
@@ -65,8 +66,9 @@ pub fn repair(client: &mut Client, options: &RepairOptions) -> Result {
         } else {
             let (copying, done, total) = repair.copy_progress(&survey);
             let waiting = &copying | &repair.recovering(&survey, &broken, &steps);
-            if done > copied {
-                (backoff, copied) = (client.backoff(), done);
+            if done > copied || waiting.len() < fewest_waiting {
+                (backoff, copied, fewest_waiting) =
+                    (client.backoff(), done.max(copied), waiting.len().min(fewest_waiting));
             }
             if waiting.is_empty() || backoff.is_expired() {
                 return repair.conclude(client, &survey, &(&broken | &copying), &steps);

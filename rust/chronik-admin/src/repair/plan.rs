@@ -90,6 +90,16 @@ impl Planner {
                 steps.push(election);
                 continue;
             }
+            // A replica has stopped since the survey, which therefore does not show what it could keep.
+            if survey.majority(group) == Majority::Voting && group.reports().count() == group.replicas.len() {
+                continue;
+            }
+            // A corrupt survivor could not send its log to the new replicas.
+            let mut voters = group.reports().filter(|(_, report)| is_running_voter(report)).peekable();
+            if voters.peek().is_some() && voters.all(|(_, report)| report.is_corrupt) {
+                steps.extend(self.plan_online_salvage(client, &election.subject, group)?);
+                continue;
+            }
             // A salvaged replica must not meet a running voter, which it could overrule.
             let can_salvage = !group.reports().any(|(_, report)| is_running_voter(report));
             let salvages =
@@ -98,6 +108,9 @@ impl Planner {
                 // A replica that cannot be assessed may have more records than any other.
                 Some(salvage) if !salvage.is_ok() || kept(&salvage) > kept(&election) => steps.push(salvage),
                 _ if election.is_ok() => steps.push(election),
+                _ if group.reports().any(|(_, report)| is_running_voter(report) && report.last_index > 0) => {
+                    steps.push(election)
+                }
                 _ => without_log.push(election.subject),
             }
         }
@@ -107,7 +120,7 @@ impl Planner {
         Ok(steps)
     }
 
-    /// Plans the repair of a partition that has a leader, but only corrupt replicas.
+    /// Plans the repair of a partition whose running voters are all corrupt.
     fn plan_online_salvage(
         &mut self,
         client: &mut Client,
@@ -152,8 +165,13 @@ fn hidden_records(survey: &Survey, group: &Group) -> Option<(ErrorCode, String)>
         let message = format!("A stopped replica may still have the records, so {}.", restart_remedy(node));
         return Some((ErrorCode::KAFKA_STORAGE_ERROR, message));
     }
-    let node =
-        survey.nodes_with(Finding::NOT_SERVING).into_iter().find(|node| group.replicas.contains_key(node))?;
+    let opening =
+        group.reports().filter(|(_, report)| report.state == ReplicaReport::OPENING).map(|(node, _)| node);
+    let node = survey
+        .nodes_with(Finding::NOT_SERVING)
+        .into_iter()
+        .chain(opening)
+        .find(|node| group.replicas.contains_key(node))?;
     let is_waiting = survey.nodes_with(Finding::NEEDS_READMISSION).contains(&node);
     let condition = if is_waiting { "is readmitted" } else { "has started and reaches the controller" };
     Some((
@@ -175,8 +193,9 @@ fn is_needed(step: &Step) -> bool {
 }
 
 /// Measures what a step keeps of a partition. The offsets before the log start count equally for every step.
-fn kept(step: &Step) -> i64 {
-    step.result.log_end - step.result.dropped_from_start
+/// Of steps that keep as much, the one with the highest end offset reuses the fewest offsets.
+fn kept(step: &Step) -> (i64, i64) {
+    (step.result.log_end - step.result.dropped_from_start, step.result.log_end)
 }
 
 /// Whether a replica may have what a corrupt one lacks, even if its node is down now.
