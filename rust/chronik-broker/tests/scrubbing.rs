@@ -157,6 +157,20 @@ fn a_zeroed_range_of_several_entries_is_repaired() {
     assert_eq!(record_values(&cluster.fetch(NodeId(2), "t", 0, 500)).len(), 11);
 }
 
+#[test]
+fn a_bad_bit_in_a_header_of_every_replica_is_repaired_after_a_restart() {
+    let (mut cluster, key) = start(2, &[(RATE, "0")]);
+    restart_all(&mut cluster);
+    let name = segments(&cluster, 1, key).remove(0);
+    // The log begins with the empty entry of its first leader.
+    for (node, byte) in [(1, 80), (2, 80 + 64)] {
+        assert!(cluster.node(NodeId(node)).disk.flip_bit(&directory(key), &name, byte, 0));
+    }
+    restart_all(&mut cluster);
+    assert_eq!(record_values(&cluster.fetch(NodeId(2), "t", 0, 500)), ["first"]);
+    assert!((1..=2).all(|node| status(&cluster, node).repaired_files == 1));
+}
+
 /// Flips a bit of the record that has `value`.
 fn corrupt_record(cluster: &TestCluster, node: i32, key: PartitionKey, value: &str) {
     let flip = |name: &String| {

@@ -72,6 +72,14 @@ impl SegmentReader {
         EntryHeader::decode(self.id.location(position), &bytes).map(Some).map_err(ReadFault::Corrupt)
     }
 
+    /// Returns the header at `position` if it is invalid because of a single bit.
+    pub(crate) fn correct_header(&mut self, position: u64) -> Option<EntryHeader> {
+        EntryHeader::decode_with_correction(
+            self.id.location(position),
+            &self.read_bytes(position, ENTRY_HEADER_BYTES).ok()?,
+        )
+    }
+
     /// Reads and verifies the payload of the entry at `position`.
     pub(crate) fn read_data(&mut self, position: u64, header: &EntryHeader) -> Result<Bytes, ReadFault> {
         let data = self.read_bytes(position + ENTRY_HEADER_BYTES as u64, header.data_length as usize)?;

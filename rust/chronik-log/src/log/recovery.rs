@@ -109,7 +109,7 @@ impl PartitionLog {
     }
 
     /// Like [`open_existing`](Self::open_existing), for a replica that can be repaired from others. It accepts an entry
-    /// whose payload is corrupt, because the header has all that Raft needs in order to vote. Reading that entry fails,
+    /// that is corrupt if its header can be decoded, which has all that Raft needs in order to vote. Reading that entry fails,
     /// and so does the background verification of its segment.
     pub fn open_for_replica(
         disk: Arc<dyn Disk>,
@@ -171,7 +171,7 @@ fn recover(
     // A log that was never written needs no sync, because `ReplicaRegistry::add` has synced its directory.
     let is_new = state_file.file().is_none_or(|file| must_exist && file.is_empty() && !has_data);
     let mut recovery = Recovery::new(disk, dir, config, state)?;
-    recovery.accepts_corrupt_payloads = mode == OpenMode::Repairable;
+    recovery.accepts_corrupt_entries = mode == OpenMode::Repairable;
     recovery.load_compacted_prefix(&names)?;
     recovery.check_no_gap_at_log_start()?;
     recovery.select_current_segments(&names);
@@ -251,7 +251,7 @@ struct Recovery {
     known_synced: Index,
     /// The first entry that a failed fsync may have left in the page cache only.
     rewrite_from: Index,
-    accepts_corrupt_payloads: bool,
+    accepts_corrupt_entries: bool,
     report: RecoveryReport,
 }
 
@@ -292,7 +292,7 @@ impl Recovery {
             last_term,
             known_synced: state.synced_through,
             rewrite_from: state.synced_through.next(),
-            accepts_corrupt_payloads: false,
+            accepts_corrupt_entries: false,
             report: RecoveryReport::default(),
         })
     }
@@ -532,14 +532,21 @@ impl Recovery {
     }
 
     /// Reads the entry at `position`, verifies its CRCs and checks that it continues the log. Returns its header
-    /// and whether its payload is intact, or `None` at the end of the file.
+    /// and whether it is intact, or `None` at the end of the file.
     fn scan_entry(
         &self,
         file: &dyn DiskFile,
         reader: &mut SegmentReader,
         position: u64,
     ) -> Result<Option<(EntryHeader, bool)>, ReadFault> {
-        let Some(header) = reader.read_header(position)? else { return Ok(None) };
+        let (header, header_check) = match reader.read_header(position) {
+            Ok(None) => return Ok(None),
+            Ok(Some(header)) => (header, Ok(())),
+            Err(fault) => match reader.correct_header(position) {
+                Some(header) => (header, Err(fault)),
+                None => return Err(fault),
+            },
+        };
         let follows = header.index == self.next_index
             && header.base_offset == self.end_offset
             && header.term >= self.last_term
@@ -547,9 +554,9 @@ impl Recovery {
         if !follows {
             return Err(ReadFault::Corrupt("entry is not contiguous with the previous entry"));
         }
-        match reader.read_data(position, &header) {
+        match header_check.and_then(|()| reader.read_data(position, &header)) {
             Err(ReadFault::Corrupt(_))
-                if self.accepts_corrupt_payloads
+                if self.accepts_corrupt_entries
                     && position + header.stored_bytes() <= file.len()
                     && (header.index <= self.known_synced
                         || !torn_write::may_be_torn(file, position, header.stored_bytes())?) =>

@@ -5,6 +5,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use chronik_log::{LogError, PartitionLog, ScrubFile, ScrubJob, verify_identity};
+use chronik_replica::SuspectFile;
+use futures_util::{StreamExt, stream};
 
 use super::findings::Findings;
 use super::reader::run_job;
@@ -53,17 +55,23 @@ struct Scrubber {
 
 impl Scrubber {
     async fn recheck_forever(self) {
-        let ShardContext { node, hosts, .. } = &self.context;
         loop {
-            for suspect in node.scrub.take_suspects().await {
-                let Some(replica) = ScrubbedReplica::find(hosts, suspect.key).await else { continue };
-                if !self.findings.contains(&replica, suspect.file) {
-                    self.scrub_file(&replica, suspect.file, 0).await;
-                }
-                if suspect.blocks_raft {
-                    self.findings.mark_blocked(&replica);
-                }
-            }
+            let mut suspects = Vec::from_iter(self.context.node.scrub.take_suspects().await);
+            // Of two reports of one file, the one that blocks Raft is repeated anyway.
+            suspects.dedup_by_key(|suspect| (suspect.key, suspect.file));
+            stream::iter(suspects)
+                .for_each_concurrent(limits::SUSPECTS_VERIFYING_MAX, |suspect| self.recheck(suspect))
+                .await;
+        }
+    }
+
+    async fn recheck(&self, SuspectFile { key, file, blocks_raft }: SuspectFile) {
+        let Some(replica) = ScrubbedReplica::find(&self.context.hosts, key).await else { return };
+        if !self.findings.contains(&replica, file) {
+            self.scrub_file(&replica, file, 0).await;
+        }
+        if blocks_raft {
+            self.findings.mark_blocked(&replica);
         }
     }
 
