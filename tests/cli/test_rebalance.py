@@ -43,7 +43,7 @@ def test_replicas_leave_a_dead_node(cluster):
     survivor = cluster.node(1)
     wait_for(lambda: counts(survivor, "state")[3] == "down", 30)
     assert "node 3 is down" in run(survivor, "cluster rebalance").errors
-    assert counts(survivor, "replicas") == {1: 8, 2: 8, 4: 8}
+    assert counts(survivor, "replicas") == {1: 8, 2: 8, 3: 0, 4: 8}
 
 
 @pytest.mark.extended(reason="waits for a progress message")

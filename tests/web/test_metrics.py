@@ -261,6 +261,7 @@ def test_groups_are_not_listed_before_all_their_logs_are_open(tmp_path):
     with block_replica_open(tmp_path, partition=1) as leased_file, closing(server):
         server.spawn()
         wait_for(lambda: is_listening(http) and "1 of 2 replicas are open" in web.request("/readyz")[2], 30)
+        wait_for(lambda: is_listening(server.port), 30)
         assert list_groups_error_code() == COORDINATOR_LOAD_IN_PROGRESS
         leased_file.close()
         wait_for(lambda: list_groups_error_code() == 0, 30)
