@@ -73,7 +73,9 @@ fn log_position(servers: &Servers, id: NodeId, key: PartitionKey) -> Result<(Ind
     if let Some(reason) = replica.stop_reason() {
         return Err(format!("{key:?}: the replica at node {id} has stopped: {reason}"));
     }
-    Ok((replica.applied_index(), replica.log().last_index(), replica.log().log_start().0))
+    // A node replaces its own corrupt metadata entries by a snapshot.
+    let log_start = if key == PartitionKey::META { 0 } else { replica.log().log_start().0 };
+    Ok((replica.applied_index(), replica.log().last_index(), log_start))
 }
 
 /// Compares the entries that two replicas both have, up to the index that `last` returns for each. Describes
