@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
+use chronik_broker::stored::read_metadata;
 use chronik_log::{Disk, InitialMembers, LogError, NodeIdentity, StoredLevels};
 use chronik_wire::level::{Level, LevelSupport};
 use chronik_wire::types::{DirectoryId, NodeId};
@@ -46,13 +47,18 @@ pub(super) fn resolve_membership(
     let new_directory_id = DirectoryId((u128::from(os_random_u64()) << 64) | u128::from(os_random_u64()));
     chronik_broker::check_identity_or_prepare_new_disk(disk).map_err(to_node_error)?;
     let mut identity = NodeIdentity::open(Arc::clone(disk), new_directory_id, node).map_err(to_node_error)?;
+    let own_address = own_address.map_or_else(String::new, HostPort::to_string);
     if !identity.initial_members().is_empty() {
         let initial_members = identity.initial_members().keys().copied().collect();
-        return Ok(StartupMembership {
-            initial_members,
-            contacts: addresses_of(&options.peers),
-            is_founding: false,
-        });
+        let mut contacts = addresses_of(&options.peers);
+        // A node whose join was rejected or interrupted has no metadata from which it could learn the addresses.
+        if contacts.is_empty()
+            && !options.join.is_empty()
+            && read_metadata(disk).is_ok_and(|image| image.brokers.is_empty())
+        {
+            (_, contacts) = discover_cluster(options, own_address, security)?;
+        }
+        return Ok(StartupMembership { initial_members, contacts, is_founding: false });
     }
     if options.join.is_empty() {
         let initial_members: BTreeSet<NodeId> = options.peers.keys().copied().chain([node]).collect();
@@ -62,7 +68,6 @@ pub(super) fn resolve_membership(
             is_founding: true,
         });
     }
-    let own_address = own_address.map_or_else(String::new, HostPort::to_string);
     let (initial_members, contacts) = discover_cluster(options, own_address, security)?;
     // The node learns the cluster level from the first heartbeat of a member.
     identity.set_initial_members(initial_members.clone(), identity.levels()).map_err(to_node_error)?;
