@@ -3,16 +3,16 @@
 use chronik_sim::{Campaign, Plan, Totals};
 
 /// Runs schedules of liveness mode until one fails. Each thread keeps the result of `init_thread` as a guard.
-fn run_schedules<G>(seeds: u64, init_thread: impl Fn() -> G + Sync) -> Totals {
+fn run_schedules<G>(seeds: u64, duration_ms: u64, init_thread: impl Fn() -> G + Sync) -> Totals {
     let draw = Plan::draw_liveness;
-    Campaign { draw, from: 1, seeds, duration_ms: 25_000, limit: None, threads: 2, failures_max: 1 }
+    Campaign { draw, from: 1, seeds, duration_ms, limit: None, threads: 2, failures_max: 1 }
         .run(init_thread, |_, _| ())
 }
 
 #[test]
 #[ignore = "long; `make test-extended` runs it"]
 fn cluster_makes_progress_during_permanent_faults() {
-    let totals = run_schedules(8, || ());
+    let totals = run_schedules(8, 25_000, || ());
     let findings: Vec<_> = totals.failures.iter().map(|(seed, outcome)| (seed, &outcome.findings)).collect();
     assert!(findings.is_empty(), "{findings:?}");
     for fault in ["stalled disk", "all disks slow", "cut: pair"] {
@@ -31,6 +31,7 @@ fn scenarios_kill_their_mutants() {
         Mutant::ElectionTimeoutFixed,
         Mutant::CutLinkHidesPeer,
     ] {
-        assert!(!run_schedules(100, || inject(mutant)).failures.is_empty(), "{mutant:?} survived");
+        // The faults must outlast the bound of an operation on the slowest disks, which is 32 s.
+        assert!(!run_schedules(100, 50_000, || inject(mutant)).failures.is_empty(), "{mutant:?} survived");
     }
 }
