@@ -171,9 +171,10 @@ fn cluster_with_broken_disk_on_node_3(break_disk: impl FnOnce(&MemDisk, FileScop
     cluster
 }
 
-/// Flips one bit in a segment file within `scope`.
+/// Corrupts the header of a segment file within `scope`, so that its log does not open.
 fn corrupt_segment(disk: &MemDisk, scope: FileScope) {
-    assert!(disk.flip_random_bit(1, &scope.with_suffix(".log")).is_some(), "there is a segment to corrupt");
+    let segment = disk.flip_random_bit(1, &scope.with_suffix(".log")).expect("there is a segment to corrupt");
+    assert!(disk.flip_bit(&segment.dir, &segment.name, 20, 0));
 }
 
 #[test]

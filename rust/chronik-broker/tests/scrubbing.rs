@@ -167,8 +167,10 @@ fn a_bad_bit_in_a_header_of_every_replica_is_repaired_after_a_restart() {
         assert!(cluster.node(NodeId(node)).disk.flip_bit(&directory(key), &name, byte, 0));
     }
     restart_all(&mut cluster);
+    // Node 1 cannot reach its second entry before its first is repaired, so the other replica may be copied again.
+    cluster.advance_ms(LONG_MS);
+    assert_eq!(status(&cluster, 1).repaired_files, 1);
     assert_eq!(record_values(&cluster.fetch(NodeId(2), "t", 0, 500)), ["first"]);
-    assert!((1..=2).all(|node| status(&cluster, node).repaired_files == 1));
 }
 
 /// Flips a bit of the record that has `value`.

@@ -54,6 +54,12 @@ pub(super) fn read_entries(
             found.push(entry.header.into_entry(entry.read_data()?));
         }
         Ok(ControlFlow::Continue(()))
-    })?;
-    Ok(is_exhausted != Some(true))
+    });
+    match is_exhausted {
+        // The walk ends at the next header, whose corruption must not keep these entries from repairing a peer.
+        Err(LogError::Corrupt { .. }) if found.last().is_some_and(|last| last.index.next() == high) => {
+            Ok(true)
+        }
+        is_exhausted => Ok(is_exhausted? != Some(true)),
+    }
 }
