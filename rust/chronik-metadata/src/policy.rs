@@ -8,11 +8,12 @@
 //! that set it, and one node cannot lower it for all that have adopted it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
 
 use chronik_wire::coded::coded_struct;
 use chronik_wire::types::{DirectoryId, NodeId};
 
-use crate::config_catalogue::{self, ConfigKey, ConfigKind, ConfigOwner, ConflictRule};
+use crate::config_catalogue::{self, ConfigKey, ConfigKind, ConfigOwner, ConflictRule, Synonym};
 
 /// Values by the name of their broker key.
 type Settings = BTreeMap<String, String>;
@@ -69,36 +70,38 @@ pub struct Disagreement {
 }
 
 /// A cluster setting, named by the first of the keys that can set it.
-#[derive(Clone, Copy)]
 struct Setting {
     key: &'static ConfigKey,
     rule: ConflictRule,
+    spellings: Vec<Synonym>,
 }
 
 impl Setting {
-    fn all() -> impl Iterator<Item = Setting> {
-        config_catalogue::broker_keys()
-            .iter()
-            .filter_map(|key| Setting::of(key).filter(|setting| setting.key.name == key.name))
+    /// The list is built once, because a start replays the declarations of all earlier starts.
+    fn all() -> impl Iterator<Item = &'static Setting> {
+        static ALL: LazyLock<Vec<Setting>> = LazyLock::new(|| {
+            let setting = |key: &'static ConfigKey| {
+                let ConfigOwner::Cluster(rule) = key.owner else { return None };
+                let spellings = config_catalogue::spellings(key.name);
+                (spellings[0].name == key.name).then_some(Setting { key, rule, spellings })
+            };
+            config_catalogue::broker_keys().iter().filter_map(setting).collect()
+        });
+        ALL.iter()
     }
 
-    fn of(key: &'static ConfigKey) -> Option<Setting> {
-        let ConfigOwner::Cluster(rule) = key.owner else { return None };
-        Some(Setting {
-            key: config_catalogue::broker_key(config_catalogue::spellings(key.name)[0].name)?,
-            rule,
-        })
+    fn of(name: &str) -> Option<&'static Setting> {
+        Setting::all().find(|setting| setting.spellings.iter().any(|key| key.name == name))
     }
 
-    fn find_in(self, settings: &Settings) -> Vote {
-        config_catalogue::spellings(self.key.name)
-            .iter()
-            .find_map(|key| Some((key.name.to_owned(), settings.get(key.name)?.clone())))
+    fn find_in(&self, settings: &Settings) -> Vote {
+        self.spellings.iter().find_map(|key| Some((key.name.to_owned(), settings.get(key.name)?.clone())))
     }
 
     /// Returns a vote's value in the unit of the first key, and in a form that is equal for equivalent values.
-    fn normalize(self, vote: &Vote) -> String {
-        let value = config_catalogue::spellings(self.key.name)
+    fn normalize(&self, vote: &Vote) -> String {
+        let value = self
+            .spellings
             .iter()
             .find_map(|key| {
                 let value = match vote {
@@ -116,7 +119,7 @@ impl Setting {
     }
 
     /// Chooses among the votes. Of equally good ones, the last wins.
-    fn choose(self, votes: &[Vote]) -> Vote {
+    fn choose(&self, votes: &[Vote]) -> Vote {
         let values: Vec<String> = votes.iter().map(|vote| self.normalize(vote)).collect();
         let chosen = choose_value(self.rule, &values)?;
         let winner = values.iter().rposition(|value| *value == chosen);
@@ -168,15 +171,11 @@ impl ClusterPolicy {
         if !applied.contains_key(name) && declared.is_none_or(|declared| !declared.contains_key(name)) {
             return own;
         }
-        let is_overruled = |setting: Setting| {
+        let is_overruled = |setting: &Setting| {
             setting.rule != ConflictRule::Own
                 && declared.and_then(|declared| setting.find_in(declared)) != setting.find_in(applied)
         };
-        if config_catalogue::broker_key(name).and_then(Setting::of).is_some_and(is_overruled) {
-            applied.get(name)
-        } else {
-            own
-        }
+        if Setting::of(name).is_some_and(is_overruled) { applied.get(name) } else { own }
     }
 
     /// Returns the settings on which the members disagree.
@@ -188,7 +187,7 @@ impl ClusterPolicy {
             Some((name, value)) => format!("{name}={value}"),
             None => "the default".to_owned(),
         };
-        let disagreement = |setting: Setting| {
+        let disagreement = |setting: &Setting| {
             let (votes, applied) = (self.votes(setting), setting.find_in(self.applied.as_ref()?));
             votes.values().any(|vote| setting.normalize(vote) != setting.normalize(&applied)).then(|| {
                 Disagreement {
@@ -201,7 +200,7 @@ impl ClusterPolicy {
         Setting::all().filter_map(disagreement).collect()
     }
 
-    fn votes(&self, setting: Setting) -> BTreeMap<NodeId, Vote> {
+    fn votes(&self, setting: &Setting) -> BTreeMap<NodeId, Vote> {
         let voters = self
             .members
             .iter()
@@ -231,13 +230,17 @@ impl ClusterPolicy {
         let was_adopted = |name: &String| previous.is_some_and(|previous| previous.adopted.contains(name));
         let unset = Setting::all()
             .filter(|setting| setting.rule != ConflictRule::Own && setting.find_in(settings).is_none());
-        let adopted = unset
+        let adopted: Vec<String> = unset
             .map(|setting| setting.key.name.to_owned())
             .filter(|name| is_new || was_adopted(name))
             .collect();
+        let is_unchanged =
+            previous.is_some_and(|previous| previous.settings == *settings && previous.adopted == adopted);
         self.members
             .insert(*node, MemberPolicy { directory: *directory, settings: settings.clone(), adopted });
-        self.update(members);
+        if !is_unchanged {
+            self.update(members);
+        }
         Ok(())
     }
 
@@ -246,7 +249,7 @@ impl ClusterPolicy {
         let Some(applied) = self.applied.as_ref().filter(|applied| is_enabled(applied) == Some(true)) else {
             return Ok(());
         };
-        let is_missing = |setting: &Setting| {
+        let is_missing = |setting: &&Setting| {
             setting.rule == ConflictRule::Own
                 && setting.find_in(settings).is_none()
                 && setting.normalize(&setting.find_in(applied)) != setting.normalize(&None)
@@ -287,7 +290,7 @@ impl ClusterPolicy {
         if self.members.is_empty() || !members.iter().all(|node| self.members.contains_key(node)) {
             return;
         }
-        let choose = |setting: Setting| {
+        let choose = |setting: &Setting| {
             let mut votes: Vec<Vote> = self.votes(setting).into_values().collect();
             if let Some(previous) = self.applied.as_ref().map(|applied| setting.find_in(applied)) {
                 if 2 * votes.len() <= self.members.len() {

@@ -35,7 +35,7 @@ pub use nearest::{did_you_mean, nearest_among};
 pub use offset_reset::AutoOffsetReset;
 pub use pre_proposal::check_additional_topic_rules;
 pub use security::{displayable_name, is_security_critical};
-pub(crate) use topic_keys::{UnitConversion, spellings, synonyms};
+pub(crate) use topic_keys::{Synonym, UnitConversion, spellings, synonyms};
 pub(crate) use unknown::{unknown_broker_key_error, unknown_group_key_error, unknown_topic_key_error};
 
 /// Returns all broker keys, sorted by name.
