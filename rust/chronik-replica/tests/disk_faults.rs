@@ -30,8 +30,11 @@ struct DiskFaultRun {
     acked: BTreeMap<i64, String>,
     /// The node that currently receives the faults.
     victim: Option<i32>,
-    /// The node that cannot open its replica because the log is corrupt.
+    /// The node whose replica is out of service because the log is corrupt.
     corrupt_node: Option<i32>,
+    /// Whether a bit of the victim's log was flipped permanently. Opening does not read sealed segments, so
+    /// the replica may still run.
+    is_victim_damaged: bool,
     /// The bit that is currently flipped in one of the victim's segments while its log is open.
     flipped_bit: Option<BitFlip>,
     reads: usize,
@@ -55,6 +58,7 @@ impl DiskFaultRun {
             acked: BTreeMap::new(),
             victim: None,
             corrupt_node: None,
+            is_victim_damaged: false,
             flipped_bit: None,
             reads: 0,
         }
@@ -185,7 +189,7 @@ impl DiskFaultRun {
         self.world.crash(node, UnsyncedPolicy::Drop);
         let seed = self.world.random_below(1_000);
         let scope = FileScope::everywhere().with_suffix(".log");
-        self.world.node(node).disk.flip_random_bit(seed, &scope);
+        self.is_victim_damaged |= self.world.node(node).disk.flip_random_bit(seed, &scope).is_some();
         self.reopen(node);
     }
 
@@ -225,10 +229,22 @@ impl DiskFaultRun {
         let leader = self.world.established_leader(KEY).map(|leader| leader.0);
         let caught_up =
             leader.is_some_and(|leader| self.world.view(leader).applied == self.world.view(node).applied);
-        if caught_up && self.world.random_below(3) == 0 {
+        if caught_up && !self.is_victim_damaged && self.world.random_below(3) == 0 {
             self.world.node(node).disk.clear_faults();
             self.undo_bit_flip(node);
             self.victim = None;
+        }
+    }
+
+    /// Takes the damaged replica out of service if a read finds the corruption, as its broker would.
+    fn remove_corrupt_replica(&mut self) {
+        let damaged = self.victim.filter(|node| self.is_victim_damaged && self.is_replica_running(*node));
+        let Some(node) = damaged else { return };
+        let view = self.world.view(node);
+        let read = self.world.host(node).read(KEY, view.log_start, view.high_watermark, usize::MAX, true);
+        if matches!(read, Err(ReadError::Storage(LogError::Corrupt { .. }))) {
+            self.world.crash(node, UnsyncedPolicy::Drop);
+            self.corrupt_node = Some(node);
         }
     }
 
@@ -244,6 +260,7 @@ impl DiskFaultRun {
                 self.crash_and_restart(node);
             }
         }
+        self.remove_corrupt_replica();
         let healthy: Vec<i32> = (1..=3).filter(|node| self.corrupt_node != Some(*node)).collect();
         self.world.tick_until("a leader", |world| world.established_leader(KEY).is_some());
         self.world.run_ticks(100);
