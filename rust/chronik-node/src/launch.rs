@@ -118,6 +118,7 @@ impl NodeSetup {
     /// Builds the plan for one start of the node, with a new random incarnation.
     pub(crate) fn build_start_plan(&self, shards: &Arc<[Arc<ShardPort>]>) -> NodePlan {
         let incarnation = os_random_u64();
+        let memory = chronik_replica::MemoryBudget::new(self.memory.limit_bytes);
         let config = BrokerConfig {
             node: self.node,
             incarnation,
@@ -146,6 +147,7 @@ impl NodeSetup {
             ages_from_ms: self.ages_from_ms,
             is_default_retention_on_request: self.is_default_retention_on_request,
             subscriptions: self.subscriptions.clone(),
+            memory: Arc::clone(&memory),
             timeline: self.timeline.clone(),
         };
         let first_shard = Arc::clone(&shards[0]);
@@ -168,6 +170,7 @@ impl NodeSetup {
                 hibernates: self.profile.hibernates,
                 sync: self.sync,
                 disk_reserve_bytes: chronik_replica::limits::DISK_RESERVE_BYTES,
+                memory,
                 tail_bytes_max: self.memory.tail_bytes / shards.len(),
                 snapshot_chunk_bytes: chronik_replica::limits::SNAPSHOT_CHUNK_BYTES_MAX,
                 snapshot_message_bytes_max: chronik_replica::limits::SNAPSHOT_MESSAGE_BYTES_MAX,

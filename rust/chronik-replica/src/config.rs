@@ -10,6 +10,7 @@ use chronik_wire::types::{NodeId, Offset, PartitionKey};
 
 use crate::gate::LogPosition;
 use crate::limits;
+use crate::memory::MemoryBudget;
 
 /// Determines when written entries count as persisted. The steps of a turn have the same order in all modes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -103,6 +104,7 @@ pub struct HostConfig {
     /// Free disk space below which produce requests are rejected, in bytes. The remainder is reserved for
     /// Raft's own writes and for the metadata and coordinator partitions.
     pub disk_reserve_bytes: u64,
+    pub memory: Arc<MemoryBudget>,
     /// Maximum total size of the recent entries that the logs of this shard cache in memory, in bytes.
     pub tail_bytes_max: usize,
     /// Size of the chunks in which a larger snapshot is transferred, in bytes; at most
@@ -129,6 +131,7 @@ impl HostConfig {
             hibernates: true,
             sync: SyncMode::Inline,
             disk_reserve_bytes: limits::DISK_RESERVE_BYTES,
+            memory: MemoryBudget::new(4 << 30),
             tail_bytes_max: limits::TAIL_BYTES_MAX,
             snapshot_chunk_bytes: limits::SNAPSHOT_CHUNK_BYTES_MAX,
             snapshot_message_bytes_max: limits::SNAPSHOT_MESSAGE_BYTES_MAX,

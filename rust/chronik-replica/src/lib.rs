@@ -34,6 +34,7 @@ mod isr;
 pub mod limits;
 mod logging;
 mod members;
+mod memory;
 mod message;
 mod new_members;
 mod offline;
@@ -73,6 +74,7 @@ pub use host::{
 };
 pub use ids::MemberId;
 pub use members::{Membership, TargetMember};
+pub use memory::{Charge, MemoryBudget, MemoryUse};
 pub use message::{ChecksumComparison, DurableResponse, ReadIndexOutcome, ReplicaMessage};
 pub use offline::OfflineReplica;
 pub use producers::VerificationGuard;

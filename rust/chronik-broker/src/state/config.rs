@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use chronik_metadata::{BrokerSettings, ClusterPolicy, Endpoint, MetaImage};
+use chronik_replica::MemoryBudget;
 use chronik_security::SecurityProtocol;
 use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
@@ -81,6 +82,8 @@ pub struct BrokerConfig {
     pub is_default_retention_on_request: bool,
     /// The last subscription of each group, if this is a test cluster. Shared by all nodes of the cluster.
     pub subscriptions: Option<Arc<Subscriptions>>,
+    /// The same budget as in the `HostConfig` of each shard.
+    pub memory: Arc<MemoryBudget>,
     /// The timeline that records events, if the cluster has one. Shared by all nodes of the cluster.
     pub timeline: Option<Arc<Timeline>>,
 }

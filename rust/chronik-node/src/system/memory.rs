@@ -8,6 +8,7 @@ use crate::{limits, platform};
 /// The memory limits of one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct MemoryBudget {
+    pub(crate) limit_bytes: usize,
     /// The limit for requests that await a response. At this limit, no client socket is read.
     pub(crate) request_bytes: usize,
     /// The limit for cached recent log entries. Entries that do not fit are read from disk.
@@ -19,6 +20,7 @@ impl MemoryBudget {
     fn from_limit(limit_bytes: u64) -> MemoryBudget {
         let limit_bytes = usize::try_from(limit_bytes).unwrap_or(usize::MAX);
         MemoryBudget {
+            limit_bytes,
             request_bytes: (limit_bytes / limits::REQUESTS_MEMORY_DIVISOR)
                 .min(limits::NODE_REQUEST_BYTES_MAX),
             tail_bytes: limit_bytes / limits::TAILS_MEMORY_DIVISOR,
@@ -115,7 +117,10 @@ mod tests {
     #[test]
     fn budget_scales_with_the_memory_limit_up_to_a_cap() {
         let budget = MemoryBudget::from_limit(256 << 20);
-        assert_eq!(budget, MemoryBudget { request_bytes: 64 << 20, tail_bytes: 32 << 20 });
+        assert_eq!(
+            budget,
+            MemoryBudget { limit_bytes: 256 << 20, request_bytes: 64 << 20, tail_bytes: 32 << 20 }
+        );
         assert_eq!(MemoryBudget::from_limit(64 << 30).request_bytes, limits::NODE_REQUEST_BYTES_MAX);
     }
 }

@@ -1,0 +1,120 @@
+//! The memory budget of a node, which all of its threads share.
+//!
+//! Each [`MemoryUse`] has a fixed share of the limit, so that a client which exhausts one use does not affect the
+//! others. The rest covers the binary, stacks, short-lived buffers and fragmentation.
+//!
+//! The budget only counts. An owner checks [`MemoryBudget::available`] before it accepts optional work, and
+//! records what it holds in a [`Charge`]. Charging never fails, because committed and stored state must be
+//! applied under any limit.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+macro_rules! uses {
+    ($($(#[$meta:meta])* $variant:ident = $label:literal, $percent:literal;)*) => {
+        /// A purpose for which a node holds memory.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub enum MemoryUse {
+            $($(#[$meta])* $variant,)*
+        }
+
+        impl MemoryUse {
+            pub const ALL: &[MemoryUse] = &[$(MemoryUse::$variant),*];
+
+            /// Returns the name in metrics and log lines.
+            pub fn label(self) -> &'static str {
+                [$($label),*][self as usize]
+            }
+
+            /// Returns the share of the limit, in percent.
+            pub fn percent(self) -> usize {
+                [$($percent),*][self as usize]
+            }
+        }
+    };
+}
+
+uses! {
+    /// Requests that await their response.
+    Requests = "requests", 10;
+    /// Responses that are not sent yet.
+    Responses = "responses", 10;
+    /// Recent log entries.
+    Caches = "caches", 8;
+    /// Messages that are queued for other nodes.
+    PeerQueues = "peer_queues", 6;
+    FetchSessions = "fetch_sessions", 3;
+    /// The producer ids and aborted transactions of all replicas.
+    Producers = "producers", 8;
+    /// Groups, offsets, transactional ids and share-partitions.
+    Coordinators = "coordinators", 15;
+    /// Registered and parsed schemas.
+    Schemas = "schemas", 4;
+    /// The key maps and buffers of running compactions.
+    Compaction = "compaction", 6;
+}
+
+#[derive(Debug)]
+pub struct MemoryBudget {
+    limit_bytes: usize,
+    used: [AtomicUsize; MemoryUse::ALL.len()],
+}
+
+impl MemoryBudget {
+    pub fn new(limit_bytes: usize) -> Arc<MemoryBudget> {
+        Arc::new(MemoryBudget { limit_bytes, used: Default::default() })
+    }
+
+    pub fn limit_bytes(&self) -> usize {
+        self.limit_bytes
+    }
+
+    /// Returns the bytes that `usage` may hold.
+    pub fn share(&self, usage: MemoryUse) -> usize {
+        self.limit_bytes / 100 * usage.percent()
+    }
+
+    pub fn used(&self, usage: MemoryUse) -> usize {
+        self.used[usage as usize].load(Ordering::Relaxed)
+    }
+
+    pub fn available(&self, usage: MemoryUse) -> usize {
+        self.share(usage).saturating_sub(self.used(usage))
+    }
+
+    /// Counts `bytes` as used until the result is dropped.
+    pub fn charge(self: &Arc<Self>, usage: MemoryUse, bytes: usize) -> Charge {
+        let mut charge = Charge { budget: Arc::clone(self), usage, bytes: 0 };
+        charge.set(bytes);
+        charge
+    }
+}
+
+/// The memory that one owner holds. It returns to the budget when this is dropped, on any thread.
+#[derive(Debug)]
+pub struct Charge {
+    budget: Arc<MemoryBudget>,
+    usage: MemoryUse,
+    bytes: usize,
+}
+
+impl Charge {
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub fn set(&mut self, bytes: usize) {
+        if bytes != self.bytes {
+            // The addition wraps, so it also subtracts.
+            self.budget.used[self.usage as usize]
+                .fetch_add(bytes.wrapping_sub(self.bytes), Ordering::Relaxed);
+            self.bytes = bytes;
+        }
+    }
+}
+
+impl Drop for Charge {
+    fn drop(&mut self) {
+        self.set(0);
+    }
+}
