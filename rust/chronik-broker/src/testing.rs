@@ -142,6 +142,7 @@ pub fn broker_config(node: NodeId, voters: &[NodeId], incarnation: u64, gate_cap
         is_default_retention_on_request: false,
         defaulted_keys: Vec::new(),
         subscriptions: None,
+        memory: chronik_replica::MemoryBudget::new(4 << 30),
         timeline: Some(Arc::default()),
         producer_id_base: Arc::default(),
     }
