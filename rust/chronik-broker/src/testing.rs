@@ -137,6 +137,7 @@ pub fn broker_config(node: NodeId, voters: &[NodeId], incarnation: u64, gate_cap
         peer_timeout_ms: 300,
         disk_stall_timeout_ms: chronik_replica::limits::DISK_STALL_TIMEOUT_MS,
         shards: 1,
+        reached_limits: Arc::default(),
         interceptions: Arc::default(),
         ages_from_ms: None,
         is_default_retention_on_request: false,

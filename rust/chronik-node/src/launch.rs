@@ -142,6 +142,7 @@ impl NodeSetup {
             peer_timeout_ms: self.profile.peer_timeout_ms,
             disk_stall_timeout_ms: self.profile.disk_stall_timeout_ms,
             shards: shards.len(),
+            reached_limits: Arc::default(),
             interceptions: Arc::clone(&self.interceptions),
             producer_id_base: Arc::clone(&self.producer_id_base),
             ages_from_ms: self.ages_from_ms,
@@ -150,6 +151,7 @@ impl NodeSetup {
             memory: Arc::clone(&memory),
             timeline: self.timeline.clone(),
         };
+        let reached_limits = Arc::clone(&config.reached_limits);
         let first_shard = Arc::clone(&shards[0]);
         let state =
             NodeState::new(config, Arc::clone(&self.counters.broker), Arc::new(move || first_shard.wake()));
@@ -168,6 +170,7 @@ impl NodeSetup {
                 peer_timeout_ms: self.profile.peer_timeout_ms,
                 gate_cap_ms: self.gate_cap_ms,
                 hibernates: self.profile.hibernates,
+                reached_limits,
                 sync: self.sync,
                 disk_reserve_bytes: chronik_replica::limits::DISK_RESERVE_BYTES,
                 memory,

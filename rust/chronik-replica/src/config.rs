@@ -11,6 +11,7 @@ use chronik_wire::types::{NodeId, Offset, PartitionKey};
 use crate::gate::LogPosition;
 use crate::limits;
 use crate::memory::MemoryBudget;
+use crate::reached_limits::ReachedLimits;
 
 /// Determines when written entries count as persisted. The steps of a turn have the same order in all modes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -113,6 +114,7 @@ pub struct HostConfig {
     /// Largest snapshot that is sent at cluster level 1, where snapshots cannot be chunked, in bytes.
     pub snapshot_message_bytes_max: usize,
     pub faults: Faults,
+    pub reached_limits: Arc<ReachedLimits>,
 }
 
 impl HostConfig {
@@ -129,6 +131,7 @@ impl HostConfig {
             peer_timeout_ms: 160,
             gate_cap_ms: 5_000,
             hibernates: true,
+            reached_limits: Arc::default(),
             sync: SyncMode::Inline,
             disk_reserve_bytes: limits::DISK_RESERVE_BYTES,
             memory: MemoryBudget::new(4 << 30),

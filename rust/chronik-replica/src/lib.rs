@@ -39,6 +39,7 @@ mod message;
 mod new_members;
 mod offline;
 mod producers;
+mod reached_limits;
 mod read_failures;
 mod replica;
 mod shared;
@@ -78,6 +79,7 @@ pub use memory::{Charge, MemoryBudget, MemoryUse};
 pub use message::{ChecksumComparison, DurableResponse, ReadIndexOutcome, ReplicaMessage};
 pub use offline::OfflineReplica;
 pub use producers::VerificationGuard;
+pub use reached_limits::ReachedLimits;
 pub use replica::{
     AbortedTransaction, Acks, AppendReceiver, Appended, Cleanup, EndMarker, EpochEnd, FollowerProgress,
     ProducerState, ReadView, Replica, Role, TimestampedOffset, VotingState,

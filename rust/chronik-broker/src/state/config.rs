@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use chronik_metadata::{BrokerSettings, ClusterPolicy, Endpoint, MetaImage};
-use chronik_replica::MemoryBudget;
+use chronik_replica::{MemoryBudget, ReachedLimits};
 use chronik_security::SecurityProtocol;
 use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
@@ -84,6 +84,8 @@ pub struct BrokerConfig {
     pub subscriptions: Option<Arc<Subscriptions>>,
     /// The same budget as in the `HostConfig` of each shard.
     pub memory: Arc<MemoryBudget>,
+    /// The same counts as in the `HostConfig` of each shard.
+    pub reached_limits: Arc<ReachedLimits>,
     /// The timeline that records events, if the cluster has one. Shared by all nodes of the cluster.
     pub timeline: Option<Arc<Timeline>>,
 }

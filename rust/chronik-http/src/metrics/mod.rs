@@ -10,6 +10,7 @@ mod disk_stalls;
 mod expiry;
 mod exposition;
 mod groups;
+mod reached_limits;
 mod registry;
 mod replicas;
 mod scrub;
@@ -40,6 +41,7 @@ pub(crate) async fn scrape(
         out.node = context.node_id().0;
         counters::write(&mut out, context.node);
         registry::write(&mut out, context.state());
+        reached_limits::write(&mut out, context.state());
         scrub::write(&mut out, context.state());
         expiry::write(&mut out, context.state());
         set_aside::write(&mut out, context.state());

@@ -307,6 +307,7 @@ impl Node {
                 peer: None,
                 contacts: params.contacts,
                 requests_admission: false,
+                reached_limits: Arc::default(),
                 max_level: params.max_level,
                 rack: Some(format!("rack-{id}")),
                 cluster_id_proposal: "simulated-cluster-id-0".to_owned(),
