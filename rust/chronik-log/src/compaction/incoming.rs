@@ -11,7 +11,7 @@ use chronik_wire::coded::formats::Varint;
 use chronik_wire::crc::crc32c_append;
 use chronik_wire::types::Offset;
 
-use super::manifest::{Manifest, PrefixFileMetadata, file_name, index_file_name, segment_id};
+use super::manifest::{Manifest, PrefixFileMetadata, index_file_name};
 use super::prefix::{Prefix, PrefixFile, scan_file};
 use crate::disk::{Disk, DiskFile};
 use crate::error::LogError;
@@ -19,7 +19,7 @@ use crate::reader::ReadFault;
 use crate::segment::Segment;
 use crate::snapshot::TEMPORARY_SUFFIX;
 
-/// A byte position in a compacted prefix. `up_to` and `tombstones_below` together identify the prefix.
+/// A byte position in a compacted prefix. `up_to` and `tombstones_below` together are the id in the name of the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PrefixPosition {
     /// The end offset of the prefix (exclusive).
@@ -69,14 +69,14 @@ impl IncomingPrefix {
     /// Returns the position of the next chunk to request, or `None` if the prefix is complete.
     pub(crate) fn next_chunk_position(&self) -> Option<PrefixPosition> {
         let file = self.manifest.files.get(self.file_index)?;
-        let (up_to, tombstones_below) = self.manifest.id();
+        let (up_to, tombstones_below) = file.id;
         Some(PrefixPosition { up_to, tombstones_below, file: file.number, position: self.position })
     }
 
     /// Returns the temporary name under which the file at `file_index` is received.
     pub(crate) fn temporary_name(&self, file_index: usize) -> Option<String> {
         let file = self.manifest.files.get(file_index)?;
-        Some(format!("{}{TEMPORARY_SUFFIX}", file_name(self.manifest.id(), file.number)))
+        Some(format!("{}{TEMPORARY_SUFFIX}", file.name()))
     }
 
     /// Returns the received prefix, or `None` if it is incomplete.
@@ -120,7 +120,7 @@ impl IncomingPrefix {
         match self.verify_and_index(Arc::clone(&file), &metadata, index_interval_bytes)? {
             Some(segment) if crc_matches => {
                 let mut prefix_file = PrefixFile { metadata, segment };
-                prefix_file.write_index_file(disk, dir, self.manifest.id(), &*file);
+                prefix_file.write_index_file(disk, dir, &*file);
                 self.files.push(prefix_file);
                 (self.file_index, self.position, self.open_file) = (self.file_index + 1, 0, None);
                 Ok(true)
@@ -138,13 +138,7 @@ impl IncomingPrefix {
         index_interval_bytes: u32,
     ) -> Result<Option<Segment>, LogError> {
         let previous_end = self.files.last().map_or(Offset::ZERO, |file| file.segment.end_offset);
-        match scan_file(
-            file,
-            segment_id(self.manifest.id(), metadata.number),
-            metadata,
-            previous_end,
-            index_interval_bytes,
-        ) {
+        match scan_file(file, metadata.segment_id(), metadata, previous_end, index_interval_bytes) {
             Ok(segment) => {
                 let is_last = self.file_index + 1 == self.manifest.files.len();
                 Ok(Some(segment).filter(|segment| !is_last || segment.end_offset == self.manifest.up_to))
@@ -166,10 +160,7 @@ impl IncomingPrefix {
     /// Removes the files received so far.
     pub(crate) fn discard(self, disk: &dyn Disk, dir: &str) {
         let received = self.file_index + usize::from(self.open_file.is_some());
-        let index_files = self
-            .files
-            .iter()
-            .map(|file| index_file_name(&file_name(self.manifest.id(), file.metadata.number)));
+        let index_files = self.files.iter().map(|file| index_file_name(&file.metadata.name()));
         for name in (0..received).filter_map(|file_index| self.temporary_name(file_index)).chain(index_files)
         {
             // A file that cannot be removed now is removed when the log is next opened.

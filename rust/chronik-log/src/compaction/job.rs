@@ -269,7 +269,7 @@ impl CompactionJob {
             write_manifest(&**disk, dir, &job_manifest_name(&manifest), &manifest)?;
             for (file, name) in files.iter_mut().zip(self.intermediate_files.drain(..)) {
                 if let Ok(written) = disk.open(dir, &name) {
-                    file.write_index_file(disk, dir, id, &*written);
+                    file.write_index_file(disk, dir, &*written);
                 }
             }
             return Ok(Some(CompactionDone { generation: self.input.generation, manifest, files }));

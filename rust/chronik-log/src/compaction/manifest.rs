@@ -31,6 +31,8 @@ const INDEX_SUFFIX: &str = ".index";
 /// The manifest's description of one file of a compacted prefix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PrefixFileMetadata {
+    /// With `number`, this determines the name of the file and its bytes.
+    pub(crate) id: PrefixId,
     pub(crate) number: u32,
     pub(crate) first_index: Index,
     pub(crate) base_offset: Offset,
@@ -41,8 +43,17 @@ pub(crate) struct PrefixFileMetadata {
 }
 
 impl PrefixFileMetadata {
-    fn decode(reader: &mut Reader) -> Result<PrefixFileMetadata, DecodeError> {
+    pub(crate) fn name(&self) -> String {
+        file_name(self.id, self.number)
+    }
+
+    pub(crate) fn segment_id(&self) -> SegmentId {
+        segment_id(self.id, self.number)
+    }
+
+    fn decode(reader: &mut Reader, id: PrefixId) -> Result<PrefixFileMetadata, DecodeError> {
         Ok(PrefixFileMetadata {
+            id,
             number: reader.read_u32()?,
             crc: reader.read_u32()?,
             first_index: Index(reader.read_u64()?),
@@ -89,8 +100,7 @@ impl Manifest {
 
     /// Returns the name and segment id of each file, in offset order.
     pub(crate) fn files(&self) -> impl Iterator<Item = (String, SegmentId)> {
-        let id = self.id();
-        self.files.iter().map(move |file| (file_name(id, file.number), segment_id(id, file.number)))
+        self.files.iter().map(|file| (file.name(), file.segment_id()))
     }
 
     pub(crate) fn size_bytes(&self) -> u64 {
@@ -138,7 +148,9 @@ impl Manifest {
             log_start,
             removable_from: (removable_from != NO_OFFSET).then_some(Offset(removable_from)),
             terms: (0..terms).map(|_| TermStart::decode(&mut reader)).collect::<Result<_, _>>()?,
-            files: (0..files).map(|_| PrefixFileMetadata::decode(&mut reader)).collect::<Result<_, _>>()?,
+            files: (0..files)
+                .map(|_| PrefixFileMetadata::decode(&mut reader, (up_to, tombstones_below)))
+                .collect::<Result<_, _>>()?,
         };
         reader.finish()?;
         manifest.validate()?;
@@ -212,6 +224,7 @@ mod tests {
             start_offset: Offset(offset),
         };
         let file = |number, base_offset| PrefixFileMetadata {
+            id: (Offset(40), Offset(10)),
             number,
             first_index: Index(3),
             base_offset: Offset(base_offset),

@@ -10,7 +10,7 @@ use chronik_wire::crc::crc32c_append;
 use chronik_wire::types::Offset;
 
 use super::CompactedInfo;
-use super::manifest::{Manifest, PrefixFileMetadata, PrefixId, file_name, index_file_name, segment_id};
+use super::manifest::{Manifest, PrefixFileMetadata, PrefixId, index_file_name};
 use crate::disk::{Disk, DiskError, DiskFile};
 use crate::entry::{ENTRY_HEADER_BYTES, EntryHeader, EntryKind};
 use crate::error::LogError;
@@ -48,11 +48,16 @@ impl Prefix {
     }
 
     pub(crate) fn segment_id_at(&self, file_index: usize) -> SegmentId {
-        segment_id(self.manifest.id(), self.files[file_index].metadata.number)
+        self.files[file_index].metadata.segment_id()
     }
 
     pub(crate) fn file_name_at(&self, file_index: usize) -> String {
-        file_name(self.manifest.id(), self.files[file_index].metadata.number)
+        self.files[file_index].metadata.name()
+    }
+
+    /// Returns the index in `files` of the file with this id and number.
+    pub(crate) fn find_file(&self, id: PrefixId, number: u32) -> Option<usize> {
+        self.files.iter().position(|file| (file.metadata.id, file.metadata.number) == (id, number))
     }
 
     /// Returns the names of all data files.
@@ -91,24 +96,23 @@ impl Prefix {
         manifest: Manifest,
         index_interval_bytes: u32,
     ) -> Result<Prefix, LogError> {
-        let id = manifest.id();
         let mut files = Vec::with_capacity(manifest.files.len());
         let mut end_offset = Offset::ZERO;
         for metadata in &manifest.files {
-            let name = file_name(id, metadata.number);
+            let name = metadata.name();
             let path = || format!("{dir}/{name}");
             let file = disk.open(dir, &name)?;
             if file.len() != metadata.size_bytes {
                 return Err(LogError::corrupt(path(), file.len(), "compacted file has an unexpected length"));
             }
-            let indexed = load_from_index_file(disk, dir, id, metadata, &*file)?;
+            let indexed = load_from_index_file(disk, dir, metadata, &*file)?;
             let indexed = indexed.filter(|segment| segment.base_offset >= end_offset);
             let is_indexed = indexed.is_some();
             let scanned = match indexed {
                 Some(segment) => Ok(segment),
                 None => scan_file(
                     Arc::clone(&file),
-                    segment_id(id, metadata.number),
+                    metadata.segment_id(),
                     metadata,
                     end_offset,
                     index_interval_bytes,
@@ -121,7 +125,7 @@ impl Prefix {
             end_offset = segment.end_offset;
             let mut prefix_file = PrefixFile { metadata: *metadata, segment };
             if !is_indexed {
-                prefix_file.write_index_file(disk, dir, id, &*file);
+                prefix_file.write_index_file(disk, dir, &*file);
             }
             files.push(prefix_file);
         }
@@ -139,13 +143,7 @@ impl Prefix {
 impl PrefixFile {
     /// Writes the index file, so that the next open does not have to scan the data file. The index file is
     /// optional: errors are ignored, and it is not synced, because a torn one is detected when it is loaded.
-    pub(super) fn write_index_file(
-        &mut self,
-        disk: &Arc<dyn Disk>,
-        dir: &str,
-        id: PrefixId,
-        file: &dyn DiskFile,
-    ) {
+    pub(super) fn write_index_file(&mut self, disk: &Arc<dyn Disk>, dir: &str, file: &dyn DiskFile) {
         let segment = &mut self.segment;
         let Some(points) = segment.index.all_points() else { return };
         let Ok(last) = file.read_at(segment.last_entry_position, ENTRY_HEADER_BYTES, ENTRY_HEADER_BYTES)
@@ -153,7 +151,7 @@ impl PrefixFile {
             return;
         };
         let mut summary = SegmentSummary {
-            header: build_file_header(segment_id(id, self.metadata.number), self.metadata.base_offset),
+            header: build_file_header(self.metadata.segment_id(), self.metadata.base_offset),
             next_index: segment.next_index,
             end_offset: segment.end_offset,
             size_bytes: segment.size_bytes,
@@ -165,7 +163,7 @@ impl PrefixFile {
             terms: Vec::new(),
         };
         summary.last_entry_header.copy_from_slice(&last[..ENTRY_HEADER_BYTES]);
-        let name = index_file_name(&file_name(id, self.metadata.number));
+        let name = index_file_name(&self.metadata.name());
         let encoded = index_file::encode(&summary, points);
         if disk.create_or_replace(dir, &name).and_then(|index| index.append(&[encoded])).is_ok() {
             let index = IndexFile::new(Arc::clone(disk), dir, name, &summary, points.len());
@@ -182,12 +180,11 @@ impl PrefixFile {
 fn load_from_index_file(
     disk: &Arc<dyn Disk>,
     dir: &str,
-    id: PrefixId,
     metadata: &PrefixFileMetadata,
     file: &dyn DiskFile,
 ) -> Result<Option<Segment>, LogError> {
-    let file_id = segment_id(id, metadata.number);
-    let name = index_file_name(&file_name(id, metadata.number));
+    let file_id = metadata.segment_id();
+    let name = index_file_name(&metadata.name());
     let Some((summary, points, index)) = index_file::load(disk, dir, name, file_id)? else { return Ok(None) };
     let is_match = summary.header == build_file_header(file_id, metadata.base_offset)
         && (is_injected(Mutant::IndexFileUnverified) || summary.matches_file(file)?);

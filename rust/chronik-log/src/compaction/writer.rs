@@ -139,6 +139,7 @@ impl PrefixWriter {
         let segment = open_file.segment;
         debug_assert!(segment.size_bytes > SEGMENT_HEADER_BYTES as u64, "a file is created for a batch");
         let metadata = PrefixFileMetadata {
+            id: self.id,
             number: self.files.len() as u32,
             first_index: segment.first_index,
             base_offset: segment.base_offset,

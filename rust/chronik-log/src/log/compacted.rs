@@ -165,10 +165,8 @@ impl CompactedState {
         dir: &LogDir,
     ) -> Result<Option<Bytes>, LogError> {
         let Some(prefix) = &self.prefix else { return Ok(None) };
-        if prefix.manifest.id() != (position.up_to, position.tombstones_below) {
-            return Ok(None);
-        }
-        let Some(ordinal) = prefix.files.iter().position(|file| file.metadata.number == position.file) else {
+        let Some(ordinal) = prefix.find_file((position.up_to, position.tombstones_below), position.file)
+        else {
             return Ok(None);
         };
         let rest = prefix.files[ordinal].metadata.size_bytes.saturating_sub(position.position);

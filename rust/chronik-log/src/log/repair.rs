@@ -125,8 +125,8 @@ impl PartitionLog {
     }
 
     fn find_compacted_file(&self, id: (Offset, Offset), number: u32) -> Option<(&impl EntryFiles, usize)> {
-        let prefix = self.compacted.prefix().filter(|prefix| prefix.manifest.id() == id)?;
-        Some((prefix, prefix.files.binary_search_by_key(&number, |file| file.metadata.number).ok()?))
+        let prefix = self.compacted.prefix()?;
+        Some((prefix, prefix.find_file(id, number)?))
     }
 
     fn open_for_repair(

@@ -18,9 +18,9 @@ impl PartitionLog {
     pub fn scrub_files(&self) -> Vec<ScrubFile> {
         let mut files = Vec::from_iter(self.state.exists().then_some(ScrubFile::State));
         if let Some(prefix) = self.compacted.prefix() {
-            let numbers = prefix.files.iter().map(|file| file.metadata.number);
+            let listed = prefix.manifest.files.iter();
             files.push(ScrubFile::Manifest);
-            files.extend(numbers.map(|number| ScrubFile::Compacted { prefix: prefix.manifest.id(), number }));
+            files.extend(listed.map(|file| ScrubFile::Compacted { prefix: file.id, number: file.number }));
         }
         files.extend(self.snapshots.stored_indexes().map(ScrubFile::Snapshot));
         let generation = self.segments.generation();
@@ -113,9 +113,8 @@ impl PartitionLog {
             }
             ScrubFile::Manifest => self.compacted.prefix().map(|_| ScrubWork::Manifest),
             ScrubFile::Compacted { prefix: id, number } => {
-                let prefix = self.compacted.prefix().filter(|prefix| prefix.manifest.id() == id)?;
-                let at = prefix.files.binary_search_by_key(&number, |file| file.metadata.number).ok()?;
-                Some(ScrubWork::Compacted(prefix.begin_file_check(at)))
+                let prefix = self.compacted.prefix()?;
+                Some(ScrubWork::Compacted(prefix.begin_file_check(prefix.find_file(id, number)?)))
             }
             ScrubFile::Snapshot(index) => {
                 self.snapshots.is_stored(index).then_some(ScrubWork::Snapshot(index))
