@@ -116,12 +116,16 @@ pub(crate) const REGISTRY_OBSOLETE_RECORDS_MAX: usize = 1024;
 /// node with many partitions.
 pub(crate) const LINK_CHECK_INTERVAL_MS: u64 = 1_000;
 
-/// A compaction pass stops collecting keys after the batch that reaches this number. Each key takes about 25
-/// to 50 bytes of memory. A log with more keys is compacted in several passes.
-pub const COMPACTION_KEYS_MAX: usize = if cfg!(test) { 16 } else { 1_800_000 };
+/// Maximum size of a compaction's key map, which then holds 1.8 million keys. A larger map would save few passes, and
+/// keep other partitions waiting for longer.
+pub(crate) const COMPACTION_MAP_BYTES_MAX: usize = 50 << 20;
 
-/// Size of a compaction's write buffer.
-pub(crate) const COMPACTION_WRITE_BYTES: usize = 1 << 20;
+/// On a full disk, a compaction may still write the disk reserve divided by this number. It could otherwise not
+/// remove even a segment without surviving records, which takes an empty batch.
+pub(crate) const COMPACTION_ALLOWANCE_DIVISOR: u64 = 256;
+
+/// Size of a compaction's reads and writes.
+pub(crate) const COMPACTION_IO_BYTES: usize = 256 << 10;
 
 /// Maximum number of files in a compacted prefix. The last file takes all remaining data, regardless of its
 /// size.

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use chronik_mutants::{Mutant, is_injected};
 use parking_lot::{RwLock, RwLockReadGuard};
 
-use crate::compaction::PrefixId;
 use crate::disk::{Disk, DiskError, DiskFile};
 use crate::error::LogError;
 use crate::snapshot::{self, Snapshot, SnapshotMetadata, SnapshotWriter};
@@ -24,7 +23,7 @@ pub struct SnapshotJob {
     /// Removals stop when the log is closed, because a new log may reuse the directory and the file names.
     pub(crate) log_is_open: Arc<RwLock<bool>>,
     pub(crate) snapshots: VecDeque<Snapshot>,
-    pub(crate) synced_prefix: Option<PrefixId>,
+    pub(crate) synced_prefix: Option<u64>,
     pub(crate) stored: Vec<SnapshotMetadata>,
 }
 
@@ -35,13 +34,13 @@ pub(crate) struct SyncBeforeRemoval {
     /// The state file, which records where the log begins.
     pub(crate) state: Arc<dyn DiskFile>,
     /// The compacted prefix that this sync makes durable, if it was unsynced.
-    pub(crate) prefix: Option<PrefixId>,
+    pub(crate) prefix: Option<u64>,
 }
 
 /// The result of a job, to be passed to [`finish_snapshot_job`](crate::PartitionLog::finish_snapshot_job).
 #[derive(Debug)]
 pub struct SnapshotJobReport {
-    pub(crate) synced_prefix: Option<PrefixId>,
+    pub(crate) synced_prefix: Option<u64>,
     /// The files that the job did not remove.
     pub(crate) leftovers: VecDeque<String>,
     pub(crate) stored: Vec<SnapshotMetadata>,
@@ -71,8 +70,9 @@ impl SnapshotJob {
             sync.state.sync()?;
             self.synced_prefix = sync.prefix;
         } else if let Some(name) = self.leftovers.front() {
-            self.remove_file_if_log_open(name)?;
-            self.leftovers.pop_front();
+            if self.remove_file_if_log_open(name)? {
+                self.leftovers.pop_front();
+            }
         } else if let Some(snapshot) = self.snapshots.pop_front() {
             snapshot::store(&*self.disk, &self.dir, &snapshot, SnapshotWriter::SnapshotJob)?;
             self.stored.push(SnapshotMetadata::from(&snapshot));
@@ -85,15 +85,15 @@ impl SnapshotJob {
         self.log_is_open.read()
     }
 
-    fn remove_file_if_log_open(&self, name: &str) -> Result<(), DiskError> {
+    fn remove_file_if_log_open(&self, name: &str) -> Result<bool, DiskError> {
         let log_is_open = self.lock_log_open_flag();
         if !*log_is_open {
-            return Ok(());
+            return Ok(false);
         }
         match self.disk.remove(&self.dir, name) {
             // Not every segment has an index file.
-            Err(DiskError::NotFound { .. }) => Ok(()),
-            removed => removed,
+            Err(DiskError::NotFound { .. }) => Ok(true),
+            removed => removed.map(|()| true),
         }
     }
 }

@@ -256,6 +256,8 @@ pub const TAIL_BYTES_MAX: usize = 256 * 1024 * 1024;
 /// Indexing syncs the segment, which is cheap once Linux has written it back after 30 s.
 pub const WRITEBACK_WAIT_MS: u64 = 35_000;
 
+/// A compaction's key map gets at least the node's share for compaction divided by this number.
+pub const COMPACTION_MAP_DIVISOR_MAX: usize = 16;
 /// Maximum target size of a file in a compacted prefix, regardless of the segment size, in bytes. A follower
 /// that fetches the prefix verifies each file in a single step.
 pub const COMPACTED_FILE_BYTES_MAX: u64 = 64 * 1024 * 1024;

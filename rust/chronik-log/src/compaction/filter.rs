@@ -1,44 +1,33 @@
 //! Applies a compaction plan to a single batch: decides which of its records are retained.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
 use chronik_mutants::{Mutant, is_injected};
-use chronik_wire::batch::{
-    BatchHeader, BatchView, RecordParts, Retained, retain_records, visit_records, without_records,
-};
+use chronik_wire::batch::{BatchHeader, BatchView, RecordParts, Retained, retain_records, visit_records};
 use chronik_wire::types::Offset;
 
 use super::AbortedRecords;
 use super::keys::NewestOffsets;
 use super::yielding::YieldCounter;
 
-/// The offset ranges of aborted transactions, by producer id.
+/// The offset ranges of aborted transactions, ordered by producer id and offset.
 #[derive(Debug, Default)]
-pub(crate) struct AbortedRanges {
-    by_producer: BTreeMap<i64, Vec<(Offset, Offset)>>,
-}
+pub(super) struct AbortedRanges(Vec<AbortedRecords>);
 
 impl AbortedRanges {
-    pub(crate) fn new(aborted_records: impl IntoIterator<Item = AbortedRecords>) -> AbortedRanges {
-        let mut by_producer: BTreeMap<i64, Vec<(Offset, Offset)>> = BTreeMap::new();
-        for AbortedRecords { producer_id, first, last } in aborted_records {
-            by_producer.entry(producer_id).or_default().push((first, last));
-        }
-        by_producer.values_mut().for_each(|ranges| ranges.sort_unstable());
-        AbortedRanges { by_producer }
+    pub(super) fn new(mut ranges: Vec<AbortedRecords>) -> AbortedRanges {
+        ranges.sort_unstable_by_key(|range| (range.producer_id, range.first));
+        AbortedRanges(ranges)
     }
 
     /// Whether the batch is a data batch of an aborted transaction. A producer has one transaction at a time,
     /// so its ranges do not overlap.
     fn contains(&self, header: &BatchHeader) -> bool {
-        let Some(ranges) = self.by_producer.get(&header.producer_id) else { return false };
         if !header.attributes.is_transactional() || header.attributes.is_control() {
             return false;
         }
-        let after = ranges.partition_point(|(first, _)| *first <= header.base_offset);
-        let last = after.checked_sub(1).and_then(|at| ranges.get(at));
-        last.is_some_and(|(_, last)| header.base_offset <= *last)
+        let batch = (header.producer_id, header.base_offset);
+        let after = self.0.partition_point(|range| (range.producer_id, range.first) <= batch);
+        self.0[..after].last().is_some_and(|range| batch <= (range.producer_id, range.last))
     }
 }
 
@@ -54,20 +43,17 @@ pub(super) struct FilteredBatch {
 pub(super) struct BatchFilter<'a> {
     pub(super) newest: &'a NewestOffsets,
     pub(super) aborted: &'a AbortedRanges,
-    /// The end of this pass (exclusive).
-    pub(super) up_to: Offset,
     pub(super) tombstones_below: Offset,
     pub(super) log_start: Offset,
 }
 
 impl BatchFilter<'_> {
-    /// Returns the retained part of `batch`, or `None` if the whole batch is removed. The last batch of the
-    /// pass is emptied instead of removed. A batch whose records cannot be decoded is kept unchanged, so that
+    /// Returns the retained part of `batch`, or `None` if the whole batch is removed.
+    /// A batch whose records cannot be decoded is kept unchanged, so that
     /// the consumer that reads it sees the error.
     pub(super) fn filter_batch(&self, batch: &BatchView) -> Option<FilteredBatch> {
         let header = batch.header();
-        let is_last = header.next_offset() == self.up_to;
-        let filtered = if header.next_offset() <= self.log_start || self.aborted.contains(header) {
+        if header.next_offset() <= self.log_start || self.aborted.contains(header) {
             None
         } else if header.attributes.is_control() {
             let keep = header.base_offset >= self.tombstones_below;
@@ -77,10 +63,7 @@ impl BatchFilter<'_> {
             })
         } else {
             self.filter_records(batch)
-        };
-        let empty =
-            || without_records(batch).ok().map(|batch| FilteredBatch { batch, first_removable: None });
-        filtered.or_else(|| if is_last { empty() } else { None })
+        }
     }
 
     fn filter_records(&self, batch: &BatchView) -> Option<FilteredBatch> {

@@ -1,57 +1,58 @@
-//! The background job that runs a compaction. It is detached from the log: it reads only data that no longer
-//! changes, and writes new files.
+//! The background job that runs one pass of a compaction, or a part of one. It is detached from the log: it reads only
+//! data that no longer changes, and writes new files.
 //!
-//! Each pass has two stages. It first collects the keys of the dirty (not yet compacted) range, up to
-//! `COMPACTION_KEYS_MAX` of them. It then copies the log up to the last batch whose keys were collected, and
-//! omits the superseded records. The output of one pass is the compacted input of the next.
+//! A job first collects the keys of the dirty (not yet compacted) range, until its key map is full. It then copies the
+//! log up to the last batch whose keys were collected, and omits the superseded records.
 
 use std::sync::Arc;
 
-use bytes::Bytes;
-use chronik_wire::batch::BatchView;
+use chronik_wire::batch::{BatchView, without_records};
 use chronik_wire::types::Offset;
 
-use super::CompactionPlan;
+use super::AbortedRecords;
 use super::filter::{AbortedRanges, BatchFilter, collect_keys};
-use super::keys::NewestOffsets;
-use super::manifest::{MANIFEST_FILE, Manifest, PrefixId, file_name, segment_id};
+use super::keys::{MapSize, NewestOffsets};
+use super::manifest::{MANIFEST_FILE, Manifest};
 use super::prefix::PrefixFile;
-use super::writer::PrefixWriter;
-use super::yielding::yield_cpu;
+use super::sources::{NextEntry, SourceCursor, SourceFile};
+use super::writer::{Destination, PrefixWriter};
 use crate::disk::Disk;
-use crate::entry::{EntryHeader, EntryKind};
+use crate::entry::EntryHeader;
 use crate::error::LogError;
-use crate::limits::{COMPACTION_KEYS_MAX, SCAN_WINDOW_BYTES};
-use crate::reader::{ReadFault, SegmentReader};
-use crate::segment_header::{SEGMENT_HEADER_BYTES, SegmentId};
+use crate::limits::COMPACTION_IO_BYTES;
 use crate::snapshot::TEMPORARY_SUFFIX;
 use crate::terms::TermStart;
 
-/// An input file of a job: a segment or a file of a compacted prefix.
-#[derive(Clone, Debug)]
-pub(crate) struct SourceFile {
-    pub(crate) name: String,
-    pub(crate) id: SegmentId,
-    /// The number of bytes to read, fixed when the source is listed.
-    pub(crate) size_bytes: u64,
-    /// Whether the file belongs to a compacted prefix.
-    pub(crate) compacted: bool,
+/// The bounds of a pass, and the progress of its installed parts. It is not stored: after a restart, a new pass
+/// begins at the start of the log.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Pass {
+    pub(crate) up_to: Offset,
+    pub(crate) tombstones_below: Offset,
+    /// The end of the last batch that was filtered.
+    pub(crate) filtered_to: Offset,
+    /// The end of the last batch that was retained. The files below it are final.
+    pub(crate) retained_to: Offset,
+    /// The first tombstone or transaction marker that was retained.
+    pub(crate) removable_from: Option<Offset>,
 }
 
 /// The state of the log that a job needs, captured when the job is created.
 pub(crate) struct CompactionInput {
-    pub(crate) disk: Arc<dyn Disk>,
-    pub(crate) dir: Box<str>,
+    pub(crate) to: Arc<Destination>,
     pub(crate) generation: u64,
-    pub(crate) plan: CompactionPlan,
+    pub(crate) pass: Pass,
+    /// If the pass may be installed in parts, the number that makes the names of this job's files unique.
+    pub(crate) part_id: Option<Offset>,
+    pub(crate) map_size: MapSize,
     pub(crate) log_start: Offset,
-    /// The offset below which the log is already compacted.
-    pub(crate) compacted_to: Offset,
-    pub(crate) aborted: AbortedRanges,
-    /// The files of the compacted prefix, then the segments, in offset order.
+    pub(crate) current: Option<Manifest>,
+    pub(crate) aborted: Vec<AbortedRecords>,
+    /// The files of the compacted prefix that the pass has not replaced yet, then the segments, in offset order.
     pub(crate) sources: Vec<SourceFile>,
+    /// The index of the first segment in `sources`. The keys in the earlier files are already unique.
+    pub(crate) first_dirty: usize,
     pub(crate) terms: Vec<TermStart>,
-    pub(crate) index_interval_bytes: u32,
 }
 
 /// The result of one [`CompactionJob::step`].
@@ -69,12 +70,18 @@ pub enum CompactionProgress {
 pub struct CompactionDone {
     pub(crate) generation: u64,
     pub(crate) manifest: Manifest,
+    /// The files that the job wrote. Any other file of the manifest belongs to the current prefix.
     pub(crate) files: Vec<PrefixFile>,
+    /// The id of the prefix that the job read.
+    pub(crate) replaces: Option<(Offset, Offset)>,
+    /// The pass, if it needs another part.
+    pub(crate) unfinished: Option<Pass>,
 }
 
 enum Stage {
-    CollectKeys,
-    Copy { writer: Box<PrefixWriter>, pass_end: Offset },
+    Start,
+    CollectKeys { collected_to: Offset },
+    Copy(Box<PrefixWriter>),
     Finished,
 }
 
@@ -82,70 +89,55 @@ enum Stage {
 /// opened.
 pub struct CompactionJob {
     input: CompactionInput,
+    pass: Pass,
     stage: Stage,
     newest: NewestOffsets,
+    aborted: AbortedRanges,
     cursor: SourceCursor,
-    /// The end offset of the last batch whose keys were collected.
-    keys_collected_to: Offset,
-    /// The files that the previous pass of this job wrote.
-    intermediate_files: Vec<String>,
-    processed_bytes: u64,
+    /// The last batch that was filtered, if none of its records was retained.
+    last_removed: Option<(EntryHeader, BatchView)>,
+    read_bytes: u64,
+    total_read_bytes: u64,
+    written_bytes: u64,
 }
 
 impl std::fmt::Debug for CompactionJob {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "CompactionJob({}: up to {})", self.input.dir, self.input.plan.up_to)
+        write!(f, "CompactionJob({}: {:?})", self.input.to.dir, self.pass)
     }
-}
-
-/// The job's read position in its source files.
-#[derive(Default)]
-struct SourceCursor {
-    source_index: usize,
-    position: u64,
-    reader: Option<SegmentReader>,
 }
 
 impl CompactionJob {
     pub(crate) fn new(input: CompactionInput) -> CompactionJob {
-        let keys_collected_to = input.compacted_to;
+        let reads = input.sources.iter().chain(&input.sources[input.first_dirty..]);
         CompactionJob {
-            cursor: SourceCursor::at_first_segment(&input.sources),
+            total_read_bytes: reads.map(|source| source.size_bytes).sum(),
+            pass: input.pass,
             input,
-            stage: Stage::CollectKeys,
+            stage: Stage::Start,
             newest: NewestOffsets::default(),
-            keys_collected_to,
-            intermediate_files: Vec::new(),
-            processed_bytes: 0,
+            aborted: AbortedRanges::default(),
+            cursor: SourceCursor::default(),
+            last_removed: None,
+            read_bytes: 0,
+            written_bytes: 0,
         }
     }
 
-    /// Returns the plan that this job runs.
-    pub fn plan(&self) -> CompactionPlan {
-        self.input.plan
+    /// Returns the memory that a new job will use in addition to its current batch.
+    pub fn memory_bytes(&self) -> usize {
+        self.input.map_size.bytes() + size_of_val(&*self.input.aborted) + 4 * COMPACTION_IO_BYTES
     }
 
     /// Returns the number of bytes read, skipped and written so far.
     pub fn processed_bytes(&self) -> u64 {
-        self.processed_bytes
+        self.read_bytes + self.written_bytes
     }
 
-    /// Returns the progress of the current pass as `(bytes read, total bytes to read)`. The total counts the
+    /// Returns the progress as `(bytes read, total bytes to read)`. The total counts the
     /// dirty segments twice, because they are read once for their keys and once to be copied.
     pub fn read_and_total_bytes(&self) -> (u64, u64) {
-        let sources = &self.input.sources;
-        let size = |source: &SourceFile| source.size_bytes;
-        let all_bytes: u64 = sources.iter().map(size).sum();
-        let compacted: u64 = sources.iter().filter(|source| source.compacted).map(size).sum();
-        let position =
-            sources.iter().take(self.cursor.source_index).map(size).sum::<u64>() + self.cursor.position;
-        let total = 2 * all_bytes - compacted;
-        let read = match self.stage {
-            Stage::CollectKeys => position.saturating_sub(compacted),
-            Stage::Copy { .. } => all_bytes - compacted + position,
-            Stage::Finished => total,
-        };
-        (read.min(total), total)
+        (self.read_bytes, self.total_read_bytes)
     }
 
     /// Runs the job until it is done or has read and written at least `bytes` more bytes, always finishing
@@ -156,159 +148,161 @@ impl CompactionJob {
     /// new files. Any error ends the job and removes the files that it wrote.
     pub fn step(&mut self, bytes: u64) -> Result<CompactionProgress, LogError> {
         let result = self.run_step(bytes);
-        if result.is_err() {
-            self.abort();
+        if !matches!(result, Ok(CompactionProgress::Working))
+            && let Stage::Copy(writer) = std::mem::replace(&mut self.stage, Stage::Finished)
+        {
+            // After a success, the result has taken the files.
+            writer.discard();
         }
         result
     }
 
     fn run_step(&mut self, bytes: u64) -> Result<CompactionProgress, LogError> {
-        let target_bytes = self.processed_bytes.saturating_add(bytes);
-        while self.processed_bytes < target_bytes {
-            let outcome = match &self.stage {
-                Stage::CollectKeys => self.collect_next_keys()?,
-                Stage::Copy { .. } => self.copy_next_batch()?,
-                Stage::Finished => return Ok(CompactionProgress::Working),
-            };
-            match outcome {
-                StepOutcome::Bytes(processed) => self.processed_bytes += processed,
-                StepOutcome::KeysCollected => self.begin_copy(),
-                StepOutcome::BatchesCopied => {
-                    if let Some(outcome) = self.end_pass()? {
-                        return Ok(CompactionProgress::Done(outcome));
+        let target_bytes = self.processed_bytes().saturating_add(bytes);
+        while self.processed_bytes() < target_bytes {
+            match self.stage {
+                Stage::Start => {
+                    self.newest = NewestOffsets::with_size(self.input.map_size);
+                    self.aborted = AbortedRanges::new(std::mem::take(&mut self.input.aborted));
+                    self.stage = Stage::CollectKeys { collected_to: Offset::ZERO };
+                }
+                Stage::CollectKeys { collected_to } => self.collect_next_keys(collected_to)?,
+                Stage::Copy(_) => {
+                    if let Some(done) = self.copy_next_batch()? {
+                        return Ok(CompactionProgress::Done(done));
                     }
                 }
+                Stage::Finished => break,
             }
         }
         Ok(CompactionProgress::Working)
     }
 
-    /// Reads the next entry and, if it is a batch, collects its keys.
-    fn collect_next_keys(&mut self) -> Result<StepOutcome, LogError> {
-        if self.newest.len() >= COMPACTION_KEYS_MAX {
-            return Ok(StepOutcome::KeysCollected);
-        }
-        let up_to = self.input.plan.up_to;
-        let (header, batch) = match self.cursor.read_next(&self.input, self.keys_collected_to, up_to)? {
-            NextEntry::Batch(header, batch) => (header, batch),
-            NextEntry::Skipped(bytes) => return Ok(StepOutcome::Bytes(bytes)),
-            NextEntry::End => return Ok(StepOutcome::KeysCollected),
+    fn read_next(&mut self, first_source: usize) -> Result<NextEntry, LogError> {
+        let CompactionInput { to, sources, .. } = &self.input;
+        let next = self.cursor.read_next(&*to.disk, &to.dir, &sources[first_source..], self.pass.up_to)?;
+        self.read_bytes += match &next {
+            NextEntry::Batch(header, _) => header.stored_bytes(),
+            NextEntry::Skipped(bytes) => *bytes,
+            NextEntry::NextFile(_) | NextEntry::End => 0,
         };
-        collect_keys(&mut self.newest, &self.input.aborted, &batch);
-        self.keys_collected_to = header.next_offset();
-        Ok(StepOutcome::Bytes(header.stored_bytes()))
+        Ok(next)
+    }
+
+    /// Reads the next entry and, if it is a batch, collects its keys.
+    fn collect_next_keys(&mut self, collected_to: Offset) -> Result<(), LogError> {
+        match self.read_next(self.input.first_dirty)? {
+            NextEntry::Batch(header, batch) if header.next_offset() > self.input.log_start => {
+                if self.newest.has_capacity_for(batch.header().record_count as usize) {
+                    collect_keys(&mut self.newest, &self.aborted, &batch);
+                    self.stage = Stage::CollectKeys { collected_to: header.next_offset() };
+                } else {
+                    // This may also shorten a pass with installed parts, which were filtered with more keys.
+                    self.pass.up_to = collected_to;
+                    self.pass.tombstones_below = self.pass.tombstones_below.min(collected_to);
+                    self.begin_copy();
+                }
+            }
+            NextEntry::End => self.begin_copy(),
+            _ => {}
+        }
+        Ok(())
     }
 
     fn begin_copy(&mut self) {
-        let input = &self.input;
-        let pass_end = self.keys_collected_to;
-        let id = self.prefix_id_at(pass_end);
-        let (disk, file_bytes) = (Arc::clone(&input.disk), input.plan.file_bytes);
-        let writer =
-            Box::new(PrefixWriter::new(disk, &input.dir, id, file_bytes, input.index_interval_bytes));
+        let id = (self.pass.up_to, self.input.part_id.unwrap_or(self.pass.tombstones_below));
         self.cursor = SourceCursor::default();
-        self.stage = Stage::Copy { writer, pass_end };
+        self.stage = Stage::Copy(Box::new(PrefixWriter::new(Arc::clone(&self.input.to), id)));
     }
 
-    /// Returns the id of the prefix that a pass ending at `pass_end` writes.
-    fn prefix_id_at(&self, pass_end: Offset) -> PrefixId {
-        (pass_end, self.input.plan.tombstones_below.min(pass_end))
-    }
-
-    /// Reads the next entry and, if it is a batch, copies its retained records.
-    fn copy_next_batch(&mut self) -> Result<StepOutcome, LogError> {
-        let Stage::Copy { writer, pass_end } = &mut self.stage else { return Ok(StepOutcome::BatchesCopied) };
-        let (header, batch) = match self.cursor.read_next(&self.input, Offset::ZERO, *pass_end)? {
-            NextEntry::Batch(header, batch) => (header, batch),
-            NextEntry::Skipped(bytes) => return Ok(StepOutcome::Bytes(bytes)),
-            NextEntry::End => return Ok(StepOutcome::BatchesCopied),
-        };
-        let filter = BatchFilter {
-            newest: &self.newest,
-            aborted: &self.input.aborted,
-            up_to: *pass_end,
-            tombstones_below: self.input.plan.tombstones_below,
-            log_start: self.input.log_start,
-        };
-        let written = match filter.filter_batch(&batch) {
-            Some(filtered) => {
-                yield_cpu();
-                writer.write(&header, filtered.batch, filtered.first_removable)?
-            }
-            None => 0,
-        };
-        Ok(StepOutcome::Bytes(header.stored_bytes() + written))
-    }
-
-    /// Completes a pass whose batches are all copied. Returns the result if the plan's end is reached, and
-    /// otherwise prepares the next pass.
-    fn end_pass(&mut self) -> Result<Option<CompactionDone>, LogError> {
-        if let Stage::Copy { writer, .. } = &mut self.stage {
-            writer.close_file()?;
-        }
-        let Stage::Copy { writer, pass_end } = std::mem::replace(&mut self.stage, Stage::Finished) else {
+    /// Reads the next entry and, if it is a batch, copies its retained records. Returns the result at the end of the
+    /// pass or its part.
+    fn copy_next_batch(&mut self) -> Result<Option<CompactionDone>, LogError> {
+        let next = self.read_next(0)?;
+        let CompactionJob { stage: Stage::Copy(writer), input, pass, newest, aborted, .. } = self else {
             return Ok(None);
         };
-        let (mut files, removable_from) = writer.into_files();
-        let id = self.prefix_id_at(pass_end);
-        let names: Vec<String> = files.iter().map(|file| file_name(id, file.metadata.number)).collect();
-        let superseded = std::mem::replace(&mut self.intermediate_files, names);
-        superseded.iter().try_for_each(|name| self.input.disk.remove(&self.input.dir, name))?;
-        let end = files.last().map(|file| file.segment.end_offset);
-        if end != Some(pass_end) {
-            let dir = self.input.dir.as_ref();
-            return Err(LogError::corrupt(
-                dir,
-                0,
-                format!("no batch ends at the compaction end offset {pass_end}"),
-            ));
-        }
-        if pass_end == self.input.plan.up_to {
-            let (disk, dir) = (&self.input.disk, &self.input.dir);
-            let manifest = self.build_manifest(&files, removable_from);
-            write_manifest(&**disk, dir, &job_manifest_name(&manifest), &manifest)?;
-            for (file, name) in files.iter_mut().zip(self.intermediate_files.drain(..)) {
-                if let Ok(written) = disk.open(dir, &name) {
-                    file.write_index_file(disk, dir, &*written);
+        let may_end_part =
+            input.part_id.is_some() && pass.filtered_to > input.pass.filtered_to.max(input.log_start);
+        match next {
+            NextEntry::Batch(header, batch) => {
+                let filter = BatchFilter {
+                    newest,
+                    aborted,
+                    tombstones_below: pass.tombstones_below,
+                    log_start: input.log_start,
+                };
+                pass.filtered_to = header.next_offset();
+                self.last_removed = None;
+                if let Some(retained) = filter.filter_batch(&batch) {
+                    self.written_bytes += writer.write(&header, retained.batch)?;
+                    pass.retained_to = pass.filtered_to;
+                    pass.removable_from = pass.removable_from.or(retained.first_removable);
+                } else {
+                    self.last_removed = Some((header, batch));
                 }
+                return Ok(None);
             }
-            return Ok(Some(CompactionDone { generation: self.input.generation, manifest, files }));
+            NextEntry::NextFile(bytes) if may_end_part && !writer.has_space(bytes) => {}
+            NextEntry::NextFile(_) | NextEntry::Skipped(_) => return Ok(None),
+            NextEntry::End if pass.filtered_to == pass.up_to => {}
+            NextEntry::End => {
+                let reason = format!("no batch ends at the compaction end offset {}", pass.up_to);
+                return Err(LogError::corrupt(&*input.to.dir, 0, reason));
+            }
         }
-        let source = |file: &PrefixFile| SourceFile {
-            name: file_name(id, file.metadata.number),
-            id: segment_id(id, file.metadata.number),
-            size_bytes: file.metadata.size_bytes,
-            compacted: true,
-        };
-        let segments = self.input.sources.drain(..).filter(|source| !source.compacted);
-        self.input.sources = files.iter().map(source).chain(segments).collect();
-        self.input.compacted_to = pass_end;
-        self.newest.clear();
-        self.cursor = SourceCursor::at_first_segment(&self.input.sources);
-        self.stage = Stage::CollectKeys;
-        Ok(None)
+        finish(input, *pass, self.last_removed.take(), writer).map(Some)
     }
+}
 
-    fn build_manifest(&self, files: &[PrefixFile], removable_from: Option<Offset>) -> Manifest {
-        let input = &self.input;
-        Manifest {
-            up_to: input.plan.up_to,
-            tombstones_below: input.plan.tombstones_below,
-            log_start: input.log_start,
-            removable_from,
-            terms: input.terms.clone(),
-            files: files.iter().map(|file| file.metadata).collect(),
+/// Completes the job's files and writes their manifest.
+fn finish(
+    input: &CompactionInput,
+    pass: Pass,
+    last_removed: Option<(EntryHeader, BatchView)>,
+    writer: &mut PrefixWriter,
+) -> Result<CompactionDone, LogError> {
+    let Destination { disk, dir, .. } = &*input.to;
+    let ends_prefix = input.current.as_ref().is_none_or(|current| pass.filtered_to >= current.up_to);
+    if let Some((header, batch)) = last_removed.filter(|_| ends_prefix) {
+        if pass.filtered_to < pass.up_to {
+            // The next part removes the empty batch again, so it must not be in a final file.
+            writer.close_file()?;
         }
+        let empty =
+            without_records(&batch).map_err(|error| LogError::corrupt(&**dir, 0, error.to_string()))?;
+        writer.write(&header, empty)?;
     }
+    writer.close_file()?;
+    let manifest = build_manifest(input, pass, writer.files());
+    write_manifest(&**disk, dir, &job_manifest_name(&manifest), &manifest)?;
+    Ok(CompactionDone {
+        generation: input.generation,
+        replaces: input.current.as_ref().map(Manifest::id),
+        unfinished: (manifest.id() != (pass.up_to, pass.tombstones_below)).then_some(pass),
+        files: writer.take_files(),
+        manifest,
+    })
+}
 
-    /// Ends the job and removes the files that it wrote, ignoring errors.
-    fn abort(&mut self) {
-        if let Stage::Copy { writer, .. } = std::mem::replace(&mut self.stage, Stage::Finished) {
-            writer.discard();
-        }
-        for name in self.intermediate_files.drain(..) {
-            let _ = self.input.disk.remove(&self.input.dir, &name);
-        }
+/// Returns the current manifest, with the `written` files in the place of those that the job has filtered.
+fn build_manifest(input: &CompactionInput, pass: Pass, written: &[PrefixFile]) -> Manifest {
+    let current = input.current.as_ref();
+    let (compacted_to, tombstones_below) = current.map(Manifest::id).unwrap_or_default();
+    let up_to = compacted_to.max(pass.filtered_to);
+    let old = current.into_iter().flat_map(|current| current.files.iter().copied());
+    let before = old.clone().filter(|file| file.base_offset < input.pass.retained_to);
+    let after = old.filter(|file| file.base_offset >= pass.filtered_to);
+    // Only a lower bound is known for the files that were not read.
+    let removable_after =
+        current.and_then(|current| current.removable_from).map(|first| first.max(pass.filtered_to));
+    Manifest {
+        up_to,
+        tombstones_below: tombstones_below.max(pass.tombstones_below.min(pass.filtered_to)),
+        log_start: input.log_start,
+        removable_from: pass.removable_from.or(removable_after.filter(|first| *first < up_to)),
+        terms: input.terms.iter().copied().filter(|term| term.start_offset < up_to).collect(),
+        files: before.chain(written.iter().map(|file| file.metadata)).chain(after).collect(),
     }
 }
 
@@ -334,72 +328,4 @@ pub(crate) fn write_manifest(
 /// another temporary manifest at the same time.
 pub(crate) fn job_manifest_name(manifest: &Manifest) -> String {
     format!("{MANIFEST_FILE}-{}-{}{TEMPORARY_SUFFIX}", manifest.up_to.0, manifest.tombstones_below.0)
-}
-
-/// The outcome of processing one entry: the bytes processed, or the end of the stage.
-enum StepOutcome {
-    Bytes(u64),
-    KeysCollected,
-    BatchesCopied,
-}
-
-enum NextEntry {
-    Batch(EntryHeader, BatchView),
-    /// The number of bytes skipped; zero when the cursor moves to the next file.
-    Skipped(u64),
-    End,
-}
-
-impl SourceCursor {
-    /// Returns a cursor at the first source that is not compacted. Key collection starts there, because the
-    /// keys in the compacted files are already unique.
-    fn at_first_segment(sources: &[SourceFile]) -> SourceCursor {
-        SourceCursor {
-            source_index: sources.iter().take_while(|source| source.compacted).count(),
-            ..SourceCursor::default()
-        }
-    }
-
-    /// Reads the next entry. Entries that are not batches, and batches below `from`, are skipped; a batch
-    /// that extends past `up_to` ends the read.
-    fn read_next(
-        &mut self,
-        input: &CompactionInput,
-        from: Offset,
-        up_to: Offset,
-    ) -> Result<NextEntry, LogError> {
-        let Some(source) = input.sources.get(self.source_index) else { return Ok(NextEntry::End) };
-        let path = || format!("{}/{}", input.dir, source.name);
-        let position = self.position.max(SEGMENT_HEADER_BYTES as u64);
-        let fault = |fault| match fault {
-            ReadFault::Disk(error) => error.into(),
-            ReadFault::Corrupt(reason) => LogError::corrupt(path(), position, reason),
-        };
-        let reader = match &mut self.reader {
-            Some(reader) => reader,
-            none => {
-                let file = input.disk.open(&input.dir, &source.name)?;
-                none.insert(SegmentReader::new(file, source.id, source.size_bytes, SCAN_WINDOW_BYTES))
-            }
-        };
-        let Some(header) = reader.read_header(position).map_err(fault)? else {
-            *self = SourceCursor { source_index: self.source_index + 1, ..SourceCursor::default() };
-            return Ok(NextEntry::Skipped(0));
-        };
-        let from = if source.compacted { from } else { from.max(input.compacted_to) };
-        if header.kind != EntryKind::Batch || header.base_offset < from {
-            self.position = position + header.stored_bytes();
-            return Ok(NextEntry::Skipped(header.stored_bytes()));
-        }
-        if header.next_offset() > up_to {
-            return Ok(NextEntry::End);
-        }
-        yield_cpu();
-        let data: Bytes = reader.read_data(position, &header).map_err(fault)?;
-        yield_cpu();
-        self.position = position + header.stored_bytes();
-        let batch =
-            BatchView::parse(data).map_err(|error| LogError::corrupt(path(), position, error.to_string()))?;
-        Ok(NextEntry::Batch(header, batch))
-    }
 }

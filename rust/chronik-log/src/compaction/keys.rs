@@ -58,7 +58,33 @@ pub(super) struct NewestOffsets {
     by_key: HashMap<Fingerprint, Offset, BuildHasherDefault<PassThroughHasher>>,
 }
 
+/// The memory per slot of the hash table, including its control byte.
+const SLOT_BYTES: usize = size_of::<(Fingerprint, Offset)>() + 1;
+
+/// The number of slots of a key map: a power of two, of which the table fills seven eighths.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct MapSize(usize);
+
+impl MapSize {
+    /// Returns the size for the keys of `records` records, or the largest one within `bytes_max`.
+    pub(crate) fn for_records(records: usize, bytes_max: usize) -> MapSize {
+        let slots_max: usize = 1 << (bytes_max / SLOT_BYTES).max(8).ilog2();
+        MapSize((records.min(slots_max).div_ceil(7) * 8).next_power_of_two().min(slots_max))
+    }
+
+    pub(super) fn bytes(self) -> usize {
+        self.0 * SLOT_BYTES
+    }
+}
+
 impl NewestOffsets {
+    /// Allocates the whole table, because growing it would need the old and the new one at the same time.
+    pub(super) fn with_size(size: MapSize) -> NewestOffsets {
+        NewestOffsets {
+            by_key: HashMap::with_capacity_and_hasher(size.0 / 8 * 7, BuildHasherDefault::default()),
+        }
+    }
+
     /// Records that `key` occurs at `offset`.
     pub(super) fn insert(&mut self, key: &[u8], offset: Offset) {
         let newest = self.by_key.entry(Fingerprint::from_key(key)).or_insert(offset);
@@ -70,13 +96,9 @@ impl NewestOffsets {
         self.by_key.get(&Fingerprint::from_key(key)).is_some_and(|newest| *newest > offset)
     }
 
-    /// Returns the number of distinct keys.
-    pub(super) fn len(&self) -> usize {
-        self.by_key.len()
-    }
-
-    pub(super) fn clear(&mut self) {
-        self.by_key.clear();
+    /// Whether the keys of `records` more records fit. An empty map grows for any batch.
+    pub(super) fn has_capacity_for(&self, records: usize) -> bool {
+        self.by_key.is_empty() || records <= self.by_key.capacity() - self.by_key.len()
     }
 }
 
@@ -90,7 +112,7 @@ mod tests {
         for (key, offset) in [(&b"a"[..], 5), (b"b", 6), (b"a", 9), (b"a", 2), (b"", 1)] {
             newest.insert(key, Offset(offset));
         }
-        assert_eq!(newest.len(), 3);
+        assert_eq!(newest.by_key.len(), 3);
         assert!(newest.is_superseded(b"a", Offset(5)) && !newest.is_superseded(b"a", Offset(9)));
         assert!(!newest.is_superseded(b"b", Offset(6)) && !newest.is_superseded(b"c", Offset(0)));
     }
@@ -101,6 +123,6 @@ mod tests {
         for number in 0..50_000_u32 {
             newest.insert(&number.to_be_bytes(), Offset(i64::from(number)));
         }
-        assert_eq!(newest.len(), 50_000);
+        assert_eq!(newest.by_key.len(), 50_000);
     }
 }

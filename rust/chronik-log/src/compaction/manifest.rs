@@ -17,9 +17,11 @@ pub(crate) const MANIFEST_FILE: &str = "compacted";
 
 const MAGIC: [u8; 8] = *b"CHRONCMP";
 const VERSION: u32 = 1;
+/// The format of [`VERSION`], with the id of each file before its description. Requires cluster level 7.
+const VERSION_WITH_FILE_IDS: u32 = 2;
 const NO_OFFSET: i64 = -1;
 const FIXED_BYTES: usize = 56;
-const FILE_METADATA_BYTES: usize = 32;
+const FILE_METADATA_BYTES: usize = 48;
 const _: () = assert!(
     FIXED_BYTES + MANIFEST_TERMS_MAX * TermStart::BYTES + COMPACTED_FILES_MAX * FILE_METADATA_BYTES
         <= MANIFEST_BYTES_MAX as usize
@@ -29,9 +31,10 @@ const SUFFIX: &str = ".log";
 const INDEX_SUFFIX: &str = ".index";
 
 /// The manifest's description of one file of a compacted prefix.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct PrefixFileMetadata {
-    /// With `number`, this determines the name of the file and its bytes.
+    /// With `number`, this determines the name of the file and its bytes. It is the id of the manifest, unless the
+    /// prefix was installed in parts.
     pub(crate) id: PrefixId,
     pub(crate) number: u32,
     pub(crate) first_index: Index,
@@ -111,7 +114,8 @@ impl Manifest {
         let bytes =
             FIXED_BYTES + self.files.len() * FILE_METADATA_BYTES + self.terms.len() * TermStart::BYTES;
         let mut out = checksummed::begin_blob(MAGIC, bytes);
-        out.put_u32(VERSION);
+        let has_file_ids = self.files.iter().any(|file| file.id != self.id());
+        out.put_u32(if has_file_ids { VERSION_WITH_FILE_IDS } else { VERSION });
         out.put_i64(self.up_to.0);
         out.put_i64(self.tombstones_below.0);
         out.put_i64(self.log_start.0);
@@ -120,6 +124,10 @@ impl Manifest {
         out.put_u32(self.files.len() as u32);
         self.terms.iter().for_each(|start| start.encode(&mut out));
         for file in &self.files {
+            if has_file_ids {
+                out.put_i64(file.id.0.0);
+                out.put_i64(file.id.1.0);
+            }
             out.put_u32(file.number);
             out.put_u32(file.crc);
             out.put_u64(file.first_index.0);
@@ -133,7 +141,7 @@ impl Manifest {
     pub(crate) fn decode(bytes: &Bytes) -> Result<Manifest, DecodeError> {
         let mut reader = checksummed::verify_and_open("manifest", MAGIC, bytes)?;
         let version = reader.read_u32()?;
-        if version != VERSION {
+        if version != VERSION && version != VERSION_WITH_FILE_IDS {
             return Err(DecodeError::unknown("manifest version", version));
         }
         let (up_to, tombstones_below) = (Offset(reader.read_i64()?), Offset(reader.read_i64()?));
@@ -142,15 +150,20 @@ impl Manifest {
         if terms > MANIFEST_TERMS_MAX || files > COMPACTED_FILES_MAX {
             return Err(DecodeError::inconsistent("manifest lists too many terms or files"));
         }
+        let decode_file = |reader: &mut Reader| {
+            let id = match version {
+                VERSION => (up_to, tombstones_below),
+                _ => (Offset(reader.read_i64()?), Offset(reader.read_i64()?)),
+            };
+            PrefixFileMetadata::decode(reader, id)
+        };
         let manifest = Manifest {
             up_to,
             tombstones_below,
             log_start,
             removable_from: (removable_from != NO_OFFSET).then_some(Offset(removable_from)),
             terms: (0..terms).map(|_| TermStart::decode(&mut reader)).collect::<Result<_, _>>()?,
-            files: (0..files)
-                .map(|_| PrefixFileMetadata::decode(&mut reader, (up_to, tombstones_below)))
-                .collect::<Result<_, _>>()?,
+            files: (0..files).map(|_| decode_file(&mut reader)).collect::<Result<_, _>>()?,
         };
         reader.finish()?;
         manifest.validate()?;
@@ -160,12 +173,15 @@ impl Manifest {
     /// Checks that the files and terms are ordered and the offsets are in range. A manifest may come from
     /// another node, so a valid CRC is not enough.
     fn validate(&self) -> Result<(), DecodeError> {
-        let ordered = self.files.is_sorted_by(|a, b| a.base_offset < b.base_offset && a.number < b.number)
+        let ordered = self
+            .files
+            .is_sorted_by(|a, b| a.base_offset < b.base_offset && (a.id != b.id || a.number < b.number))
             && self.terms.is_sorted_by(|a, b| {
                 a.term < b.term && a.first_index < b.first_index && a.start_offset <= b.start_offset
             });
         let in_range =
             self.files.iter().all(|file| file.base_offset >= Offset::ZERO && file.base_offset < self.up_to)
+                && self.files.iter().all(|file| file.id.0.min(file.id.1) >= Offset::ZERO)
                 && self.tombstones_below >= Offset::ZERO
                 && self.tombstones_below <= self.up_to
                 && self.log_start >= Offset::ZERO;

@@ -40,8 +40,13 @@
 //!
 //! # Execution
 //! A job runs on any thread, in bounded steps, while the log stays in use. It holds a bounded number of keys,
-//! so a log with more keys takes several passes. All data that it reads is checked against its CRCs. Files
-//! left by a crash are removed when the log is opened.
+//! so a log with more keys takes several *passes*, each of which is installed like a plan with a lower `up_to`. All
+//! data that it reads is checked against its CRCs. Files left by a crash are removed when the log is opened.
+//!
+//! If the disk may lack the space for a whole pass, the pass is installed in *parts*. A part ends after an input file,
+//! and replaces the files that it has read, whose space the next part uses. Parts proceed in offset order, so a tombstone
+//! still outlives the records that it supersedes. Where they end differs between replicas, so their files have unique
+//! names.
 //!
 //! A job must not decide when to compact, read a clock, or change the state of the log before it is done.
 
@@ -52,6 +57,7 @@ mod job;
 mod keys;
 mod manifest;
 mod prefix;
+mod sources;
 mod writer;
 mod yielding;
 
@@ -65,13 +71,15 @@ pub use incoming::PrefixPosition;
 pub use job::{CompactionDone, CompactionJob, CompactionProgress};
 
 pub(crate) use decision::{has_batch_older_than, select_compaction_end};
-pub(crate) use filter::AbortedRanges;
 pub(crate) use incoming::IncomingPrefix;
-pub(crate) use job::{CompactionInput, SourceFile, job_manifest_name, write_manifest};
+pub(crate) use job::{CompactionInput, Pass, job_manifest_name, write_manifest};
+pub(crate) use keys::MapSize;
 pub(crate) use manifest::{
-    MANIFEST_FILE, Manifest, PrefixId, file_name, index_file_name, is_prefix_file_name, parse_segment_id,
+    MANIFEST_FILE, Manifest, file_name, index_file_name, is_prefix_file_name, parse_segment_id,
 };
 pub(crate) use prefix::{Prefix, PrefixCheck};
+pub(crate) use sources::SourceFile;
+pub(crate) use writer::Destination;
 
 /// The replicated decision to compact, which is identical on every replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,6 +91,23 @@ pub struct CompactionPlan {
     pub tombstones_below: Offset,
     /// The size in bytes at which a file of the compacted prefix is rolled.
     pub file_bytes: u64,
+}
+
+/// What one replica's job may use. It does not affect the records that remain.
+#[derive(Clone, Copy, Debug)]
+pub struct CompactionResources {
+    /// The memory for the key map.
+    pub map_bytes: usize,
+    /// The free disk space that the job must leave.
+    pub reserve_bytes: u64,
+    /// A number that no other job of any replica has, or `None` if the cluster level does not allow parts.
+    pub unique_id: Option<u64>,
+}
+
+impl CompactionResources {
+    /// Whole passes with the largest key map.
+    pub const UNLIMITED: CompactionResources =
+        CompactionResources { map_bytes: usize::MAX, reserve_bytes: 0, unique_id: None };
 }
 
 /// The inclusive offset range of one aborted transaction.

@@ -3,13 +3,14 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use chronik_wire::batch::{BatchBuilder, BatchView, Compression, ControlMarker, Record};
 use chronik_wire::types::Offset;
 use proptest::prelude::*;
 
-use super::{AbortedRecords, CompactionPlan, CompactionProgress, CompactionRules};
+use super::{AbortedRecords, CompactionPlan, CompactionProgress, CompactionResources, CompactionRules};
 use crate::disk::{DiskFault, FaultPlan, FileScope};
 use crate::{
     Disk, Entry, EntryKind, HardState, Index, LogConfig, LogError, MemDisk, PartitionLog, Snapshot, Term,
@@ -174,7 +175,31 @@ fn snapshot_at(log: &PartitionLog, index: Index) -> Snapshot {
 }
 
 fn compact(log: &mut PartitionLog, history: &History, plan: CompactionPlan) -> Result<bool, LogError> {
-    let Some(mut job) = log.begin_compaction(plan, history.aborted.iter().copied())? else {
+    run_job(log, history, plan, CompactionResources::UNLIMITED)
+}
+
+/// Runs the next job with a key map of `map_bytes`, and with space for about one file.
+fn run_part(
+    log: &mut PartitionLog,
+    disk: &MemDisk,
+    history: &History,
+    plan: CompactionPlan,
+    map_bytes: usize,
+) -> Result<bool, LogError> {
+    static IDS: AtomicU64 = AtomicU64::new(0);
+    const RESERVE_BYTES: u64 = 10_000;
+    disk.set_quota(Some(disk.used_bytes() + RESERVE_BYTES + 3_000));
+    let unique_id = Some(IDS.fetch_add(1, Ordering::Relaxed));
+    run_job(log, history, plan, CompactionResources { map_bytes, reserve_bytes: RESERVE_BYTES, unique_id })
+}
+
+fn run_job(
+    log: &mut PartitionLog,
+    history: &History,
+    plan: CompactionPlan,
+    resources: CompactionResources,
+) -> Result<bool, LogError> {
+    let Some(mut job) = log.begin_compaction(plan, history.aborted.iter().copied(), resources)? else {
         return Ok(false);
     };
     loop {
@@ -303,6 +328,15 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 96, ..ProptestConfig::default() })]
 
     #[test]
+    fn parts_and_passes_survive_interruptions_and_end_with_the_same_bytes(
+        batches in proptest::collection::vec(any_batch(), 30..80),
+        percentages in proptest::collection::vec((0_usize..100, 0_usize..100), 1..5),
+        events in proptest::collection::vec((0_u8..8, 0_u64..30, 200_usize..3_000), 0..30),
+    ) {
+        check_interrupted_parts(&History::from_batches(&batches), &percentages, &events);
+    }
+
+    #[test]
     fn replicas_with_different_compaction_schedules_return_the_same_bytes(
         batches in proptest::collection::vec(any_batch(), 8..60),
         percentages in proptest::collection::vec((0_usize..100, 0_usize..100), 1..5),
@@ -347,6 +381,73 @@ log.run_snapshot_jobs().unwrap();
                 }
             }
         }
+    }
+}
+
+/// Runs one job per event, which is `(kind, writes before a power cut, size of the key map)`.
+fn check_interrupted_parts(history: &History, percentages: &[(usize, usize)], events: &[(u8, u64, usize)]) {
+    let plans = build_plans(history, percentages);
+    let (mut disk, config, last) = (MemDisk::new(), config(600, 0), *plans.last().unwrap());
+    let (mut log, mut whole) = (open_log(&disk, &config), open_log(&MemDisk::new(), &config));
+    append_history(&mut log, history, history.entries.len());
+    append_history(&mut whole, history, history.entries.len());
+    let (values, mut next) = (latest_values(&log, history), 0);
+    for &(kind, cut, map_bytes) in events {
+        let plan = *plans.get(next).unwrap_or(&last);
+        if kind == 0 {
+            disk.cut_power_after(cut);
+        }
+        let result = run_part(&mut log, &disk, history, plan, map_bytes);
+        if kind == 0 {
+            disk.crash(UnsyncedPolicy::Torn { seed: cut });
+            // A restarted replica replays earlier plans.
+            (log, next) = (open_log(&disk, &config), 0);
+        } else if !result.unwrap() || kind == 1 {
+            next += 1;
+        } else if kind == 2 && log.first_index() > Index(1) {
+            disk = MemDisk::new();
+            let sender = std::mem::replace(&mut log, open_log(&disk, &config));
+            transfer_prefix_and_snapshot(&sender, &mut log, None).unwrap();
+            append_history(&mut log, history, history.entries.len());
+        }
+        assert_eq!(latest_values(&log, history), values);
+    }
+    while run_part(&mut log, &disk, history, last, 1_000).unwrap() {}
+    check_against_model(&log, history, Some(last));
+    compact(&mut whole, history, last).unwrap();
+    assert_eq!(read_all_batches(&log, 700), read_all_batches(&whole, 700));
+}
+
+/// Returns the table that a `read_committed` consumer builds from the log.
+fn latest_values(log: &PartitionLog, history: &History) -> BTreeMap<Option<Bytes>, Option<Bytes>> {
+    let is_committed =
+        |record: &Record| matches!(history.records[record.offset.0 as usize], (_, Some(_), _, true));
+    let records = decode_records(&read_all_batches(log, 700)).into_iter().filter(is_committed);
+    let mut values: BTreeMap<_, _> = records.map(|record| (record.key, record.value)).collect();
+    values.retain(|_, value| value.is_some());
+    values
+}
+
+#[test]
+fn a_log_is_compacted_with_less_free_space_than_its_live_records_but_not_with_the_reserve() {
+    let batch = |key| Batch::Records { codec: Compression::None, records: vec![(key, false)] };
+    let history = History::from_batches(&Vec::from_iter((0..200).chain(0..20).map(batch)));
+    let disk = MemDisk::new();
+    let mut log = open_log(&disk, &config(600, 0));
+    append_history(&mut log, &history, history.entries.len());
+    disk.set_quota(Some(disk.used_bytes() + 20_000));
+    let mut ids = 0..;
+    let mut resources =
+        |reserve_bytes| CompactionResources { reserve_bytes, unique_id: ids.next(), map_bytes: 1 << 20 };
+    for up_to in [200, 220].map(Offset) {
+        let plan = CompactionPlan { up_to, tombstones_below: Offset::ZERO, file_bytes: 2_000 };
+        let free_bytes = disk.available_bytes().unwrap().unwrap();
+        let blocked = std::iter::repeat_with(|| run_job(&mut log, &history, plan, resources(2 * free_bytes)))
+            .find(|result| !matches!(result, Ok(true)));
+        assert!(matches!(blocked, Some(Err(LogError::DiskFull { .. }))), "{blocked:?}");
+        while run_job(&mut log, &history, plan, resources(10_000)).unwrap() {}
+        check_against_model(&log, &history, Some(plan));
+        assert!(log.compacted_prefix_info().unwrap().size_bytes > 30_000);
     }
 }
 
@@ -414,7 +515,10 @@ fn log_with_unsynced_prefix(disk: &MemDisk, history: &History) -> PartitionLog {
     let mut log = open_log(disk, &config(600, 0));
     append_history(&mut log, history, history.entries.len());
     compact(&mut log, history, first).unwrap();
-    let mut job = log.begin_compaction(second, history.aborted.iter().copied()).unwrap().unwrap();
+    let mut job = log
+        .begin_compaction(second, history.aborted.iter().copied(), CompactionResources::UNLIMITED)
+        .unwrap()
+        .unwrap();
     let CompactionProgress::Done(done) = job.step(u64::MAX).unwrap() else {
         panic!("an unbounded step must finish")
     };
@@ -483,7 +587,10 @@ fn unbounded_step_finishes_a_job_that_has_already_begun() {
     let disk = MemDisk::new();
     let mut log = open_log(&disk, &config(700, 0));
     append_history(&mut log, &history, history.entries.len());
-    let mut job = log.begin_compaction(plan, history.aborted.iter().copied()).unwrap().unwrap();
+    let mut job = log
+        .begin_compaction(plan, history.aborted.iter().copied(), CompactionResources::UNLIMITED)
+        .unwrap()
+        .unwrap();
     assert!(matches!(job.step(1).unwrap(), CompactionProgress::Working));
     assert!(matches!(job.step(u64::MAX).unwrap(), CompactionProgress::Done(_)));
 }
@@ -495,7 +602,10 @@ fn descriptor_exhaustion_fails_the_compaction_but_leaves_the_log_intact() {
     let disk = MemDisk::new();
     let mut log = open_log(&disk, &config(700, 0));
     append_history(&mut log, &history, history.entries.len());
-    let mut job = log.begin_compaction(plan, history.aborted.iter().copied()).unwrap().unwrap();
+    let mut job = log
+        .begin_compaction(plan, history.aborted.iter().copied(), CompactionResources::UNLIMITED)
+        .unwrap()
+        .unwrap();
     disk.limit_open_files(Some(0));
     let result = job.step(u64::MAX);
     assert!(result.as_ref().is_err_and(LogError::is_transient), "{result:?}");
@@ -504,7 +614,10 @@ fn descriptor_exhaustion_fails_the_compaction_but_leaves_the_log_intact() {
     log.sync_now().unwrap();
     check_against_model(&log, &history, None);
 
-    let mut job = log.begin_compaction(plan, history.aborted.iter().copied()).unwrap().unwrap();
+    let mut job = log
+        .begin_compaction(plan, history.aborted.iter().copied(), CompactionResources::UNLIMITED)
+        .unwrap()
+        .unwrap();
     let CompactionProgress::Done(done) = job.step(u64::MAX).unwrap() else {
         panic!("an unbounded step must finish")
     };
@@ -725,7 +838,10 @@ fn outdated_compaction_result_is_discarded() {
     let disk = MemDisk::new();
     let mut log = open_log(&disk, &config(600, 0));
     append_history(&mut log, &history, history.entries.len());
-    let mut late = log.begin_compaction(first, history.aborted.iter().copied()).unwrap().unwrap();
+    let mut late = log
+        .begin_compaction(first, history.aborted.iter().copied(), CompactionResources::UNLIMITED)
+        .unwrap()
+        .unwrap();
     let done = loop {
         if let CompactionProgress::Done(done) = late.step(1_000).unwrap() {
             break done;
@@ -734,7 +850,10 @@ fn outdated_compaction_result_is_discarded() {
     compact(&mut log, &history, second).unwrap();
     assert!(!log.finish_compaction(done).unwrap());
     check_against_model(&log, &history, Some(second));
-    assert!(log.begin_compaction(first, []).unwrap().is_none(), "the later plan covers the earlier one");
+    assert!(
+        log.begin_compaction(first, [], CompactionResources::UNLIMITED).unwrap().is_none(),
+        "the later plan covers the earlier one"
+    );
     disk.simulate_process_kill();
     check_against_model(&open_log(&disk, &config(600, 0)), &history, Some(second));
 }

@@ -1,6 +1,7 @@
 //! The log's side of compaction: chooses when to compact, creates the job, and installs its result. The
 //! algorithm is described in [`crate::compaction`].
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use chronik_wire::types::Offset;
@@ -8,11 +9,11 @@ use chronik_wire::types::Offset;
 use super::PartitionLog;
 use super::walk::EntryFiles;
 use crate::compaction::{
-    self, AbortedRanges, AbortedRecords, CompactionDone, CompactionInput, CompactionJob, CompactionPlan,
-    CompactionRules, Prefix, SourceFile,
+    self, AbortedRecords, CompactionDone, CompactionInput, CompactionJob, CompactionPlan,
+    CompactionResources, CompactionRules, Destination, MapSize, Pass, SourceFile,
 };
 use crate::error::LogError;
-use crate::limits::MANIFEST_TERMS_MAX;
+use crate::limits::{COMPACTED_FILES_MAX, COMPACTION_MAP_BYTES_MAX, MANIFEST_TERMS_MAX};
 use crate::segment::Segment;
 
 impl PartitionLog {
@@ -55,7 +56,18 @@ impl PartitionLog {
         self.segments.close_active();
     }
 
-    /// Returns a background job that carries out `plan`, or `None` if there is nothing left to compact.
+    /// Returns the size of the segments below `up_to` that are not compacted yet.
+    pub fn dirty_bytes_below(&self, up_to: Offset) -> u64 {
+        let from = self.compacted.end_offset().max(self.log_start());
+        let dirty = self
+            .segments
+            .all()
+            .iter()
+            .filter(|segment| segment.base_offset.max(from) < segment.end_offset.min(up_to));
+        dirty.map(|segment| segment.size_bytes).sum()
+    }
+
+    /// Returns the next background job for `plan`, or `None` if there is nothing left to compact.
     /// `aborted` lists the aborted transactions that have records below the plan's `up_to`. The log stays
     /// usable while the job runs.
     ///
@@ -66,6 +78,7 @@ impl PartitionLog {
         &self,
         plan: CompactionPlan,
         aborted: impl IntoIterator<Item = AbortedRecords>,
+        resources: CompactionResources,
     ) -> Result<Option<CompactionJob>, LogError> {
         self.dir.check_writable()?;
         if self.compacted.covers(plan.up_to, plan.tombstones_below) || plan.up_to <= self.log_start() {
@@ -79,68 +92,91 @@ impl PartitionLog {
             plan.up_to,
             self.log_end()
         );
-        let files =
-            self.compacted.prefix().into_iter().flat_map(|prefix| list_source_files(prefix, true, |_| true));
-        let needed =
-            |segment: &Segment| segment.end_offset > compacted_to && segment.base_offset < plan.up_to;
+        let prefix = self.compacted.prefix();
+        let current = prefix.map(|prefix| prefix.manifest.clone());
+        // A part adds its files to the current ones, and may need one more for its empty last batch.
+        let part_files_max =
+            COMPACTED_FILES_MAX.saturating_sub(prefix.map_or(0, |prefix| prefix.files.len()) + 1);
+        // No offset is this large, so the name differs from those of whole passes.
+        let part_id = resources
+            .unique_id
+            .filter(|_| part_files_max > 0)
+            .map(|id| Offset((id % (1 << 62) + (1 << 62)) as i64));
+        let unfinished = self
+            .compacted
+            .unfinished_pass()
+            .filter(|pass| part_id.is_some() && self.log_start() < pass.up_to && pass.up_to <= plan.up_to);
+        // After a restart, the replica may replay a plan that is older than its last pass.
+        let tombstones_below =
+            prefix.map_or(Offset::ZERO, |prefix| prefix.manifest.tombstones_below).max(plan.tombstones_below);
+        let pass = unfinished.unwrap_or(Pass { up_to: plan.up_to, tombstones_below, ..Pass::default() });
+
+        let mut sources: Vec<_> = prefix
+            .into_iter()
+            .flat_map(|prefix| list_source_files(prefix, pass.retained_to..pass.up_to))
+            .collect();
+        let first_dirty = sources.len();
+        sources.extend(list_source_files(&self.segments, compacted_to..pass.up_to));
+        let mut to = Destination {
+            disk: Arc::clone(self.dir.disk()),
+            dir: self.dir_name().into(),
+            file_bytes: plan.file_bytes,
+            files_max: COMPACTED_FILES_MAX,
+            index_interval_bytes: self.config.index_interval_bytes,
+            reserve_bytes: resources.reserve_bytes,
+        };
+        let source_bytes = sources.iter().map(|source| source.size_bytes).sum();
+        let part_id = part_id.filter(|_| unfinished.is_some() || !to.has_space(0, source_bytes));
+        if part_id.is_some() {
+            to.files_max = part_files_max;
+        }
+        let dirty_records = usize::try_from(pass.up_to.0 - compacted_to.0).unwrap_or(usize::MAX);
         // A manifest holds a limited number of terms. Dropping the oldest only makes their leader epochs
         // unknown.
         let mut terms = self.terms.term_starts_below_offset(plan.up_to);
         terms.drain(..terms.len().saturating_sub(MANIFEST_TERMS_MAX));
         Ok(Some(CompactionJob::new(CompactionInput {
-            disk: Arc::clone(self.dir.disk()),
-            dir: self.dir_name().into(),
+            to: Arc::new(to),
             generation: self.segments.generation(),
-            plan,
+            pass,
+            part_id,
+            map_size: MapSize::for_records(dirty_records, resources.map_bytes.min(COMPACTION_MAP_BYTES_MAX)),
             log_start: self.log_start(),
-            compacted_to,
-            aborted: AbortedRanges::new(aborted),
-            sources: files.chain(list_source_files(&self.segments, false, needed)).collect(),
+            current,
+            aborted: aborted.into_iter().collect(),
+            sources,
+            first_dirty,
             terms,
-            index_interval_bytes: self.config.index_interval_bytes,
         })))
     }
 
     /// Installs the result of a compaction job as the compacted prefix. Returns false and discards the result
-    /// if a snapshot or a newer prefix was installed while the job ran.
+    /// if a snapshot was installed or the prefix changed while the job ran.
     ///
     /// The next [snapshot job](Self::begin_snapshot_job) makes the change durable and removes the replaced
     /// files.
     pub fn finish_compaction(&mut self, done: CompactionDone) -> Result<bool, LogError> {
         self.dir.check_writable()?;
-        let CompactionDone { generation, manifest, files } = done;
-        let prefix = Prefix { manifest, files };
-        if generation != self.segments.generation() || is_outdated(&prefix, self.compacted.prefix()) {
-            self.compacted.discard_unused_prefix(&prefix, &self.dir);
+        if done.generation != self.segments.generation() || !self.compacted.can_install(&done) {
+            self.compacted.discard_unused_result(&done, &self.dir);
             return Ok(false);
         }
-        let old = self.compacted.replace_prefix(prefix, &mut self.dir)?;
+        let old = self.compacted.install_result(done, &mut self.dir)?;
         self.leftovers.add(old);
         self.drop_segments_below_log_start()?;
         Ok(true)
     }
 }
 
-fn list_source_files(
-    files: &impl EntryFiles,
-    compacted: bool,
-    needed: impl Fn(&Segment) -> bool,
-) -> impl Iterator<Item = SourceFile> {
-    files.segments_from(0).filter(move |(_, segment)| needed(segment)).map(move |(ordinal, segment)| {
-        SourceFile {
-            name: files.name(ordinal),
-            id: files.id(ordinal),
-            size_bytes: segment.size_bytes,
-            compacted,
-        }
-    })
-}
-
-/// Whether the current prefix equals `new`, or is ahead of it in either `up_to` or `tombstones_below`.
-fn is_outdated(new: &Prefix, current: Option<&Prefix>) -> bool {
-    let (up_to, tombstones_below) = new.manifest.id();
-    current.is_some_and(|current| {
-        let current = current.manifest.id();
-        current == (up_to, tombstones_below) || up_to < current.0 || tombstones_below < current.1
+/// Lists the files that have batches within `offsets`.
+fn list_source_files(files: &impl EntryFiles, offsets: Range<Offset>) -> impl Iterator<Item = SourceFile> {
+    let Range { start, end } = offsets;
+    let needed =
+        files.segments_from(0).filter(move |(_, file)| file.end_offset > start && file.base_offset < end);
+    needed.map(move |(ordinal, file)| SourceFile {
+        name: files.name(ordinal),
+        id: files.id(ordinal),
+        size_bytes: file.size_bytes,
+        from: start,
     })
 }

@@ -5,6 +5,8 @@
 //! that the new one covers, are removed only after that rename is durable. If a crash interrupts the removal,
 //! it is repeated when the log is reopened.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::types::Offset;
@@ -12,7 +14,7 @@ use chronik_wire::types::Offset;
 use super::dir::LogDir;
 use super::walk::EntryFiles;
 use crate::compaction::{
-    IncomingPrefix, MANIFEST_FILE, Manifest, Prefix, PrefixId, PrefixPosition, index_file_name,
+    CompactionDone, IncomingPrefix, MANIFEST_FILE, Manifest, Pass, Prefix, PrefixPosition, index_file_name,
     job_manifest_name, write_manifest,
 };
 use crate::error::LogError;
@@ -28,7 +30,11 @@ pub(super) struct CompactedState {
     incoming: Option<Box<IncomingPrefix>>,
     /// Set while the rename of this prefix's manifest may not be durable, until a job has synced the
     /// directory.
-    unsynced: Option<PrefixId>,
+    unsynced: Option<u64>,
+    /// The number of job results installed since the log was opened, by which `unsynced` identifies the manifest.
+    installed: u64,
+    /// The pass of which the prefix holds the first parts.
+    unfinished: Option<Box<Pass>>,
 }
 
 impl CompactedState {
@@ -38,16 +44,16 @@ impl CompactedState {
     pub(super) fn new(prefix: Option<Box<Prefix>>, oldest: Option<&Segment>) -> CompactedState {
         let covers_oldest =
             |manifest: &&Manifest| oldest.is_some_and(|oldest| oldest.end_offset <= manifest.up_to);
-        let unsynced = prefix.as_ref().map(|prefix| &prefix.manifest).filter(covers_oldest).map(Manifest::id);
-        CompactedState { prefix, incoming: None, unsynced }
+        let unsynced = prefix.as_ref().map(|prefix| &prefix.manifest).filter(covers_oldest).map(|_| 0);
+        CompactedState { prefix, incoming: None, unsynced, installed: 0, unfinished: None }
     }
 
-    pub(super) fn unsynced_prefix(&self) -> Option<PrefixId> {
+    pub(super) fn unsynced_prefix(&self) -> Option<u64> {
         self.unsynced
     }
 
     /// Records that the directory was synced after the prefix `id` was installed.
-    pub(super) fn mark_synced(&mut self, id: Option<PrefixId>) {
+    pub(super) fn mark_synced(&mut self, id: Option<u64>) {
         self.unsynced = self.unsynced.filter(|unsynced| Some(*unsynced) != id);
     }
 
@@ -85,33 +91,60 @@ impl CompactedState {
     }
 
     /// Returns the names of the current prefix's data files.
-    fn data_file_names(&self) -> Vec<String> {
-        self.prefix.as_deref().map(Prefix::file_names).unwrap_or_default()
+    pub(super) fn data_file_names(&self) -> BTreeSet<String> {
+        self.prefix().into_iter().flat_map(Prefix::file_names).collect()
     }
 
-    /// Replaces the current prefix with the one that a compaction job wrote. Returns the files that can be
-    /// removed once the directory is synced.
-    pub(super) fn replace_prefix(
+    pub(super) fn unfinished_pass(&self) -> Option<Pass> {
+        self.unfinished.as_deref().copied()
+    }
+
+    /// Whether the prefix is still the one that the job read, and has the files that the result keeps.
+    pub(super) fn can_install(&self, done: &CompactionDone) -> bool {
+        let current = self.prefix();
+        let available: BTreeSet<_> = current
+            .into_iter()
+            .flat_map(|prefix| &prefix.files)
+            .chain(&done.files)
+            .map(|file| file.metadata)
+            .collect();
+        current.is_none_or(|prefix| done.replaces == Some(prefix.manifest.id()))
+            && done.manifest.files.iter().all(|file| available.contains(file))
+    }
+
+    /// Makes a job's result the current prefix. Returns the files that can be removed once the directory is synced.
+    pub(super) fn install_result(
         &mut self,
-        prefix: Prefix,
+        done: CompactionDone,
         dir: &mut LogDir,
     ) -> Result<Vec<String>, LogError> {
-        let old = self.file_names_not_in(&prefix);
+        let CompactionDone { manifest, mut files, unfinished, .. } = done;
+        let old = self.file_names_not_in(&manifest);
         if is_injected(Mutant::OldFilesDeletedEarly) {
             remove_files(&old, dir)?;
         }
-        dir.rename(&job_manifest_name(&prefix.manifest), MANIFEST_FILE)?;
-        self.unsynced = Some(prefix.manifest.id());
-        self.prefix = Some(Box::new(prefix));
+        dir.rename(&job_manifest_name(&manifest), MANIFEST_FILE)?;
+        let listed: BTreeSet<_> = manifest.files.iter().collect();
+        files.extend(
+            self.prefix
+                .take()
+                .into_iter()
+                .flat_map(|prefix| prefix.files)
+                .filter(|file| listed.contains(&file.metadata)),
+        );
+        files.sort_by_key(|file| file.metadata.base_offset);
+        self.installed += 1;
+        (self.unsynced, self.unfinished) = (Some(self.installed), unfinished.map(Box::new));
+        self.prefix = Some(Box::new(Prefix { manifest, files }));
         Ok(old.into_iter().flat_map(|name| [index_file_name(&name), name]).collect())
     }
 
     /// Removes the files of a job's unused result, except those that it shares with the current prefix.
-    pub(super) fn discard_unused_prefix(&self, prefix: &Prefix, dir: &LogDir) {
+    pub(super) fn discard_unused_result(&self, done: &CompactionDone, dir: &LogDir) {
         let current = self.data_file_names();
-        let own = prefix.file_names().into_iter().filter(|name| !current.contains(name));
+        let own = done.files.iter().map(|file| file.metadata.name()).filter(|name| !current.contains(name));
         for name in
-            own.flat_map(|name| [index_file_name(&name), name]).chain([job_manifest_name(&prefix.manifest)])
+            own.flat_map(|name| [index_file_name(&name), name]).chain([job_manifest_name(&done.manifest)])
         {
             // If the removal fails, recovery removes the file when the log is next opened.
             let _ = dir.disk().remove(dir.name(), &name);
@@ -119,8 +152,8 @@ impl CompactedState {
     }
 
     /// Returns the names of the current prefix's files that `next` does not use.
-    fn file_names_not_in(&self, next: &Prefix) -> Vec<String> {
-        let kept = next.file_names();
+    fn file_names_not_in(&self, next: &Manifest) -> Vec<String> {
+        let kept: BTreeSet<_> = next.files().map(|(name, _)| name).collect();
         self.data_file_names().into_iter().filter(|name| !kept.contains(name)).collect()
     }
 
@@ -237,9 +270,9 @@ impl CompactedState {
         for name in prefix.file_names() {
             dir.rename(&format!("{name}{TEMPORARY_SUFFIX}"), &name)?;
         }
-        let old = self.file_names_not_in(&prefix);
+        let old = self.file_names_not_in(manifest);
         publish_manifest(dir)?;
-        self.prefix = Some(Box::new(prefix));
+        (self.prefix, self.unfinished) = (Some(Box::new(prefix)), None);
         remove_files(&old, dir)
     }
 }

@@ -27,7 +27,8 @@ impl PartitionLog {
     ) -> Result<Option<PrefixPosition>, LogError> {
         self.dir.check_writable()?;
         let manifest = compacted::decode_manifest(manifest, &self.dir)?;
-        if self.compacted.covers(manifest.up_to, manifest.tombstones_below) {
+        // A prefix that only lacks the removal of tombstones is kept, and compacted locally.
+        if self.compacted.end_offset() >= manifest.up_to {
             return Ok(None);
         }
         if !self.compacted.is_receiving(&manifest) {
@@ -68,6 +69,8 @@ impl PartitionLog {
             self.dir_name()
         );
         self.ensure_created()?;
+        // The received prefix may reuse the name of a file that waits for its removal.
+        self.leftovers.interrupt_job();
         install_compacted_prefix(&mut self.compacted, &mut self.dir, &snapshot.prefix)?;
         self.compacted.abort_incoming(&self.dir);
         let snapshot = &Snapshot { prefix: Bytes::new(), ..snapshot.clone() };
@@ -111,7 +114,7 @@ fn install_compacted_prefix(
         return Ok(());
     }
     let manifest = compacted::decode_manifest(manifest, dir)?;
-    if compacted.covers(manifest.up_to, manifest.tombstones_below) {
+    if compacted.end_offset() >= manifest.up_to {
         return if compacted.unsynced_prefix().is_some() { dir.sync() } else { Ok(()) };
     }
     compacted.install_incoming(&manifest, dir)

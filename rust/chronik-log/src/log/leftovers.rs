@@ -29,6 +29,12 @@ impl Leftovers {
         self.names.extend(names);
     }
 
+    /// Waits for a removal in progress, and makes the running job return its remaining names.
+    pub(super) fn interrupt_job(&mut self) {
+        *self.log_is_open.write() = false;
+        self.log_is_open = Arc::new(RwLock::new(true));
+    }
+
     /// Takes all queued names, together with `log_is_open`, which the job must check before each removal.
     pub(super) fn take(&mut self) -> (VecDeque<String>, Arc<RwLock<bool>>) {
         (std::mem::take(&mut self.names), Arc::clone(&self.log_is_open))

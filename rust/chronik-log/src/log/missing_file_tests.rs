@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use chronik_wire::types::Offset;
 
-use crate::compaction::{CompactionPlan, CompactionProgress};
+use crate::compaction::{CompactionPlan, CompactionProgress, CompactionResources};
 use crate::testing::batch_entry;
 use crate::{
     Disk, DiskFault, FaultPlan, FileScope, HardState, Index, LogConfig, LogError, MemDisk, PartitionLog,
@@ -58,7 +58,7 @@ fn disk_with_compacted_log() -> MemDisk {
     }
     let up_to = log.segments()[1].end_offset;
     let plan = CompactionPlan { up_to, tombstones_below: Offset::ZERO, file_bytes: 400 };
-    let mut job = log.begin_compaction(plan, []).unwrap().unwrap();
+    let mut job = log.begin_compaction(plan, [], CompactionResources::UNLIMITED).unwrap().unwrap();
     let done = loop {
         if let CompactionProgress::Done(done) = job.step(u64::MAX).unwrap() {
             break done;

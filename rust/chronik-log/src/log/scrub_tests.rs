@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use chronik_wire::batch::BatchBuilder;
 
-use crate::compaction::{CompactionPlan, CompactionProgress};
+use crate::compaction::{CompactionPlan, CompactionProgress, CompactionResources};
 use crate::{
     Disk, Entry, EntryKind, FileDisk, HardState, Index, LogConfig, LogError, MemDisk, Offset, PartitionLog,
     ScrubFile, ScrubJob, Snapshot, Term,
@@ -39,7 +39,7 @@ fn snapshot_at(index: u8) -> Snapshot {
 
 fn compact(log: &mut PartitionLog, up_to: i64) {
     let plan = CompactionPlan { up_to: Offset(up_to), tombstones_below: Offset::ZERO, file_bytes: 200 };
-    let mut job = log.begin_compaction(plan, []).unwrap().unwrap();
+    let mut job = log.begin_compaction(plan, [], CompactionResources::UNLIMITED).unwrap().unwrap();
     loop {
         if let CompactionProgress::Done(done) = job.step(1 << 20).unwrap() {
             assert!(log.finish_compaction(done).unwrap());

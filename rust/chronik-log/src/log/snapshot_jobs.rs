@@ -56,7 +56,11 @@ impl PartitionLog {
         if !self.needs_snapshot_job() {
             return None;
         }
-        let (leftovers, log_is_open) = self.leftovers.take();
+        let (mut leftovers, log_is_open) = self.leftovers.take();
+        if !leftovers.is_empty() {
+            let in_use = self.compacted.data_file_names();
+            leftovers.retain(|name| !in_use.contains(name));
+        }
         let prefix = self.compacted.unsynced_prefix();
         let state = if leftovers.is_empty() && prefix.is_none() { None } else { self.state.prepare_sync() };
         Some(SnapshotJob {

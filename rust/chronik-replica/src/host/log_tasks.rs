@@ -16,6 +16,7 @@ use chronik_log::{DiskError, LogError, SegmentJob, SegmentJobReport, SnapshotJob
 use chronik_wire::types::PartitionKey;
 
 use super::replicas::{Replicas, panic_text};
+use crate::memory::{Charge, MemoryUse};
 use crate::shared::WorkQueues;
 
 /// The queue that a background task belongs to. Tasks of one kind run one after another, independently of the
@@ -44,7 +45,7 @@ pub struct LogTask {
 
 #[derive(Debug)]
 enum LogJob {
-    Compaction(CompactionJob),
+    Compaction { job: Box<CompactionJob>, _memory: Charge },
     Segment(SegmentJob),
     Snapshot(SnapshotJob),
 }
@@ -72,7 +73,7 @@ impl LogTask {
 
     pub fn kind(&self) -> LogTaskKind {
         match self.job {
-            LogJob::Compaction(_) | LogJob::Segment(_) => LogTaskKind::Long,
+            LogJob::Compaction { .. } | LogJob::Segment(_) => LogTaskKind::Long,
             LogJob::Snapshot(_) => LogTaskKind::Short,
         }
     }
@@ -86,7 +87,7 @@ impl LogTask {
     /// Returns the number of bytes that the task has read, skipped and written so far.
     pub fn processed_bytes(&self) -> u64 {
         match &self.job {
-            LogJob::Compaction(job) => job.processed_bytes(),
+            LogJob::Compaction { job, .. } => job.processed_bytes(),
             LogJob::Segment(job) => job.io_bytes(),
             LogJob::Snapshot(_) => 0,
         }
@@ -95,7 +96,7 @@ impl LogTask {
     /// Returns the bytes read so far and the total bytes to read, if the task is a compaction.
     pub fn compaction_progress(&self) -> Option<(u64, u64)> {
         match &self.job {
-            LogJob::Compaction(job) => Some(job.read_and_total_bytes()),
+            LogJob::Compaction { job, .. } => Some(job.read_and_total_bytes()),
             LogJob::Segment(_) | LogJob::Snapshot(_) => None,
         }
     }
@@ -119,7 +120,7 @@ impl LogTask {
 impl LogJob {
     fn step(&mut self, bytes: u64) -> Option<Result<LogJobOutput, LogError>> {
         match self {
-            LogJob::Compaction(job) => match job.step(bytes) {
+            LogJob::Compaction { job, .. } => match job.step(bytes) {
                 Ok(CompactionProgress::Working) => None,
                 Ok(CompactionProgress::Done(done)) => Some(Ok(LogJobOutput::Compaction(done))),
                 Err(error) => Some(Err(error)),
@@ -141,6 +142,9 @@ pub(super) struct LogTaskScheduler {
     last_indexed: Option<PartitionKey>,
     /// The partition that was last checked for a snapshot job; also served round-robin.
     last_snapshotted: Option<PartitionKey>,
+    /// The partition that was last checked for a compaction; also served round-robin.
+    last_compacted: Option<PartitionKey>,
+    is_index_next: bool,
 }
 
 impl LogTaskScheduler {
@@ -191,16 +195,35 @@ impl LogTaskScheduler {
         None
     }
 
-    /// Starts the next long task, in order of priority: compactions, then index files, then corruption
-    /// checks.
+    /// Starts the next long task. Compactions and index files take turns, and both precede corruption checks.
     fn take_long_task(&mut self, replicas: &mut Replicas) -> Option<LogTask> {
-        while let Some(key) = replicas.shared.queues.uncompacted.pop_first() {
+        let index = std::mem::take(&mut self.is_index_next).then(|| self.take_index_task(replicas)).flatten();
+        index
+            .or_else(|| self.take_compaction(replicas))
+            .or_else(|| self.take_index_task(replicas))
+            .or_else(|| self.take_verification(replicas))
+    }
+
+    fn take_compaction(&mut self, replicas: &mut Replicas) -> Option<LogTask> {
+        while let Some(key) =
+            take_next_round_robin(&mut replicas.shared.queues.uncompacted, self.last_compacted)
+        {
+            self.last_compacted = Some(key);
             if let Some(job) =
                 replicas.with_replica(key, |replica, shared| replica.take_compaction_job(shared)).flatten()
             {
-                return Some(self.begin_task(key, LogJob::Compaction(job)));
+                self.is_index_next = true;
+                let memory =
+                    replicas.shared.env.config.memory.charge(MemoryUse::Compaction, job.memory_bytes());
+                return Some(
+                    self.begin_task(key, LogJob::Compaction { job: Box::new(job), _memory: memory }),
+                );
             }
         }
+        None
+    }
+
+    fn take_index_task(&mut self, replicas: &mut Replicas) -> Option<LogTask> {
         while let Some(key) =
             take_next_round_robin(&mut replicas.shared.queues.closed_segments, self.last_indexed)
         {
@@ -216,6 +239,10 @@ impl LogTaskScheduler {
                 None => {}
             }
         }
+        None
+    }
+
+    fn take_verification(&mut self, replicas: &mut Replicas) -> Option<LogTask> {
         while let Some(key) = replicas.shared.queues.unverified_segments.pop_first() {
             if let Some(job) = replicas
                 .with_replica(key, |replica, shared| replica.take_segment_job(shared.env.level))

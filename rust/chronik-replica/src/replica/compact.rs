@@ -4,14 +4,17 @@
 //! the plan in a background job (see `host/log_tasks`). A follower that is too far behind receives the
 //! compacted files instead (see `prefix_transfer`).
 
-use chronik_log::compaction::{AbortedRecords, CompactionDone, CompactionJob};
+use chronik_log::compaction::{AbortedRecords, CompactionDone, CompactionJob, CompactionResources};
 use chronik_log::{DiskError, LogError};
 use chronik_mutants::{Mutant, is_injected};
+use chronik_wire::level::Level;
 use chronik_wire::types::Offset;
 
 use super::Replica;
 use super::disk_budget::is_disk_full_or_transient;
 use crate::disk_space::DiskSpace;
+use crate::limits;
+use crate::memory::MemoryUse;
 use crate::shared::{Shared, WorkQueues};
 
 impl Replica {
@@ -22,7 +25,23 @@ impl Replica {
         }
     }
 
-    /// Returns the job that executes the latest applied plan. Returns `None` while a follower may be fetching
+    /// Requests the next job of a compaction once the files that the last one replaced are removed.
+    pub(super) fn continue_compaction(&self, queues: &mut WorkQueues) {
+        if !self.log().needs_snapshot_job() {
+            self.request_compaction_job(queues);
+        }
+    }
+
+    /// Returns the bytes that the current plan has yet to compact on this replica.
+    pub fn compaction_backlog_bytes(&self) -> u64 {
+        let (log, compaction) = (self.log(), &self.state.compaction);
+        let Some(plan) = compaction.current_plan().filter(|_| !compaction.is_plan_executed(log)) else {
+            return 0;
+        };
+        log.dirty_bytes_below(plan.up_to) + log.compacted_prefix_info().map_or(0, |prefix| prefix.size_bytes)
+    }
+
+    /// Returns the next job for the latest applied plan. Returns `None` while a follower may be fetching
     /// the files that the job would replace.
     pub(crate) fn take_compaction_job(&mut self, shared: &mut Shared) -> Option<CompactionJob> {
         let member = &self.member;
@@ -39,7 +58,17 @@ impl Replica {
             first: aborted.first,
             last: aborted.last,
         });
-        match self.log().begin_compaction(plan, aborted) {
+        let env = &shared.env;
+        // The other shards draw from the same share.
+        let memory = &env.config.memory;
+        let map_bytes = (memory.available(MemoryUse::Compaction) / 2)
+            .max(memory.share(MemoryUse::Compaction) / limits::COMPACTION_MAP_DIVISOR_MAX);
+        let resources = CompactionResources {
+            map_bytes,
+            reserve_bytes: env.config.disk_reserve_bytes,
+            unique_id: (env.level >= Level::V7).then(|| env.ids.next()),
+        };
+        match self.log().begin_compaction(plan, aborted, resources) {
             Ok(job) => job,
             Err(error) => {
                 self.stop_on_log_error("cannot start compaction", &error, shared);
@@ -61,15 +90,19 @@ impl Replica {
         }
         match result.and_then(|done| member.log_mut().finish_compaction(done)) {
             Ok(true) => {
-                shared.env.counters.compactions.increment();
+                if self.state.compaction.is_plan_executed(self.log()) {
+                    shared.env.counters.compactions.increment();
+                }
                 self.forget_compacted_aborts();
-                self.request_compaction_job(&mut shared.queues);
                 self.request_snapshot_job(shared);
+                self.continue_compaction(&mut shared.queues);
             }
             // The log changed while the job ran, so the result was discarded.
             Ok(false) => {}
             Err(error) if is_disk_full_or_transient(&error) => {
-                member.disk_budget.record_disk_full(&shared.env)
+                member.disk_budget.record_disk_full(&shared.env);
+                shared.env.config.reached_limits.record("compaction_space", format_args!("compaction of {:?} cannot proceed and will be retried: {error}. Free 1.5 times the size of {} in \
+                     addition to the disk reserve of {} bytes", member.key(), if shared.env.level >= Level::V7 { "a segment" } else { "its live records" }, shared.env.config.disk_reserve_bytes));
             }
             Err(error) => {
                 // The log may have dropped a missing file since the job began.

@@ -68,6 +68,7 @@ impl Replica {
             Err(error) => tolerate_full_disk(error, member, &shared.env),
         };
         self.stop_on_snapshot_error(finished, shared);
+        self.continue_compaction(&mut shared.queues);
     }
 
     /// Runs all pending snapshot jobs synchronously, for a host that is shutting down.

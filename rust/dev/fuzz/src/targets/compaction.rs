@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use chronik_log::compaction::{AbortedRecords, CompactionPlan, CompactionProgress};
+use chronik_log::compaction::{AbortedRecords, CompactionPlan, CompactionProgress, CompactionResources};
 use chronik_log::{
     Disk, Entry, EntryKind, HardState, Index, LogConfig, LogError, MemDisk, Offset, PartitionLog, Snapshot,
     Term,
@@ -172,7 +172,11 @@ fn run_compaction(
     plan: CompactionPlan,
     written: &WrittenLog,
 ) -> Result<(), LogError> {
-    let Some(mut job) = log.begin_compaction(plan, written.aborted.iter().copied())? else { return Ok(()) };
+    let Some(mut job) =
+        log.begin_compaction(plan, written.aborted.iter().copied(), CompactionResources::UNLIMITED)?
+    else {
+        return Ok(());
+    };
     for _ in 0..STEPS_MAX {
         if let CompactionProgress::Done(done) = job.step(500)? {
             assert!(log.finish_compaction(done)?, "nothing else happened to the log");
