@@ -69,6 +69,7 @@ use chronik_wire::types::Offset;
 pub use decision::CompactionRules;
 pub use incoming::PrefixPosition;
 pub use job::{CompactionDone, CompactionJob, CompactionProgress};
+pub use yielding::set_yield_hook;
 
 pub(crate) use decision::{has_batch_older_than, select_compaction_end};
 pub(crate) use incoming::IncomingPrefix;

@@ -1,15 +1,25 @@
 //! Yield points that keep compaction from delaying the threads that serve clients.
 //!
-//! A scheduler may let a running thread finish a time slice of several milliseconds. Each yield point ends
+//! A scheduler may let a running thread finish a time slice of several milliseconds. A yield ends
 //! the slice early. A lower thread priority would not do that, and it could block every thread that needs a
 //! lock that the compaction holds (priority inversion).
+
+use std::cell::Cell;
 
 /// The number of records processed between two yields, which takes some tens of microseconds.
 const RECORDS_PER_YIELD: u32 = 64;
 
-/// Yields the CPU to any thread that is waiting for it.
+thread_local! {
+    static ON_YIELD: Cell<fn()> = const { Cell::new(|| ()) };
+}
+
+/// Sets the function that jobs on this thread call at each yield point. It decides whether to yield, which takes a clock.
+pub fn set_yield_hook(hook: fn()) {
+    ON_YIELD.set(hook);
+}
+
 pub(super) fn yield_cpu() {
-    std::thread::yield_now();
+    ON_YIELD.get()();
 }
 
 /// Counts the records of a batch and yields after every `RECORDS_PER_YIELD` of them.

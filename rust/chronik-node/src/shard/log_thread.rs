@@ -46,6 +46,7 @@ impl LogThread {
         let worker =
             Worker { node, incarnation, port, background_tasks, keep_running: keep_running_receiver };
         let work = move || {
+            chronik_log::compaction::set_yield_hook(super::fair_yield::yield_if_fair);
             for task in queue {
                 if !worker.run(task) {
                     break;

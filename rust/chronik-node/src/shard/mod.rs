@@ -6,6 +6,7 @@
 
 mod broker_runtime;
 mod disk_thread;
+mod fair_yield;
 mod heap;
 pub(crate) mod hosted;
 mod log_thread;
