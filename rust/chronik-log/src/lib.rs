@@ -107,6 +107,7 @@ mod terms;
 #[cfg(test)]
 mod testing;
 pub mod unclean_stop;
+mod write_times;
 
 pub use chronik_wire::types::Offset;
 
@@ -141,3 +142,4 @@ pub use snapshot_job::{SnapshotJob, SnapshotJobReport};
 pub use state::{HardState, STATE_FILE, lacks_last_segment_record};
 pub use sync::{SyncBatch, SyncDone};
 pub use terms::EpochEnd;
+pub use write_times::WriteTimes;

@@ -166,3 +166,7 @@ pub(crate) const JOURNAL_CHECK_ATTEMPTS_MAX: usize = 5;
 
 /// The attempts to read a sector before it counts as unreadable, which is treated like corruption.
 pub const READ_ATTEMPTS_MAX: usize = 3;
+
+/// Maximum number of write times that a log keeps for records without timestamps. Such records expire at most about
+/// 3% late.
+pub const WRITE_TIMES_MAX: usize = 64;

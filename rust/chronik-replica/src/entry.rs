@@ -25,6 +25,7 @@ const LOG_START: u8 = 1;
 const PRODUCER_CLOCK: u8 = 2;
 const COMPACT: u8 = 3;
 const RESTART_CHECKSUM: u8 = 4;
+const WRITE_TIME: u8 = 5;
 
 pub(crate) fn is_control(entry: &Entry) -> bool {
     entry.context.as_ref() == CONTROL_MARK
@@ -96,6 +97,8 @@ pub(crate) enum Control {
     /// Resets the log checksum to zero on all replicas, because one of them does not know its checksum.
     /// Requires cluster level 2.
     RestartChecksum,
+    /// Records that the offsets `below` were written by the wall-clock time `now_ms`. Requires cluster level 7.
+    WriteTime { below: Offset, now_ms: i64 },
 }
 
 impl Control {
@@ -118,6 +121,11 @@ impl Control {
                 put_varlong(&mut out, now_ms);
             }
             Control::RestartChecksum => out.put_u8(RESTART_CHECKSUM),
+            Control::WriteTime { below, now_ms } => {
+                out.put_u8(WRITE_TIME);
+                put_varlong(&mut out, below.0);
+                put_varlong(&mut out, now_ms);
+            }
         }
         out.freeze()
     }
@@ -135,6 +143,9 @@ impl Control {
             },
             COMPACT => Control::Compact { plan: decode_plan(&mut reader)?, now_ms: reader.read_varlong()? },
             RESTART_CHECKSUM => Control::RestartChecksum,
+            WRITE_TIME => {
+                Control::WriteTime { below: Offset(reader.read_varlong()?), now_ms: reader.read_varlong()? }
+            }
             other => return Err(DecodeError::unknown("control entry", other)),
         };
         reader.finish()?;

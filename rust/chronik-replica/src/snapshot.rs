@@ -7,9 +7,10 @@
 //! those files first (see `replica/prefix_transfer`).
 
 use bytes::{BufMut, Bytes, BytesMut};
-use chronik_log::Snapshot;
+use chronik_log::{Snapshot, WriteTimes};
 use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::codec::{DecodeError, Reader, put_unsigned_varlong};
+use chronik_wire::types::Offset;
 
 use crate::compaction::CompactionState;
 use crate::config::{StateMachine, StateMachineError};
@@ -19,6 +20,8 @@ use crate::producers::{AbortedTransactions, AppliedProducers};
 const VERSION: u8 = 3;
 /// The format of [`VERSION`], preceded by the log checksum. Requires cluster level 2.
 const VERSION_WITH_CHECKSUM: u8 = 4;
+/// The write times, followed by a snapshot of one of the other versions. Only entries of cluster level 7 create them.
+const VERSION_WITH_WRITE_TIMES: u8 = 5;
 
 /// The state that depends only on the applied entries, and is therefore the same at every replica.
 #[derive(Default)]
@@ -26,6 +29,7 @@ pub(crate) struct ReplicatedState {
     pub(crate) producers: AppliedProducers,
     pub(crate) aborted: AbortedTransactions,
     pub(crate) compaction: CompactionState,
+    pub(crate) write_times: WriteTimes,
     pub(crate) state_machine: Option<Box<dyn StateMachine>>,
 }
 
@@ -40,6 +44,14 @@ impl ReplicatedState {
     /// Encodes the state, including the log checksum if one is given.
     pub(crate) fn encode(&self, checksum: Option<u64>) -> Bytes {
         let mut out = BytesMut::new();
+        if let marks @ [_, ..] = self.write_times.marks() {
+            out.put_u8(VERSION_WITH_WRITE_TIMES);
+            put_unsigned_varlong(&mut out, marks.len() as u64);
+            for (below, by_ms) in marks {
+                out.put_i64(below.0);
+                out.put_i64(*by_ms);
+            }
+        }
         match checksum {
             Some(checksum) => {
                 out.put_u8(VERSION_WITH_CHECKSUM);
@@ -69,7 +81,7 @@ impl ReplicatedState {
     /// Replaces the state with a snapshot, and returns the log checksum if the snapshot has one. If the bytes
     /// cannot be decoded, the state is unchanged.
     pub(crate) fn restore(&mut self, bytes: Bytes) -> Result<Option<u64>, RestoreError> {
-        let DecodedSnapshot { checksum, producers, aborted, compaction, state_machine } =
+        let DecodedSnapshot { checksum, producers, aborted, compaction, write_times, state_machine } =
             decode(bytes).map_err(RestoreError::Decode)?;
         if let (Some(own), Some(state)) = (&mut self.state_machine, state_machine) {
             own.restore(&state).map_err(RestoreError::StateMachine)?;
@@ -77,6 +89,7 @@ impl ReplicatedState {
         self.producers = producers;
         self.aborted = aborted;
         self.compaction = compaction;
+        self.write_times = write_times;
         Ok(checksum)
     }
 }
@@ -101,13 +114,21 @@ struct DecodedSnapshot {
     producers: AppliedProducers,
     aborted: AbortedTransactions,
     compaction: CompactionState,
+    write_times: WriteTimes,
     state_machine: Option<Bytes>,
 }
 
 fn decode(bytes: Bytes) -> Result<DecodedSnapshot, DecodeError> {
     let mut reader = Reader::new(bytes);
     reader.set_context("snapshot");
-    let checksum = match reader.read_u8()? {
+    let (mut version, mut write_times) = (reader.read_u8()?, WriteTimes::default());
+    if version == VERSION_WITH_WRITE_TIMES {
+        for _ in 0..reader.read_bounded_varint(chronik_log::limits::WRITE_TIMES_MAX)? {
+            write_times.record(Offset(reader.read_i64()?), reader.read_i64()?);
+        }
+        version = reader.read_u8()?;
+    }
+    let checksum = match version {
         VERSION => None,
         VERSION_WITH_CHECKSUM => Some(reader.read_u64()?),
         other => return Err(DecodeError::unknown("snapshot version", other)),
@@ -125,7 +146,7 @@ fn decode(bytes: Bytes) -> Result<DecodedSnapshot, DecodeError> {
         other => return Err(DecodeError::unknown("state machine flag", other)),
     };
     reader.finish()?;
-    Ok(DecodedSnapshot { checksum, producers, aborted, compaction, state_machine })
+    Ok(DecodedSnapshot { checksum, producers, aborted, compaction, write_times, state_machine })
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 
 use chronik_wire::types::Offset;
 
-use crate::entry::NO_TIMESTAMP;
+use crate::WriteTimes;
 use crate::segment::Segment;
 
 /// The topic configuration that controls compaction.
@@ -41,41 +41,33 @@ impl Default for CompactionRules {
 pub(crate) fn select_compaction_end<'a>(
     now_ms: i64,
     rules: &CompactionRules,
+    times: &WriteTimes,
     clean_bytes: u64,
     dirty: impl Iterator<Item = &'a Segment>,
     has_snapshot_at_end: impl Fn(&Segment) -> bool,
 ) -> Option<Offset> {
     let old_enough = |segment: &&Segment| {
-        rules.min_lag_ms == 0 || !is_younger_than(segment.max_timestamp, now_ms, rules.min_lag_ms)
+        rules.min_lag_ms == 0
+            || !segment.has_batches()
+            || has_age(times.last_ms(segment), now_ms, rules.min_lag_ms)
     };
     let (mut up_to, mut dirty_bytes, mut cleanable_bytes) = (None, 0, 0);
-    let mut oldest_timestamp = NO_TIMESTAMP;
+    let mut oldest_ms = None;
     for segment in dirty.take_while(old_enough) {
         dirty_bytes += segment.size_bytes;
-        if oldest_timestamp == NO_TIMESTAMP {
-            oldest_timestamp = segment.first_timestamp();
-        }
+        oldest_ms = oldest_ms.or_else(|| times.first_ms(segment));
         if segment.has_batches() && has_snapshot_at_end(segment) {
             (up_to, cleanable_bytes) = (Some(segment.end_offset), dirty_bytes);
         }
     }
-    let overdue = rules.max_lag_ms.is_some_and(|limit_ms| {
-        oldest_timestamp != NO_TIMESTAMP && !is_younger_than(oldest_timestamp, now_ms, limit_ms)
-    });
+    let overdue = rules.max_lag_ms.is_some_and(|limit_ms| has_age(oldest_ms, now_ms, limit_ms));
     let dirty_millionths =
         1_000_000 * u128::from(cleanable_bytes) / u128::from((clean_bytes + cleanable_bytes).max(1));
     let dirty_enough = dirty_millionths > u128::from(rules.min_dirty_millionths);
     up_to.filter(|_| overdue || dirty_enough)
 }
 
-/// Whether the segment has batches and the first one with a timestamp is at least `age_ms` old.
-pub(crate) fn has_batch_older_than(segment: &Segment, now_ms: i64, age_ms: u64) -> bool {
-    let first_timestamp = segment.first_timestamp();
-    segment.has_batches()
-        && first_timestamp != NO_TIMESTAMP
-        && !is_younger_than(first_timestamp, now_ms, age_ms)
-}
-
-fn is_younger_than(timestamp_ms: i64, now_ms: i64, age_ms: u64) -> bool {
-    now_ms.saturating_sub(timestamp_ms) < i64::try_from(age_ms).unwrap_or(i64::MAX)
+/// Whether `time_ms` is known, and at least `age_ms` before `now_ms`.
+pub(crate) fn has_age(time_ms: Option<i64>, now_ms: i64, age_ms: u64) -> bool {
+    time_ms.is_some_and(|time_ms| now_ms.saturating_sub(time_ms) >= i64::try_from(age_ms).unwrap_or(i64::MAX))
 }

@@ -71,7 +71,7 @@ pub use incoming::PrefixPosition;
 pub use job::{CompactionDone, CompactionJob, CompactionProgress};
 pub use yielding::set_yield_hook;
 
-pub(crate) use decision::{has_batch_older_than, select_compaction_end};
+pub(crate) use decision::{has_age, select_compaction_end};
 pub(crate) use incoming::IncomingPrefix;
 pub(crate) use job::{CompactionInput, Pass, job_manifest_name, write_manifest};
 pub(crate) use keys::MapSize;

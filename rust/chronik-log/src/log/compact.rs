@@ -31,7 +31,14 @@ impl PartitionLog {
             .take_while(|segment| segment.end_offset <= limit);
         let has_snapshot_at_end =
             |segment: &Segment| self.snapshots.is_stored_or_pending(segment.last_index());
-        compaction::select_compaction_end(now_ms, rules, clean_bytes, dirty, has_snapshot_at_end)
+        compaction::select_compaction_end(
+            now_ms,
+            rules,
+            &self.write_times,
+            clean_bytes,
+            dirty,
+            has_snapshot_at_end,
+        )
     }
 
     /// Closes the active segment if its first batch is at least `age_ms` old, so that an idle partition can
@@ -40,7 +47,7 @@ impl PartitionLog {
         let is_aged = self
             .segments
             .active()
-            .is_some_and(|segment| compaction::has_batch_older_than(segment, now_ms, age_ms));
+            .is_some_and(|segment| compaction::has_age(self.write_times.first_ms(segment), now_ms, age_ms));
         if is_aged && self.config.can_reach_age(age_ms, now_ms) {
             self.segments.close_active();
         }

@@ -42,7 +42,6 @@ use std::sync::Arc;
 
 use chronik_wire::types::Offset;
 
-use crate::Index;
 use crate::config::LogConfig;
 use crate::error::LogError;
 use crate::segment::{Segment, SegmentInfo};
@@ -50,6 +49,7 @@ use crate::state::{HardState, LogState};
 use crate::sync::{SyncBatch, SyncDone};
 use crate::tail::TailCache;
 use crate::terms::TermTable;
+use crate::{Index, WriteTimes};
 
 pub use kafka_read::{FoundBatch, ReadResult};
 pub use pin::PinnedLog;
@@ -65,6 +65,8 @@ pub struct PartitionLog {
     state: state_store::StateStore,
     segments: segments::Segments,
     terms: TermTable,
+    /// A copy of the replicated marks.
+    write_times: WriteTimes,
     tail: TailCache,
     compacted: compacted::CompactedState,
     snapshots: snapshots::Snapshots,

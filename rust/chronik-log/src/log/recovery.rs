@@ -717,6 +717,7 @@ impl Recovery {
             config: self.config,
             state: StateStore::new(self.state, state_file, last_segment),
             terms: self.terms,
+            write_times: Default::default(),
             tail: TailCache::default(),
             compacted,
             snapshots: Snapshots::new(snapshots),

@@ -7,6 +7,7 @@ use chronik_wire::types::Offset;
 
 use super::PartitionLog;
 use super::walk::EntryFiles;
+use crate::WriteTimes;
 use crate::entry::NO_TIMESTAMP;
 use crate::error::LogError;
 use crate::segment::Segment;
@@ -22,6 +23,16 @@ impl PartitionLog {
         }
         // No sync is needed, because the entry is applied again after a crash.
         self.write_state(LogState { log_start: offset, ..self.state.get() })
+    }
+
+    pub fn set_write_times(&mut self, write_times: &WriteTimes) {
+        self.write_times.clone_from(write_times);
+    }
+
+    /// Whether a segment has records, but neither timestamps nor a write time.
+    pub fn needs_write_time(&self) -> bool {
+        self.readable_segments()
+            .any(|segment| segment.has_batches() && self.write_times.last_ms(segment).is_none())
     }
 
     /// Returns a new log start offset to propose, or `None` if nothing can be deleted. It is the end of the
@@ -40,15 +51,22 @@ impl PartitionLog {
         let log_start = self.log_start();
         let retention_ms = retention_ms.filter(|age_ms| self.config.can_reach_age(*age_ms, now_ms));
         let mut size_bytes: u64 = self.readable_segments().map(|segment| segment.size_bytes).sum();
+        let expired_before_ms =
+            retention_ms.map_or(i64::MIN, |age_ms| now_ms.saturating_sub_unsigned(age_ms));
         let mut candidate = log_start;
         for segment in self.readable_segments() {
             if segment.end_offset > up_to {
                 break;
             }
-            let expired = retention_ms.is_some_and(|limit| is_expired(segment, now_ms, limit));
+            let expired =
+                self.write_times.last_ms(segment).is_some_and(|last_ms| last_ms < expired_before_ms);
             let exceeds_size =
                 retention_bytes.is_some_and(|limit| size_bytes >= limit.saturating_add(segment.size_bytes));
             if segment.has_batches() && !expired && !exceeds_size {
+                // Without timestamps, a segment does not roll by time, so it may never expire as a whole.
+                if segment.max_timestamp == NO_TIMESTAMP {
+                    candidate = candidate.max(self.write_times.written_before(expired_before_ms));
+                }
                 break;
             }
             size_bytes -= segment.size_bytes;
@@ -125,9 +143,4 @@ impl PartitionLog {
         }
         Ok(())
     }
-}
-
-fn is_expired(segment: &Segment, now_ms: i64, limit_ms: u64) -> bool {
-    let limit_ms = i64::try_from(limit_ms).unwrap_or(i64::MAX);
-    segment.max_timestamp != NO_TIMESTAMP && now_ms.saturating_sub(segment.max_timestamp) > limit_ms
 }

@@ -147,7 +147,12 @@ impl Replica {
                 self.request_compaction_job(queues);
             }
             Control::RestartChecksum => self.member.checksum.reset_to_zero(),
+            Control::WriteTime { below, now_ms } => {
+                state.write_times.record(below, now_ms);
+                self.member.log_mut().set_write_times(&state.write_times);
+            }
             Control::LogStart(offset) => {
+                state.write_times.forget_below(offset);
                 state.aborted.forget_below(offset);
                 self.unwritten_log_start = self.unwritten_log_start.max(Some(offset));
                 self.write_log_start(env, queues).map_err(|error| error.to_string())?;
@@ -244,6 +249,7 @@ impl Replica {
         }
         let members =
             Members::decode(stored.conf_state).expect("snapshots are checked before raft sees them");
+        member.log_mut().set_write_times(&self.state.write_times);
         member.set_members(members);
         member.set_applied(stored.index, stored.term);
         self.high_watermark = stored.next_offset;

@@ -1,5 +1,5 @@
 //! Control entries that a leader has requested and not applied yet. These Raft entries move the log start
-//! offset, expire producers, start a compaction or restart the log checksums.
+//! offset, date records, expire producers, start a compaction or restart the log checksums.
 //!
 //! Each kind has its own slot, so a request never displaces one of another kind. Whether an entry is in
 //! flight is derived from its index and the applied index: there is no flag that could outlive its operation.
@@ -33,6 +33,7 @@ pub(super) struct PendingControls {
     producer_clock: ControlSlot,
     compaction: ControlSlot,
     checksum_restart: ControlSlot,
+    write_time: ControlSlot,
 }
 
 impl PendingControls {
@@ -43,6 +44,7 @@ impl PendingControls {
             Control::ProducerClock { .. } => &mut self.producer_clock,
             Control::Compact { .. } => &mut self.compaction,
             Control::RestartChecksum => &mut self.checksum_restart,
+            Control::WriteTime { .. } => &mut self.write_time,
         };
         slot.waiting = Some(Box::new(match (slot.waiting.take().map(|waiting| *waiting), control) {
             (Some(Control::LogStart(first)), Control::LogStart(second)) => {
@@ -60,9 +62,13 @@ impl PendingControls {
 
     /// Moves the waiting entries to the end of `entries`, which the caller proposes after `last_index`.
     pub(super) fn take_into(&mut self, entries: &mut Vec<Entry>, last_index: Index) {
-        for slot in
-            [&mut self.log_start, &mut self.producer_clock, &mut self.compaction, &mut self.checksum_restart]
-        {
+        for slot in [
+            &mut self.log_start,
+            &mut self.producer_clock,
+            &mut self.compaction,
+            &mut self.checksum_restart,
+            &mut self.write_time,
+        ] {
             let Some(control) = slot.waiting.take() else { continue };
             let mut entry = Entry { data: control.encode(), ..Entry::default() };
             entry::mark_control(&mut entry);
@@ -73,7 +79,7 @@ impl PendingControls {
 
     /// Whether no entry waits to be proposed.
     pub(super) fn is_queue_empty(&self) -> bool {
-        [&self.log_start, &self.producer_clock, &self.compaction, &self.checksum_restart]
+        [&self.log_start, &self.producer_clock, &self.compaction, &self.checksum_restart, &self.write_time]
             .iter()
             .all(|slot| slot.waiting.is_none())
     }
@@ -96,7 +102,7 @@ impl PendingControls {
 
     /// Whether an entry of any kind is not applied yet.
     pub(super) fn is_any_pending(&self, applied: Index) -> bool {
-        [&self.log_start, &self.producer_clock, &self.compaction, &self.checksum_restart]
+        [&self.log_start, &self.producer_clock, &self.compaction, &self.checksum_restart, &self.write_time]
             .iter()
             .any(|slot| slot.is_pending(applied))
     }

@@ -3,6 +3,7 @@
 
 use chronik_log::compaction::CompactionRules;
 use chronik_mutants::{Mutant, is_injected};
+use chronik_wire::level::Level;
 use chronik_wire::types::Offset;
 
 use super::Replica;
@@ -54,6 +55,13 @@ impl Replica {
     /// them.
     pub(crate) fn run_retention(&mut self, now_wall_ms: i64, is_requested: bool, shared: &mut Shared) {
         self.propose_retention_and_producer_expiry(now_wall_ms, is_requested, shared);
+        if self.member.is_established_leader()
+            && shared.env.level >= Level::V7
+            && self.log().needs_write_time()
+        {
+            let control = Control::WriteTime { below: self.high_watermark, now_ms: now_wall_ms };
+            self.propose_control(control, &shared.env, &mut shared.queues);
+        }
         self.run_compaction(now_wall_ms, shared);
     }
 

@@ -60,6 +60,7 @@ impl Replica {
             members = Members::decode(stored.conf_state)
                 .map_err(|source| ReplicaError::Snapshot { key, source })?;
             applied = stored.index;
+            log.set_write_times(&state.write_times);
             // The log start offset is written without a sync, so a crash may have reverted it. The entry that
             // moved it precedes the snapshot and is not replayed, so restore the offset from the snapshot.
             log.set_log_start(stored.log_start).map_err(log_error)?;
