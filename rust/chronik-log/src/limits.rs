@@ -170,3 +170,9 @@ pub const READ_ATTEMPTS_MAX: usize = 3;
 /// Maximum number of write times that a log keeps for records without timestamps. Such records expire at most about
 /// 3% late.
 pub const WRITE_TIMES_MAX: usize = 64;
+
+/// Snapshots up to this size are kept at every segment boundary, and all of them are verified when the log is opened.
+pub(crate) const SMALL_SNAPSHOT_BYTES_MAX: u64 = 16 << 10;
+
+/// A larger snapshot is kept only if the segments since the previous one are this many times its size.
+pub(crate) const SEGMENT_BYTES_PER_SNAPSHOT_BYTE: u64 = 8;

@@ -66,7 +66,7 @@ impl Snapshot {
 
     /// Whether a log can store this snapshot and read it back.
     pub fn is_storable(&self) -> bool {
-        (HEADER_BYTES + self.conf_state.len() + self.state_machine.len()) as u64 <= SNAPSHOT_BYTES_MAX
+        SnapshotMetadata::from(self).size_bytes <= SNAPSHOT_BYTES_MAX
     }
 
     /// Returns the CRC in the header of an encoded snapshot without verifying it, or `None` if the input is
@@ -95,19 +95,13 @@ impl Snapshot {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SnapshotMetadata {
     pub(crate) index: Index,
-    pub(crate) term: Term,
-    pub(crate) next_offset: Offset,
-    pub(crate) log_start: Offset,
+    pub(crate) size_bytes: u64,
 }
 
 impl From<&Snapshot> for SnapshotMetadata {
     fn from(snapshot: &Snapshot) -> Self {
-        SnapshotMetadata {
-            index: snapshot.index,
-            term: snapshot.term,
-            next_offset: snapshot.next_offset,
-            log_start: snapshot.log_start,
-        }
+        let size_bytes = (HEADER_BYTES + snapshot.conf_state.len() + snapshot.state_machine.len()) as u64;
+        SnapshotMetadata { index: snapshot.index, size_bytes }
     }
 }
 

@@ -655,8 +655,17 @@ impl Recovery {
     fn load_snapshots(&mut self, indexes: &[Index]) -> Result<Vec<SnapshotMetadata>, LogError> {
         let mut valid_snapshots = Vec::new();
         let before = self.state.first_index.prev();
-        for index in indexes {
+        for index in indexes.iter().rev() {
             let is_in_log = *index >= before && *index < self.next_index;
+            // The replica starts from the newest snapshot. Scrubbing verifies large older ones.
+            if is_in_log && !valid_snapshots.is_empty() {
+                let size_bytes =
+                    self.disk.open(&self.dir, &snapshot::file_name(*index)).map_or(0, |file| file.len());
+                if size_bytes > crate::limits::SMALL_SNAPSHOT_BYTES_MAX {
+                    valid_snapshots.push(SnapshotMetadata { index: *index, size_bytes });
+                    continue;
+                }
+            }
             let loaded = if is_in_log { Some(snapshot::load(&*self.disk, &self.dir, *index)) } else { None };
             match loaded {
                 Some(Ok(snapshot)) if self.terms.term_at(*index) == snapshot.term => {
@@ -669,6 +678,7 @@ impl Recovery {
                 }
             }
         }
+        valid_snapshots.reverse();
         Ok(valid_snapshots)
     }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::PartitionLog;
 use crate::Index;
 use crate::error::LogError;
+use crate::limits::{SEGMENT_BYTES_PER_SNAPSHOT_BYTE, SMALL_SNAPSHOT_BYTES_MAX};
 use crate::segment::Segment;
 use crate::snapshot::{Snapshot, SnapshotMetadata};
 use crate::snapshot_job::{SnapshotJob, SnapshotJobReport, SyncBeforeRemoval};
@@ -122,6 +123,9 @@ impl PartitionLog {
                 .into_iter()
                 .chain([stored.index])
                 .for_each(|index| self.drop_snapshot_if_superseded(index));
+            if self.segments.is_boundary(stored.index) {
+                self.thin_snapshots_before(stored.index);
+            }
         }
     }
 
@@ -135,6 +139,31 @@ impl PartitionLog {
         {
             self.leftovers.add([self.snapshots.remove(index)]);
         }
+    }
+
+    /// Removes the snapshot before the one at `boundary`, if it is large compared with the segments that it allows to
+    /// drop. Those are then dropped with later ones. A state that grows with the log, such as the aborted transactions,
+    /// would otherwise take quadratic space.
+    fn thin_snapshots_before(&mut self, boundary: Index) {
+        let mut earlier = self.snapshots.stored().iter().rev().filter(|snapshot| snapshot.index < boundary);
+        let Some(&SnapshotMetadata { index, size_bytes }) = earlier.next() else { return };
+        let previous = earlier.next().map_or(Index::ZERO, |snapshot| snapshot.index);
+        let since_previous =
+            self.segments.closed().iter().rev().take_while(|segment| segment.first_index > previous);
+        let segment_bytes: u64 = since_previous
+            .filter(|segment| segment.last_index() <= index)
+            .map(|segment| segment.size_bytes)
+            .sum();
+        if index >= self.first_index()
+            && size_bytes > SMALL_SNAPSHOT_BYTES_MAX.max(segment_bytes / SEGMENT_BYTES_PER_SNAPSHOT_BYTE)
+        {
+            self.leftovers.add([self.snapshots.remove(index)]);
+        }
+    }
+
+    /// Returns the total size of the stored snapshots.
+    pub fn snapshot_bytes(&self) -> u64 {
+        self.snapshots.stored().iter().map(|snapshot| snapshot.size_bytes).sum()
     }
 
     fn assert_snapshot_matches_log(&self, snapshot: &Snapshot) -> Result<(), LogError> {

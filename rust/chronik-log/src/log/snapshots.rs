@@ -33,6 +33,10 @@ impl Snapshots {
         self.stored.iter().map(|metadata| metadata.index)
     }
 
+    pub(super) fn stored(&self) -> &[SnapshotMetadata] {
+        &self.stored
+    }
+
     pub(super) fn newest_stored(&self) -> Option<Index> {
         self.stored.last().map(|metadata| metadata.index)
     }
