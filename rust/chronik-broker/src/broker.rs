@@ -287,7 +287,7 @@ impl Broker {
         self.parts.expiry.start_retention();
     }
 
-    /// Like [`on_retention_interval`](Self::on_retention_interval), but only for compaction.
+    /// Like [`on_retention_interval`](Self::on_retention_interval), but only for compaction and producer expiry.
     pub fn on_compaction_interval(&self) {
         self.parts.expiry.start_compaction();
     }

@@ -35,8 +35,10 @@ pub struct BrokerSettings {
     pub request_partitions_max: usize,
     /// How long a follower can lag behind its leader before it leaves the ISR.
     pub replica_lag_time_max_ms: u64,
-    /// The interval between checks for partitions to compact (`log.cleaner.backoff.ms`).
+    /// The interval between checks for partitions to compact and producers to expire.
     pub compaction_backoff_ms: u64,
+    /// How long a partition remembers an idle producer.
+    pub producer_expiry_ms: u64,
     /// The maximum read rate of scrubbing; 0 disables it.
     pub scrub_bytes_per_second: u64,
     /// The minimum time between the starts of two scrubbing passes.
@@ -109,7 +111,10 @@ impl BrokerSettings {
             fetch_sessions_max: size("max.incremental.fetch.session.cache.slots"),
             request_partitions_max: size("max.request.partition.size.limit"),
             replica_lag_time_max_ms: duration("replica.lag.time.max.ms"),
-            compaction_backoff_ms: duration("log.cleaner.backoff.ms").max(COMPACTION_BACKOFF_MS_MIN),
+            compaction_backoff_ms: duration("log.cleaner.backoff.ms")
+                .min(duration("producer.id.expiration.check.interval.ms"))
+                .max(COMPACTION_BACKOFF_MS_MIN),
+            producer_expiry_ms: duration("producer.id.expiration.ms"),
             scrub_bytes_per_second: size("chronik.scrub.bytes.per.second") as u64,
             scrub_interval_ms: duration("chronik.scrub.interval.ms"),
             read_consistency: ReadConsistency::from_name(text("chronik.read.consistency").as_deref()),

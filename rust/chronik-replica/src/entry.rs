@@ -26,6 +26,7 @@ const PRODUCER_CLOCK: u8 = 2;
 const COMPACT: u8 = 3;
 const RESTART_CHECKSUM: u8 = 4;
 const WRITE_TIME: u8 = 5;
+const EXPIRE_PRODUCERS: u8 = 6;
 
 pub(crate) fn is_control(entry: &Entry) -> bool {
     entry.context.as_ref() == CONTROL_MARK
@@ -86,6 +87,8 @@ pub(crate) enum Control {
         /// Producers that were last used before this wall-clock time are removed.
         forget_before_ms: i64,
     },
+    /// Removes up to `count` producers that were last used before this wall-clock time. Requires cluster level 7.
+    ExpireProducers { before_ms: i64, count: u16 },
     /// Starts a compaction.
     Compact {
         /// How far to compact, and which tombstones to remove.
@@ -121,6 +124,11 @@ impl Control {
                 put_varlong(&mut out, now_ms);
             }
             Control::RestartChecksum => out.put_u8(RESTART_CHECKSUM),
+            Control::ExpireProducers { before_ms, count } => {
+                out.put_u8(EXPIRE_PRODUCERS);
+                put_varlong(&mut out, before_ms);
+                out.put_u16(count);
+            }
             Control::WriteTime { below, now_ms } => {
                 out.put_u8(WRITE_TIME);
                 put_varlong(&mut out, below.0);
@@ -143,6 +151,9 @@ impl Control {
             },
             COMPACT => Control::Compact { plan: decode_plan(&mut reader)?, now_ms: reader.read_varlong()? },
             RESTART_CHECKSUM => Control::RestartChecksum,
+            EXPIRE_PRODUCERS => {
+                Control::ExpireProducers { before_ms: reader.read_varlong()?, count: reader.read_u16()? }
+            }
             WRITE_TIME => {
                 Control::WriteTime { below: Offset(reader.read_varlong()?), now_ms: reader.read_varlong()? }
             }

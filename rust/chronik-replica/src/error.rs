@@ -175,6 +175,12 @@ pub enum AppendError {
     /// appended.
     #[error("too many batches or transactions are pending in partition {0:?}; slow down and retry")]
     Overloaded(PartitionKey),
+    /// The partition admits no new producer until others have expired. Nothing was appended.
+    #[error(
+        "partition {0:?} has {1} recent producer ids and no capacity for another; reuse producers, lower \
+         producer.id.expiration.ms, or raise --memory-limit"
+    )]
+    TooManyProducers(PartitionKey, usize),
     /// The bytes are not a record batch with magic 2. The caller should have validated them.
     #[error("not a record batch with magic 2")]
     InvalidBatch,

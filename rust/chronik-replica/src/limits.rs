@@ -94,9 +94,17 @@ pub const EARLY_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// How long a message is buffered for a group that does not exist on this host yet, in milliseconds.
 pub const EARLY_AGE_MS_MAX: u64 = 1_000;
 
-/// Maximum number of producers tracked per partition. Beyond it, the least recently used producer without an
-/// open transaction is evicted.
+/// Maximum number of producers tracked per partition. New ones are rejected until others have expired.
 pub const PRODUCERS_MAX: usize = 100_000;
+/// Number of producers that a partition admits even if the node's memory for producers is used up.
+pub const PRODUCERS_GUARANTEED: usize = 64;
+/// The same for open and aborted transactions.
+pub const ABORTED_TRANSACTIONS_GUARANTEED: usize = 4_096;
+/// How long a producer must be idle before it is evicted for new ones, in milliseconds. It is librdkafka's default
+/// delivery timeout, which is longer than that of the Java client.
+pub const PRODUCER_EVICTION_IDLE_MS: u64 = 300_000;
+/// Number of producers that one control entry removes.
+pub const PRODUCERS_EXPIRED_PER_ENTRY: u16 = 256;
 /// Number of recent batches kept per producer to detect duplicates. An idempotent client has at most this
 /// many in flight.
 pub const PRODUCER_BATCHES_MAX: usize = 5;
@@ -109,7 +117,7 @@ pub const ABORTED_TRANSACTIONS_MAX: usize = 1_000_000;
 /// it, the oldest verification is evicted.
 pub const VERIFICATIONS_MAX: usize = 16 * 1024;
 /// Maximum number of unknown producers per partition for which the retry of a rejected batch is expected (see
-/// `producers/expected_retries`). Further ones are not tracked.
+/// `producers/expected_retries`). Beyond it, unknown producers must start at sequence 0.
 pub const EXPECTED_RETRIES_MAX: usize = 1_024;
 /// How long the retry of a rejected batch is expected, in milliseconds. Clients back off for at most a second
 /// before they retry.

@@ -15,7 +15,7 @@ use chronik_wire::types::Offset;
 use crate::compaction::CompactionState;
 use crate::config::{StateMachine, StateMachineError};
 use crate::limits;
-use crate::producers::{AbortedTransactions, AppliedProducers};
+use crate::producers::{AbortedTransactions, AppliedProducers, capacity};
 
 const VERSION: u8 = 3;
 /// The format of [`VERSION`], preceded by the log checksum. Requires cluster level 2.
@@ -41,6 +41,11 @@ pub(crate) enum RestoreError {
 }
 
 impl ReplicatedState {
+    /// Returns the memory of the producers and aborted transactions.
+    pub(crate) fn producer_bytes(&self) -> usize {
+        capacity::memory_bytes(self.producers.len(), self.aborted.len())
+    }
+
     /// Encodes the state, including the log checksum if one is given.
     pub(crate) fn encode(&self, checksum: Option<u64>) -> Bytes {
         let mut out = BytesMut::new();

@@ -150,9 +150,10 @@ pub(crate) fn from_read_error(error: &ReadError) -> ErrorCode {
 /// used only if the batch can never commit.
 pub(crate) fn from_append_error(error: &AppendError) -> ErrorCode {
     match error {
-        AppendError::NotLeader { .. } | AppendError::NotHosted(_) | AppendError::Overloaded(_) => {
-            ErrorCode::NOT_LEADER_OR_FOLLOWER
-        }
+        AppendError::NotLeader { .. }
+        | AppendError::NotHosted(_)
+        | AppendError::Overloaded(_)
+        | AppendError::TooManyProducers(..) => ErrorCode::NOT_LEADER_OR_FOLLOWER,
         AppendError::NotEnoughReplicas { .. } => ErrorCode::NOT_ENOUGH_REPLICAS,
         AppendError::NotEnoughReplicasAfterAppend => ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND,
         AppendError::TimedOut => ErrorCode::REQUEST_TIMED_OUT,

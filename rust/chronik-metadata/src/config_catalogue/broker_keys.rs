@@ -437,8 +437,8 @@ static SHARE: &[ConfigKey] = &[
 ];
 
 static TRANSACTIONS: &[ConfigKey] = &[
-    int("producer.id.expiration.check.interval.ms", "600000").at_least(1),
-    int("producer.id.expiration.ms", "86400000").at_least(1).cluster_wide(),
+    int("producer.id.expiration.check.interval.ms", "600000").at_least(1).implemented(),
+    int("producer.id.expiration.ms", "86400000").at_least(1).cluster_wide().policy(Largest).implemented(),
     int("transaction.abort.timed.out.transaction.cleanup.interval.ms", "10000").at_least(1),
     int("transaction.max.timeout.ms", "900000").at_least(1).implemented(),
     boolean("transaction.partition.verification.enable", "true").cluster_wide().implemented(),

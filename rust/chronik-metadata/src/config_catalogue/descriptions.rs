@@ -535,6 +535,15 @@ static BROKERS: &[(&str, &str)] = &[
     ),
     ("offsets.topic.segment.bytes", "The segment size that `__consumer_offsets` is created with."),
     (
+        "producer.id.expiration.check.interval.ms",
+        "How often the broker checks for idle producers, if that is shorter than `log.cleaner.backoff.ms`.",
+    ),
+    (
+        "producer.id.expiration.ms",
+        "How long a partition remembers an idle producer. A later retry is stored again, so keep it above the \
+         clients' `delivery.timeout.ms`.",
+    ),
+    (
         "quota.window.num",
         "The number of time windows over which byte-rate quotas are measured. Together with the window size, \
          it determines the largest burst.",

@@ -47,8 +47,8 @@ impl AbortedTransactions {
     pub(crate) fn forget_below(&mut self, log_start: Offset) {
         let count = self.0.partition_point(|aborted| aborted.last < log_start);
         self.0.drain(..count);
-        if self.0.is_empty() {
-            self.0 = VecDeque::new();
+        if self.0.len() <= self.0.capacity() / 4 {
+            self.0.shrink_to_fit();
         }
     }
 

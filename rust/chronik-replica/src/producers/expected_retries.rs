@@ -27,6 +27,8 @@ struct RejectedBatch {
 #[derive(Debug, Default)]
 pub(crate) struct ExpectedRetries {
     by_producer: BTreeMap<i64, RejectedBatch>,
+    /// Until this time, a retry is expected that did not fit into the map.
+    incomplete_until_ms: u64,
 }
 
 impl ExpectedRetries {
@@ -38,6 +40,7 @@ impl ExpectedRetries {
         }
         let earlier = self.by_producer.get(&batch.producer);
         if earlier.is_none() && self.by_producer.len() >= limits::EXPECTED_RETRIES_MAX {
+            self.incomplete_until_ms = now_ms.saturating_add(limits::EXPECTED_RETRY_TIMEOUT_MS);
             return;
         }
         let same = earlier.filter(|rejected| rejected.epoch == batch.epoch && rejected.until_ms > now_ms);
@@ -55,6 +58,11 @@ impl ExpectedRetries {
         rejected.zip(batch.sequences).is_some_and(|(rejected, sequences)| {
             rejected.epoch == batch.epoch && rejected.first < sequences.first && rejected.until_ms > now_ms
         })
+    }
+
+    /// Whether the batch may come after a rejected batch that could not be recorded.
+    pub(crate) fn may_be_ahead_of_unrecorded_retry(&self, batch: &ProducerBatch, now_ms: u64) -> bool {
+        now_ms < self.incomplete_until_ms && batch.sequences.is_some_and(|sequences| sequences.first != 0)
     }
 
     /// Stops expecting a retry, because a batch of the producer is being appended and its sequence numbers

@@ -16,6 +16,7 @@
 //! The replicated state never reads a clock; producers expire through control entries.
 
 mod aborted;
+pub(crate) mod capacity;
 mod check;
 mod expected_retries;
 mod pending;

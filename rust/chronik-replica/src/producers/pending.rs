@@ -122,6 +122,11 @@ impl PendingProducers {
         applied.open_transaction_count() + self.opening_count
     }
 
+    /// Returns an upper bound for the number of producers once all entries in flight are applied.
+    pub(crate) fn producer_upper_bound(&self, applied: &AppliedProducers) -> usize {
+        applied.len() + self.by_id.len()
+    }
+
     /// Records a proposed batch.
     pub(crate) fn push_batch(
         &mut self,

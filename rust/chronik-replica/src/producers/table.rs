@@ -130,17 +130,42 @@ impl AppliedProducers {
     /// an open transaction.
     pub(crate) fn advance_clock_and_expire(&mut self, now_ms: i64, forget_before_ms: i64) {
         self.clock_ms = self.clock_ms.max(now_ms);
-        let before = self.by_id.len();
-        let by_last_use = &mut self.by_last_use;
-        self.by_id.retain(|_, producer| {
-            let last_used_ms = *producer.last_used_ms.get_or_insert(now_ms);
-            let keep = last_used_ms >= forget_before_ms || producer.status.transaction_start.is_some();
-            if !keep {
-                by_last_use.remove(&producer.last_used_index);
+        let by_id = &mut self.by_id;
+        let mut stamp = |id| {
+            let unstamped = by_id.get_mut(id).filter(|producer| producer.last_used_ms.is_none());
+            unstamped.map(|producer| producer.last_used_ms = Some(now_ms)).is_some()
+        };
+        for id in self.open.values() {
+            stamp(id);
+        }
+        for id in self.by_last_use.values().rev() {
+            if !stamp(id) {
+                break;
             }
-            keep
-        });
-        self.has_removed_producers |= self.by_id.len() < before;
+        }
+        self.expire(forget_before_ms, usize::MAX);
+    }
+
+    /// Removes up to `count` of the producers that were last used before `before_ms` and have no open transaction.
+    pub(crate) fn expire(&mut self, before_ms: i64, count: usize) {
+        for _ in 0..count {
+            if !self.has_idle_since(before_ms) {
+                return;
+            }
+            self.remove_least_recently_used();
+        }
+    }
+
+    /// Whether [`expire`](Self::expire) would remove a producer. The times ascend in the order of use.
+    pub(crate) fn has_idle_since(&self, before_ms: i64) -> bool {
+        let oldest = self.by_last_use.values().next().and_then(|id| self.by_id.get(id)?.last_used_ms);
+        oldest.is_some_and(|last_used_ms| last_used_ms < before_ms)
+    }
+
+    /// Whether a producer needs a `ProducerClock` entry before it can expire.
+    pub(crate) fn needs_clock(&self) -> bool {
+        let newest = self.by_last_use.values().next_back().and_then(|id| self.by_id.get(id));
+        newest.is_some_and(|producer| producer.last_used_ms.is_none())
     }
 
     /// Returns the latest time from a `ProducerClock` entry.
@@ -183,9 +208,15 @@ impl AppliedProducers {
         producer
     }
 
+    /// A leader admits no more producers with sequence numbers than fit, but leaders before release 0.7 did.
     fn evict_least_recently_used(&mut self) {
-        while self.by_id.len() > limits::PRODUCERS_MAX {
-            let Some((_, oldest)) = self.by_last_use.pop_first() else { return };
+        for _ in limits::PRODUCERS_MAX..self.by_id.len() {
+            self.remove_least_recently_used();
+        }
+    }
+
+    fn remove_least_recently_used(&mut self) {
+        if let Some((_, oldest)) = self.by_last_use.pop_first() {
             self.by_id.remove(&oldest);
             self.has_removed_producers = true;
         }

@@ -142,6 +142,12 @@ impl Replica {
             Control::ProducerClock { now_ms, forget_before_ms } => {
                 state.producers.advance_clock_and_expire(now_ms, forget_before_ms);
             }
+            control @ Control::ExpireProducers { before_ms, count } => {
+                state.producers.expire(before_ms, count.into());
+                if state.producers.has_idle_since(before_ms) && self.member.is_established_leader() {
+                    self.propose_control(control, env, queues);
+                }
+            }
             Control::Compact { plan, now_ms } => {
                 state.compaction.apply_plan(plan, now_ms);
                 self.request_compaction_job(queues);
@@ -271,6 +277,7 @@ impl Replica {
     /// offsets changed, and announces a leader that has just applied the first entry of its term.
     fn after_apply(&mut self, before: VisibleState, shared: &mut Shared) {
         self.debug_assert_invariants();
+        self.producer_memory.set(self.state.producer_bytes());
         let after = self.visible_state();
         debug_assert!(after.high_watermark >= before.high_watermark, "the high watermark must not decrease");
         debug_assert!(after.log_start >= before.log_start, "the log start offset must not decrease");

@@ -124,6 +124,7 @@ impl Replica {
             tombstones_below.filter(|_| !is_injected(Mutant::CompactedAbortsReported))
         {
             self.state.aborted.forget_below(tombstones_below);
+            self.producer_memory.set(self.state.producer_bytes());
         }
     }
 }

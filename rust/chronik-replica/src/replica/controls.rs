@@ -31,6 +31,7 @@ impl ControlSlot {
 pub(super) struct PendingControls {
     log_start: ControlSlot,
     producer_clock: ControlSlot,
+    producer_expiry: ControlSlot,
     compaction: ControlSlot,
     checksum_restart: ControlSlot,
     write_time: ControlSlot,
@@ -42,6 +43,7 @@ impl PendingControls {
         let slot = match control {
             Control::LogStart(_) => &mut self.log_start,
             Control::ProducerClock { .. } => &mut self.producer_clock,
+            Control::ExpireProducers { .. } => &mut self.producer_expiry,
             Control::Compact { .. } => &mut self.compaction,
             Control::RestartChecksum => &mut self.checksum_restart,
             Control::WriteTime { .. } => &mut self.write_time,
@@ -65,6 +67,7 @@ impl PendingControls {
         for slot in [
             &mut self.log_start,
             &mut self.producer_clock,
+            &mut self.producer_expiry,
             &mut self.compaction,
             &mut self.checksum_restart,
             &mut self.write_time,
@@ -77,19 +80,28 @@ impl PendingControls {
         }
     }
 
+    fn slots(&self) -> [&ControlSlot; 6] {
+        [
+            &self.log_start,
+            &self.producer_clock,
+            &self.producer_expiry,
+            &self.compaction,
+            &self.checksum_restart,
+            &self.write_time,
+        ]
+    }
+
     /// Whether no entry waits to be proposed.
     pub(super) fn is_queue_empty(&self) -> bool {
-        [&self.log_start, &self.producer_clock, &self.compaction, &self.checksum_restart, &self.write_time]
-            .iter()
-            .all(|slot| slot.waiting.is_none())
+        self.slots().iter().all(|slot| slot.waiting.is_none())
     }
 
     pub(super) fn is_log_start_pending(&self, applied: Index) -> bool {
         self.log_start.is_pending(applied)
     }
 
-    pub(super) fn is_producer_clock_pending(&self, applied: Index) -> bool {
-        self.producer_clock.is_pending(applied)
+    pub(super) fn is_producer_expiry_pending(&self, applied: Index) -> bool {
+        self.producer_clock.is_pending(applied) || self.producer_expiry.is_pending(applied)
     }
 
     pub(super) fn is_compaction_pending(&self, applied: Index) -> bool {
@@ -102,8 +114,6 @@ impl PendingControls {
 
     /// Whether an entry of any kind is not applied yet.
     pub(super) fn is_any_pending(&self, applied: Index) -> bool {
-        [&self.log_start, &self.producer_clock, &self.compaction, &self.checksum_restart, &self.write_time]
-            .iter()
-            .any(|slot| slot.is_pending(applied))
+        self.slots().iter().any(|slot| slot.is_pending(applied))
     }
 }

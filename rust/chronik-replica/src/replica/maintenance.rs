@@ -54,7 +54,7 @@ impl Replica {
     /// Runs the checks for retention, producer expiry and compaction, periodically or because a test has requested
     /// them.
     pub(crate) fn run_retention(&mut self, now_wall_ms: i64, is_requested: bool, shared: &mut Shared) {
-        self.propose_retention_and_producer_expiry(now_wall_ms, is_requested, shared);
+        self.propose_due_retention(now_wall_ms, is_requested, shared);
         if self.member.is_established_leader()
             && shared.env.level >= Level::V7
             && self.log().needs_write_time()
@@ -65,37 +65,12 @@ impl Replica {
         self.run_compaction(now_wall_ms, shared);
     }
 
-    fn propose_retention_and_producer_expiry(
-        &mut self,
-        now_wall_ms: i64,
-        is_requested: bool,
-        shared: &mut Shared,
-    ) {
-        if !self.member.is_established_leader() {
-            return;
-        }
+    fn propose_due_retention(&mut self, now_wall_ms: i64, is_requested: bool, shared: &mut Shared) {
         let retention_ms = self
             .settings
             .retention_ms
             .filter(|_| is_requested || !self.log().config().is_retention_on_request);
         self.propose_retention(now_wall_ms, retention_ms, shared);
-        let Shared { env, queues, .. } = shared;
-        let expiry_ms = i64::try_from(self.settings.producer_expiry_ms).unwrap_or(i64::MAX);
-        let interval_ms = (expiry_ms / 24).max(1);
-        let producers = &self.state.producers;
-        let clock_is_due = now_wall_ms.saturating_sub(producers.clock_ms()) >= interval_ms;
-        if producers.len() > 0
-            && clock_is_due
-            && !self.controls.is_producer_clock_pending(self.applied_index())
-        {
-            let may_expire = self.log().config().can_reach_age(self.settings.producer_expiry_ms, now_wall_ms);
-            let forget_before_ms = if may_expire { now_wall_ms.saturating_sub(expiry_ms) } else { 0 };
-            self.propose_control(
-                Control::ProducerClock { now_ms: now_wall_ms, forget_before_ms },
-                env,
-                queues,
-            );
-        }
     }
 
     /// Reports a log that exceeds `retention.bytes`, when a segment is closed. A fast producer could otherwise fill the
@@ -162,9 +137,10 @@ impl Replica {
         self.request_snapshot_job(shared);
     }
 
-    /// Runs the housekeeping and, on a leader, proposes a compaction if one is due.
+    /// Runs the housekeeping and, on a leader, proposes the producer expiry and the compaction that are due.
     pub(crate) fn run_compaction(&mut self, now_wall_ms: i64, shared: &mut Shared) {
         self.run_housekeeping(shared);
+        self.propose_producer_expiry(now_wall_ms, shared);
         let Some(rules) = self.settings.compaction.filter(|_| self.member.is_established_leader()) else {
             return;
         };
@@ -211,7 +187,8 @@ impl Replica {
         self.request_compaction_job(&mut shared.queues);
         if self.log().log_start() < end {
             // A forced cleanup is a request for compaction, not for retention.
-            self.propose_retention_and_producer_expiry(now_wall_ms, !is_forced, shared);
+            self.propose_due_retention(now_wall_ms, !is_forced, shared);
+            self.propose_producer_expiry(now_wall_ms, shared);
         }
         let Some(mut rules) = self.settings.compaction.filter(|_| self.member.is_established_leader()) else {
             return self.is_cleanup_idle();
@@ -280,7 +257,7 @@ impl Replica {
         self.log().offset_after_index(slowest).unwrap_or_else(|_| self.log().log_start())
     }
 
-    fn propose_control(&mut self, control: Control, env: &Environment, queues: &mut WorkQueues) {
+    pub(super) fn propose_control(&mut self, control: Control, env: &Environment, queues: &mut WorkQueues) {
         if is_injected(Mutant::LogStartMovedAlone) && matches!(control, Control::LogStart(_)) {
             let _ = self.apply_control(control.encode(), env, queues);
             return;

@@ -45,6 +45,7 @@ mod messages;
 mod open;
 mod persist;
 mod prefix_transfer;
+mod producer_expiry;
 mod raft_member;
 mod read;
 mod read_index;
@@ -74,6 +75,7 @@ use crate::fence::Rebuild;
 use crate::gate::{GateDeadline, GateError, GatePass, LogPosition, Ticket};
 use crate::ids::{MemberId, epoch_of};
 use crate::members::Membership;
+use crate::memory::Charge;
 use crate::producers::{ProducerBatch, VerificationGuard};
 use crate::shared::{Environment, Shared, WorkQueues};
 use crate::snapshot::ReplicatedState;
@@ -91,6 +93,7 @@ pub use transactions::{AbortedTransaction, EndMarker, ProducerState};
 pub struct Replica {
     member: RaftMember,
     state: ReplicatedState,
+    producer_memory: Charge,
     high_watermark: Offset,
     settings: TopicSettings,
     dir: String,

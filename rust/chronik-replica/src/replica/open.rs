@@ -28,6 +28,7 @@ use crate::error::ReplicaError;
 use crate::ids::{MemberId, raft_id};
 use crate::limits;
 use crate::members::Members;
+use crate::memory::MemoryUse;
 use crate::producers::AppliedProducers;
 use crate::shared::{Environment, WorkQueues};
 use crate::snapshot::{ReplicatedState, RestoreError};
@@ -95,6 +96,7 @@ impl Replica {
         };
         let mut member = RaftMember::new(member, raw, env);
         let mut replica = Replica {
+            producer_memory: env.config.memory.charge(MemoryUse::Producers, state.producer_bytes()),
             state,
             high_watermark,
             settings: spec.settings,

@@ -328,9 +328,7 @@ impl Partitions {
         let mut missing = Vec::new();
         let node_config = &self.config;
         let config = image.effective_topic_config(topic, node_config.node, &node_config.broker_config);
-        let lag_max_ms =
-            image.broker_settings(node_config.node, &node_config.broker_config).replica_lag_time_max_ms;
-        let settings = topic_settings(&config, lag_max_ms);
+        let settings = topic_settings(&config, &node_config.settings(image));
         let mut log = log_config(&config, node_config.ages_from_ms);
         log.is_retention_on_request = node_config.is_default_retention_on_request
             && image

@@ -1,10 +1,10 @@
 //! Converts a topic's configuration into the settings of its replicas and their logs.
 
 use chronik_log::LogConfig;
-use chronik_metadata::TopicConfig;
+use chronik_metadata::{BrokerSettings, TopicConfig};
 use chronik_replica::{CompactionRules, TopicSettings};
 
-pub(super) fn topic_settings(config: &TopicConfig, replica_lag_max_ms: u64) -> TopicSettings {
+pub(super) fn topic_settings(config: &TopicConfig, broker: &BrokerSettings) -> TopicSettings {
     // The retention limits apply only if `cleanup.policy` includes `delete`. A negative limit means
     // unlimited.
     let retention_limit = |limit: Option<i64>| {
@@ -12,7 +12,7 @@ pub(super) fn topic_settings(config: &TopicConfig, replica_lag_max_ms: u64) -> T
     };
     TopicSettings {
         min_insync_replicas: config.min_insync_replicas,
-        replica_lag_max_ms,
+        replica_lag_max_ms: broker.replica_lag_time_max_ms,
         retention_ms: retention_limit(config.retention_ms),
         retention_bytes: retention_limit(config.retention_bytes),
         compaction: config.cleanup.compact.then(|| CompactionRules {
@@ -21,7 +21,7 @@ pub(super) fn topic_settings(config: &TopicConfig, replica_lag_max_ms: u64) -> T
             min_dirty_millionths: config.min_cleanable_dirty_millionths,
             delete_retention_ms: config.delete_retention_ms,
         }),
-        ..TopicSettings::default()
+        producer_expiry_ms: broker.producer_expiry_ms,
     }
 }
 

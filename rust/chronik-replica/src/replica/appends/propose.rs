@@ -19,7 +19,9 @@ use crate::batch::{self, ProducerEffect};
 use crate::error::AppendError;
 use crate::ids::epoch_of;
 use crate::limits;
-use crate::producers::{BatchRejection, MarkerDecision, OriginalBatch, ProducerBatch, TransactionMarker};
+use crate::producers::{
+    BatchRejection, MarkerDecision, OriginalBatch, ProducerBatch, TransactionMarker, capacity,
+};
 use crate::replica::raft_member::RaftMember;
 use crate::shared::Environment;
 use crate::snapshot::ReplicatedState;
@@ -223,10 +225,22 @@ impl Appends {
         if let Err(failure) = self.pending_producers.check_batch(applied, batch) {
             return decision_for_failed_check(failure, batch);
         }
-        if self.is_unknown_producer(batch.producer, applied)
-            && self.is_missing_earlier_batch(batch, condition, context)
-        {
-            return decision_for_failed_check(BatchRejection::OutOfOrder(-1), batch);
+        let (env, key) = (context.env, context.member.key());
+        let is_unknown = self.is_unknown_producer(batch.producer, applied);
+        if is_unknown {
+            if let Err(error) =
+                self.check_producer_capacity(capacity::producers_max(&env.config.memory), context)
+            {
+                self.expected_retries.on_rejected(batch, env.now_ms);
+                return AppendDecision::Rejected(error);
+            }
+            if self.is_missing_earlier_batch(batch, condition, context) {
+                return decision_for_failed_check(BatchRejection::OutOfOrder(-1), batch);
+            }
+            if self.expected_retries.may_be_ahead_of_unrecorded_retry(batch, env.now_ms) {
+                env.config.reached_limits.record("producers", AppendError::Overloaded(key));
+                return AppendDecision::Rejected(AppendError::Overloaded(key));
+            }
         }
         if batch.transactional {
             if let AppendCondition::Verified { guard, .. } = condition
@@ -234,17 +248,14 @@ impl Appends {
             {
                 return AppendDecision::Rejected(AppendError::Unverified { producer: batch.producer });
             }
-            if !self.has_transaction_capacity(batch, context.state) {
-                if context.env.should_log_limit() {
-                    tracing::warn!(
-                        key = ?context.member.key(),
-                        open = self.pending_producers.open_transaction_upper_bound(&context.state.producers),
-                        aborted = context.state.aborted.len(),
-                        "rejecting a new transaction: the partition is at its limit of open or aborted \
-                         transactions; end open ones, or delete old records"
-                    );
+            if !self.has_transaction_capacity(batch, context) {
+                let (open, aborted) = (applied.open_transaction_count(), context.state.aborted.len());
+                env.config.reached_limits.record("partition_transactions", format_args!("rejecting a new transaction: partition {key:?} has {open} open and {aborted} aborted \
+                         ones; end open ones, delete old records, or raise --memory-limit"));
+                if is_unknown {
+                    self.expected_retries.on_rejected(batch, env.now_ms);
                 }
-                return AppendDecision::Rejected(AppendError::Overloaded(context.member.key()));
+                return AppendDecision::Rejected(AppendError::Overloaded(key));
             }
             self.verifications.invalidate_guard(batch.producer);
         }
@@ -253,6 +264,18 @@ impl Appends {
         self.expected_retries.on_appended(batch.producer);
         self.pending_producers.push_batch(applied, batch, base_offset, index);
         AppendDecision::Append
+    }
+
+    /// Checks that the partition has fewer than `max` producers. A coordinator's partition admits all, because a failed append
+    /// would stop the coordinator, and its batches have no sequence numbers that an eviction could lose.
+    fn check_producer_capacity(&self, max: usize, context: &ProposalContext<'_>) -> Result<(), AppendError> {
+        let count = self.pending_producers.producer_upper_bound(&context.state.producers);
+        if count < max || context.state.state_machine.is_some() {
+            return Ok(());
+        }
+        let error = AppendError::TooManyProducers(context.member.key(), count);
+        context.env.config.reached_limits.record("producers", &error);
+        Err(error)
     }
 
     /// Whether an unknown producer's batch with a nonzero sequence number follows a batch that was not
@@ -274,13 +297,18 @@ impl Appends {
 
     /// Whether a transactional batch belongs to an open transaction, or the partition's limits allow it to
     /// open one.
-    fn has_transaction_capacity(&self, batch: &ProducerBatch, state: &ReplicatedState) -> bool {
+    fn has_transaction_capacity(&self, batch: &ProducerBatch, context: &ProposalContext<'_>) -> bool {
+        let state = context.state;
         let status = self.pending_producers.projected_status(&state.producers, batch.producer);
         if status.is_some_and(|status| status.transaction_start.is_some()) {
             return true;
         }
         let open = self.pending_producers.open_transaction_upper_bound(&state.producers);
-        open < limits::OPEN_TRANSACTIONS_MAX && open + state.aborted.len() < limits::ABORTED_TRANSACTIONS_MAX
+        let transactions_max = match state.state_machine {
+            Some(_) => limits::ABORTED_TRANSACTIONS_MAX,
+            None => capacity::transactions_max(&context.env.config.memory),
+        };
+        open < limits::OPEN_TRANSACTIONS_MAX && open + state.aborted.len() < transactions_max
     }
 
     fn check_marker(
@@ -297,6 +325,12 @@ impl Appends {
         let applied = &context.state.producers;
         match self.pending_producers.check_marker(applied, marker, bumps_epoch) {
             MarkerDecision::Append => {
+                // A marker waits only if it would evict a producer, because it completes a transaction.
+                if self.is_unknown_producer(producer, applied)
+                    && let Err(error) = self.check_producer_capacity(limits::PRODUCERS_MAX, context)
+                {
+                    return AppendDecision::Rejected(error);
+                }
                 self.pending_producers.push_marker(applied, marker, index);
                 AppendDecision::Append
             }
