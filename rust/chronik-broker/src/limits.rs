@@ -1,6 +1,9 @@
 //! The size limits and timeouts of this crate. Every collection in the broker that can grow is bounded by one
 //! of these constants.
 
+/// The segment size of the metadata log, and how much of it is kept for nodes that lag. A snapshot replaces the rest.
+pub const METADATA_SEGMENT_BYTES: u64 = 4 << 20;
+
 /// Maximum bytes of records in one Fetch or ShareFetch response, whatever the client requests.
 pub const FETCH_RESPONSE_BYTES_MAX: usize = 64 << 20;
 /// Bytes read ahead from the disk when a read finds that its data is not in memory. Doubles with each further

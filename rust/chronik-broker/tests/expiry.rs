@@ -174,3 +174,31 @@ fn scenarios_kill_their_mutants() {
     assert_mutant_killed(Mutant::ExpiryByOwnClock, records_expire_only_by_the_clocks_of_a_majority);
     assert_mutant_killed(Mutant::ExpiryWithStaleMetadata, a_leader_with_stale_metadata_deletes_nothing);
 }
+
+#[test]
+fn the_metadata_log_is_trimmed_and_a_stopped_or_wiped_node_catches_up() {
+    let mut cluster = start(&[]);
+    cluster.kill(LEADER);
+    let topic = || ConfigResource::Topic("t".into());
+    let replicas = format!("0:1{}", ",1000000:1000000".repeat(1_000));
+    for _ in 0..600 {
+        set(&mut cluster, topic(), "leader.replication.throttled.replicas", &replicas);
+    }
+    cluster.advance_ms(1_000);
+    for is_wiped in [false, true] {
+        if is_wiped {
+            cluster.kill(LEADER);
+            cluster.wipe_disk(LEADER);
+        }
+        cluster.restart(LEADER);
+        cluster.advance_ms(10_000);
+        let image = |node| cluster.node(node).broker.node().image();
+        assert_eq!(image(LEADER), image(NodeId(1)));
+        for node in ALL {
+            let bytes =
+                cluster.node(node).host.borrow().replica(PartitionKey::META).unwrap().log().size_bytes();
+            assert!(bytes < 8 << 20, "{bytes}");
+        }
+    }
+    cluster.produce_value("t", "later");
+}

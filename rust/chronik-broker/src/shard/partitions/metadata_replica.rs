@@ -7,6 +7,7 @@ use chronik_metadata::derive_member_generation;
 use chronik_replica::{Host, Replica, ReplicaError, ReplicaSpec, TopicSettings, VoterStatus};
 use chronik_wire::types::{DirectoryId, PartitionKey};
 
+use crate::limits;
 use crate::shard::directory_names::directory_name;
 use crate::state::cluster::node_membership::NodeMembership;
 use crate::state::config::BrokerConfig;
@@ -39,8 +40,13 @@ pub(crate) fn open(
         voter_status: if is_initial_member { None } else { Some(VoterStatus::Voter) },
         designated: config.designated,
         dir: directory_name(PartitionKey::META, 0),
-        log: Arc::new(LogConfig::default()),
-        settings: TopicSettings { min_insync_replicas: 1, retention_ms: None, ..TopicSettings::default() },
+        log: Arc::new(LogConfig { segment_bytes: limits::METADATA_SEGMENT_BYTES, ..LogConfig::default() }),
+        settings: TopicSettings {
+            min_insync_replicas: 1,
+            retention_ms: None,
+            retention_bytes: Some(limits::METADATA_SEGMENT_BYTES),
+            ..TopicSettings::default()
+        },
         state_machine: Some(undecodable.wrap_state_machine(Box::new(state_machine))),
     };
     let log = host.prepare_log_recovery(spec.key, &spec.dir, &spec.log).require_existing().run();
