@@ -64,7 +64,11 @@ const STOPPED: Metric = (
     "Replicas on this node that are offline after a failure.",
 );
 const AWAKE: Metric = ("chronik_raft_groups_awake", "Replicas whose Raft group is not hibernating.");
-const LOG_BYTES: Metric = ("chronik_log_bytes", "Total size of the topic logs on this node.");
+const LOG_BYTES: Metric =
+    ("chronik_log_bytes", "Total size of the topic logs on this node, with their snapshots.");
+const COMPACTION_BACKLOG: Metric =
+    ("chronik_compaction_backlog_bytes", "Bytes that the due compactions on this node have yet to process.");
+const PRODUCER_IDS: Metric = ("chronik_producer_ids", "Producer ids, summed over the replicas on this node.");
 const DISK_BYTES: Metric = ("chronik_disk_size_bytes", "Size of the volume that holds the data directory.");
 const DISK_FREE: Metric =
     ("chronik_disk_free_bytes", "Free space on the volume that holds the data directory.");
@@ -161,7 +165,9 @@ fn write_inventory_metrics(out: &mut Exposition, context: &RequestContext<'_>, i
     out.add(REPLICAS, replicas.len());
     out.add(STOPPED, replicas.iter().filter(|replica| replica.is_stopped).count());
     out.add(AWAKE, replicas.iter().filter(|replica| !replica.is_hibernating).count());
-    out.add(LOG_BYTES, replicas.iter().map(|replica| replica.bytes).sum::<u64>());
+    out.add(LOG_BYTES, replicas.iter().map(|replica| replica.bytes + replica.snapshot_bytes).sum::<u64>());
+    out.add(COMPACTION_BACKLOG, replicas.iter().map(|replica| replica.compaction_backlog_bytes).sum::<u64>());
+    out.add(PRODUCER_IDS, replicas.iter().map(|replica| replica.producers).sum::<usize>());
     let led = replicas.iter().filter(|replica| replica.is_leader);
     out.add(OPEN_TRANSACTIONS, led.map(|replica| replica.open_transactions).sum::<usize>());
     if let Some((bytes, free_bytes)) = *volume {

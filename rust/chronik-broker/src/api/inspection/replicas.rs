@@ -12,6 +12,12 @@ pub struct ReplicaStatus {
     pub key: PartitionKey,
     /// The size of the log in bytes.
     pub bytes: u64,
+    /// The size of the log's snapshots, which `bytes` does not include.
+    pub snapshot_bytes: u64,
+    /// The bytes that a due compaction has yet to process.
+    pub compaction_backlog_bytes: u64,
+    /// The number of producer ids that the replica remembers.
+    pub producers: usize,
     /// The log start offset.
     pub log_start: Offset,
     /// The offset after the last record, committed or not.
@@ -63,6 +69,9 @@ fn replica_statuses(host: &mut Host) -> Vec<ReplicaStatus> {
     let statuses = replicas.map(|replica| ReplicaStatus {
         key: replica.key(),
         bytes: replica.log().size_bytes(),
+        snapshot_bytes: replica.log().snapshot_bytes(),
+        compaction_backlog_bytes: replica.compaction_backlog_bytes(),
+        producers: replica.producer_count(),
         log_start: replica.log().log_start(),
         log_end: replica.log().log_end(),
         high_watermark: replica.high_watermark(),
