@@ -307,6 +307,7 @@ impl Node {
                 peer: None,
                 contacts: params.contacts,
                 requests_admission: false,
+                memory: Arc::clone(&host.borrow().config().memory),
                 reached_limits: Arc::default(),
                 max_level: params.max_level,
                 rack: Some(format!("rack-{id}")),
