@@ -138,6 +138,8 @@ pub const COORDINATOR_REQUESTS_WAITING_MAX: usize = 100_000;
 /// Number of pending appends and read gate passes at which a coordinator postpones further timeouts.
 /// Thousands of transactions may time out together, and would overflow the append queue of the partition.
 pub const COORDINATOR_PENDING_BEFORE_EXPIRY_MAX: usize = 1_000;
+/// The pause between two steps of a cleanup, or of handling many expired deadlines.
+pub const COORDINATOR_STEP_PAUSE_MS: i64 = 1;
 /// Backoff before a coordinator that failed, or could not confirm its leadership, is started again. Also the
 /// backoff between attempts to reach a share coordinator.
 pub const COORDINATOR_RETRY_MS: u64 = 50;

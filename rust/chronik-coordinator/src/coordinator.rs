@@ -188,6 +188,16 @@ pub trait Coordinator {
     /// has advanced the clock.
     fn on_time(&mut self, inputs: Inputs) -> Output<Self::Reply>;
 
+    /// Whether a cleanup that [`Coordinator::on_time`] began needs more steps. Unlike a deadline, it does not hold up requests.
+    fn has_unfinished_cleanup(&self) -> bool {
+        false
+    }
+
+    /// Runs the next step of that cleanup.
+    fn continue_cleanup(&mut self, _inputs: Inputs) -> Output<Self::Reply> {
+        Output::default()
+    }
+
     /// Keeps the data that expires after `confirmed_ms`, the last wall-clock time that the cluster has confirmed.
     fn limit_expiry(&mut self, _confirmed_ms: Option<i64>) {}
 

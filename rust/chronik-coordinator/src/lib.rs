@@ -9,6 +9,7 @@
 mod capacity;
 mod changes;
 pub mod coordinator;
+mod deleted_topics;
 mod describe;
 pub mod groups;
 pub mod limits;

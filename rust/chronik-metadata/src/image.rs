@@ -149,12 +149,6 @@ impl MetaImage {
         self.by_name.iter_from(name).map(|(_, topic)| topic)
     }
 
-    /// Whether both images share the same topic map. This is a pointer comparison, so it can be false even if
-    /// the topics are equal.
-    pub fn shares_topics_with(&self, other: &MetaImage) -> bool {
-        self.by_id.is_unmodified_clone_of(&other.by_id)
-    }
-
     /// Returns the topics that were created, changed or deleted since `earlier`. The cost is proportional to
     /// their number. If a snapshot was restored between the two images, all topics count as changed.
     pub fn topics_changed_since(&self, earlier: &MetaImage) -> Vec<TopicId> {

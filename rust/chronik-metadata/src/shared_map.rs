@@ -90,11 +90,6 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
         cursor
     }
 
-    /// Whether one map is an unmodified clone of the other.
-    pub(crate) fn is_unmodified_clone_of(&self, other: &Self) -> bool {
-        self.root.as_ref().map(Arc::as_ptr) == other.root.as_ref().map(Arc::as_ptr)
-    }
-
     /// Returns, in order, the keys that are in only one of the maps or whose values differ according to
     /// `is_same`.
     pub(crate) fn differing_keys(&self, other: &Self, is_same: impl Fn(&V, &V) -> bool) -> Vec<K> {

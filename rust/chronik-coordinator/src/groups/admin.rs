@@ -13,7 +13,7 @@ use chronik_wire::messages::list_groups::ListedGroup;
 
 use super::classic::{ClassicGroup, ClassicMember, ClassicState};
 use super::classic_groups::ClassicGroups;
-use super::cleanup::purge_deleted_groups;
+use super::cleanup::forget_group;
 use super::consumer_protocol;
 use super::context::Context;
 use super::offsets;
@@ -115,7 +115,7 @@ pub(crate) fn delete_group(ctx: &mut Context<'_>, classics: &mut ClassicGroups, 
     records.into_iter().for_each(|record| ctx.write(record));
     classics.remove(&name);
     ctx.timers.cancel_group(&name);
-    purge_deleted_groups(ctx, classics);
+    forget_group(ctx, classics, &name);
     ErrorCode::NONE
 }
 

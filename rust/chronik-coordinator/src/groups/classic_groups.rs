@@ -74,13 +74,6 @@ impl ClassicGroups {
             self.groups.insert(name.clone(), group);
         }
     }
-
-    /// Drops the groups that have no members, no pending member ids and no record in the log.
-    pub(crate) fn remove_deleted(&mut self, state: &GroupsState) {
-        self.groups.retain(|name, group| {
-            !group.has_no_members_or_pending_ids() || has_classic_group_record(state, name)
-        });
-    }
 }
 
 fn has_classic_group_record(state: &GroupsState, name: &str) -> bool {

@@ -31,9 +31,6 @@ pub const RECORD_BYTES_MAX: usize = 1_000_000;
 pub const NEW_MEMBER_JOIN_TIMEOUT_MS: i64 = 5 * 60 * 1000;
 /// Maximum size of a snapshot that can be restored, in bytes.
 pub const SNAPSHOT_BYTES_MAX: usize = chronik_wire::limits::MAX_STORED_STATE_BYTES;
-/// The delay between a topic change and the deletion of the offsets of deleted topics, in milliseconds. It
-/// lets one scan of the offsets cover many changes.
-pub const DELETED_TOPICS_DELAY_MS: i64 = 1_000;
 /// Maximum number of expired groups whose former members are still told to rejoin. The oldest group is
 /// dropped first.
 pub const EXPIRED_GROUPS_REMEMBERED_MAX: usize = 1_000;

@@ -11,7 +11,7 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::Offset;
 
 use super::classic_groups::ClassicGroups;
-use super::cleanup::{self, CleanupSchedule, ExpiryScope};
+use super::cleanup::{self, CleanupSchedule};
 use super::config::GroupsConfig;
 use super::context::{Context, OutputBuilder};
 use super::expired::ExpiredGroups;
@@ -138,20 +138,27 @@ impl Coordinator for Groups {
     fn on_time(&mut self, inputs: Inputs) -> Output<GroupReply> {
         self.now_ms = inputs.now_ms;
         let mut output = Output::default();
-        while let Some((name, timer)) = self.timers.take_due(inputs.now_ms) {
+        for _ in 0..crate::limits::DEADLINES_PER_CALL_MAX {
+            let Some((name, timer)) = self.timers.take_due(inputs.now_ms) else {
+                let has_begun = self.cleanup.begin_if_due(&self.config, inputs);
+                return if has_begun { output.merge(self.continue_cleanup(inputs)) } else { output };
+            };
             output = output
                 .merge(self.with_context(inputs, |ctx, classics| on_timer(ctx, classics, &name, &timer)));
         }
-        if let Some(before) = self.cleanup.take_topics_before_if_due(inputs.now_ms) {
-            output =
-                output.merge(self.with_context(inputs, |ctx, _| cleanup::purge_deleted_topics(ctx, &before)));
-        }
-        if self.cleanup.take_expiry_due(&self.config, inputs.now_ms) {
-            let inputs = Inputs { wall_ms: inputs.wall_ms.min(self.cleanup.expiry_limit_ms), ..inputs };
-            output = output.merge(self.with_context(inputs, |ctx, classics| {
-                cleanup::expire_offsets(ctx, classics, ExpiryScope::AllGroups)
-            }));
-        }
+        output
+    }
+
+    fn has_unfinished_cleanup(&self) -> bool {
+        self.cleanup.running.is_some()
+    }
+
+    fn continue_cleanup(&mut self, inputs: Inputs) -> Output<GroupReply> {
+        let mut sweep = self.cleanup.running.take();
+        let output = self.with_context(inputs, |ctx, classics| {
+            sweep = sweep.take().and_then(|sweep| sweep.step(ctx, classics))
+        });
+        self.cleanup.running = sweep;
         output
     }
 
@@ -160,8 +167,7 @@ impl Coordinator for Groups {
     }
 
     fn next_deadline_ms(&self) -> Option<i64> {
-        let cleanup_ms = self.cleanup.next_deadline_ms();
-        Some(self.timers.next_deadline_ms().map_or(cleanup_ms, |timer_ms| timer_ms.min(cleanup_ms)))
+        self.timers.next_deadline_ms().into_iter().chain(self.cleanup.next_deadline_ms()).min()
     }
 
     fn on_marker(
@@ -182,7 +188,7 @@ impl Coordinator for Groups {
 
     fn configure(&mut self, config: GroupsConfig) {
         let before = std::mem::replace(&mut self.config, config).topics;
-        self.cleanup.on_metadata(before, &self.config.topics, self.now_ms);
+        self.cleanup.deleted_topics.on_metadata(&before, &self.config.topics, self.now_ms);
     }
 }
 
@@ -328,7 +334,7 @@ fn on_control(
                 on_timer(ctx, classics, &name, &Timer::Session(member));
             }
         }
-        GroupControl::ExpireOffsets => cleanup::expire_offsets(ctx, classics, ExpiryScope::GroupsWithOffsets),
+        GroupControl::ExpireOffsets => cleanup::expire_offsets_now(ctx, classics),
     }
     Ok(())
 }

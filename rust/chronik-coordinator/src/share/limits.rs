@@ -14,6 +14,3 @@ pub const SHARE_PARTITIONS_MAX: usize = 100_000;
 pub const GROUP_BYTES_MAX: usize = 4_096;
 /// The maximum size of a snapshot that can be restored, in bytes.
 pub const SNAPSHOT_BYTES_MAX: usize = chronik_wire::limits::MAX_STORED_STATE_BYTES;
-/// The delay between a change of the cluster's topics and the removal of the state of deleted topics, in
-/// milliseconds. It lets one scan of the states cover many changes.
-pub const DELETED_TOPICS_DELAY_MS: i64 = 1_000;

@@ -21,6 +21,8 @@ use super::request::{
 use super::state::{ShareState, ShareStates, estimate_snapshot_bytes};
 use crate::capacity::{Growth, StateFull};
 use crate::coordinator::{Coordinator, CoordinatorBatch, Inputs, OpenTransaction, Output, RequestId};
+use crate::deleted_topics::DeletedTopics;
+use crate::limits::CLEANUP_STEP_ITEMS_MAX;
 
 /// The sentinel for an epoch or count that is not given.
 const UNSPECIFIED: i32 = -1;
@@ -63,9 +65,9 @@ pub struct ShareCoordinator {
     config: ShareConfig,
     /// The broker clock at the last input.
     now_ms: i64,
-    /// Set after the topics have changed: the metadata from before the change, and the time at which to
-    /// compare it with the current metadata to find deleted topics.
-    pending_topic_cleanup: Option<(Arc<MetaImage>, i64)>,
+    deleted_topics: DeletedTopics,
+    /// The topics whose state is being removed, and the last key that was checked.
+    cleanup: Option<(DeletedTopics, Option<ShareKey>)>,
     /// See [`Coordinator::take_state_full_rejection`].
     rejection: Option<StateFull>,
 }
@@ -256,16 +258,6 @@ impl ShareCoordinator {
             },
         }
     }
-
-    fn purge_deleted_topics(&mut self) -> ShareOutput {
-        let Some((before, _)) = self.pending_topic_cleanup.take() else { return Output::default() };
-        let current = &self.config.topics;
-        let is_deleted = |key: &&ShareKey| {
-            before.topic_by_id(key.topic).is_some() && current.topic_by_id(key.topic).is_none()
-        };
-        let records = self.state.keys().filter(is_deleted).flat_map(tombstones).collect();
-        self.write_records(records)
-    }
 }
 
 /// Returns the tombstones that delete the state of a share-partition.
@@ -284,7 +276,8 @@ impl Coordinator for ShareCoordinator {
             state,
             config,
             now_ms: inputs.now_ms,
-            pending_topic_cleanup: None,
+            deleted_topics: DeletedTopics::default(),
+            cleanup: None,
             rejection: None,
         }
     }
@@ -299,14 +292,27 @@ impl Coordinator for ShareCoordinator {
 
     fn on_time(&mut self, inputs: Inputs) -> ShareOutput {
         self.now_ms = inputs.now_ms;
-        match &self.pending_topic_cleanup {
-            Some((_, due_ms)) if *due_ms <= inputs.now_ms => self.purge_deleted_topics(),
-            _ => Output::default(),
+        if self.cleanup.is_none() {
+            self.cleanup = self.deleted_topics.take_if_due(inputs.now_ms).map(|topics| (topics, None));
         }
+        self.continue_cleanup(inputs)
+    }
+
+    fn has_unfinished_cleanup(&self) -> bool {
+        self.cleanup.is_some()
+    }
+
+    fn continue_cleanup(&mut self, _: Inputs) -> ShareOutput {
+        let Some((topics, after)) = self.cleanup.take() else { return Output::default() };
+        let keys: Vec<_> = self.state.keys_after(after.as_ref()).take(CLEANUP_STEP_ITEMS_MAX).collect();
+        let records =
+            keys.iter().copied().filter(|key| topics.ids.contains(&key.topic)).flat_map(tombstones).collect();
+        self.cleanup = keys.get(CLEANUP_STEP_ITEMS_MAX - 1).map(|last| (topics, Some(ShareKey::clone(last))));
+        self.write_records(records)
     }
 
     fn next_deadline_ms(&self) -> Option<i64> {
-        self.pending_topic_cleanup.as_ref().map(|(_, due_ms)| *due_ms)
+        self.deleted_topics.due_ms.filter(|_| self.cleanup.is_none())
     }
 
     fn on_marker(&mut self, _: OpenTransaction, _: bool, _: Inputs) -> ShareOutput {
@@ -319,9 +325,6 @@ impl Coordinator for ShareCoordinator {
 
     fn configure(&mut self, config: ShareConfig) {
         let before = std::mem::replace(&mut self.config, config).topics;
-        if self.pending_topic_cleanup.is_none() && !before.shares_topics_with(&self.config.topics) {
-            let due_ms = self.now_ms.saturating_add(limits::DELETED_TOPICS_DELAY_MS);
-            self.pending_topic_cleanup = Some((before, due_ms));
-        }
+        self.deleted_topics.on_metadata(&before, &self.config.topics, self.now_ms);
     }
 }

@@ -5,6 +5,7 @@
 //! requests or clocks.
 
 use std::collections::BTreeMap;
+use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -98,8 +99,10 @@ impl ShareStates {
         self.states.get(key)
     }
 
-    pub(crate) fn keys(&self) -> impl Iterator<Item = &ShareKey> {
-        self.states.keys()
+    pub(crate) fn keys_after(&self, after: Option<&ShareKey>) -> impl Iterator<Item = &ShareKey> {
+        self.states
+            .range((after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded))
+            .map(|(key, _)| key)
     }
 
     /// Returns the estimated size of a snapshot.

@@ -10,10 +10,8 @@ pub const PARTITIONS_PER_TRANSACTION_MAX: usize = 10_000;
 /// The maximum encoded size of a transaction's partitions, in bytes. It keeps the record below Kafka's
 /// default `max.message.bytes`.
 pub const PARTITIONS_BYTES_MAX: usize = 900_000;
-/// The maximum total key size of one batch of tombstones for expired transactional IDs, in bytes.
-pub const EXPIRY_BATCH_BYTES_MAX: usize = 512 * 1_024;
-/// The maximum number of deadlines that one call of `on_time` handles. The rest are left for the next call.
-pub const DEADLINES_PER_CALL_MAX: usize = 1_000;
+// The tombstones of one call fit into one batch.
+const _: () = assert!(crate::limits::DEADLINES_PER_CALL_MAX * TRANSACTIONAL_ID_BYTES_MAX <= 512 * 1_024);
 /// The maximum size of a snapshot that can be restored, in bytes.
 pub const SNAPSHOT_BYTES_MAX: usize = chronik_wire::limits::MAX_STORED_STATE_BYTES;
 /// How long an EndTxn waits for its markers, in milliseconds. It is well below the clients' default request

@@ -26,7 +26,7 @@ use super::request::{TransactionReply, TransactionRequest, end_error_reply, end_
 use super::state::{TransactionsState, estimate_snapshot_bytes};
 use super::timer_queue::TimerQueue;
 use super::transaction::{NO_PRODUCER_ID, Partitions, Transaction, TransactionStatus};
-use super::{limits, query, record};
+use super::{query, record};
 use crate::capacity::{Growth, StateFull};
 use crate::coordinator::{
     Coordinator, CoordinatorBatch, CoordinatorRecord, Inputs, MarkerRequest, OpenTransaction, Output,
@@ -273,14 +273,13 @@ impl Coordinator for TransactionCoordinator {
     fn on_time(&mut self, inputs: Inputs) -> TransactionOutput {
         let mut output = Output::default();
         let mut expired = Vec::new();
-        for _ in 0..limits::DEADLINES_PER_CALL_MAX {
+        for _ in 0..crate::limits::DEADLINES_PER_CALL_MAX {
             let Some(id) = self.timers.take_due(inputs.now_ms) else { break };
             if self.on_deadline(&id, inputs, &mut output) {
-                expired.push(id);
+                expired.push(record::encode_tombstone(&id));
             }
         }
-        output.batches.extend(build_tombstone_batches(&expired));
-        output
+        if expired.is_empty() { output } else { output.merge(batch_output(expired)) }
     }
 
     fn next_deadline_ms(&self) -> Option<i64> {
@@ -325,26 +324,6 @@ impl Coordinator for TransactionCoordinator {
 /// Returns an output that appends `records` as one batch.
 fn batch_output(records: Vec<CoordinatorRecord>) -> TransactionOutput {
     Output { batches: vec![CoordinatorBatch { records, transaction: None }], replies: Vec::new() }
-}
-
-/// Returns the tombstones of the expired transactional IDs, in batches of bounded size.
-fn build_tombstone_batches(expired: &[Arc<str>]) -> Vec<CoordinatorBatch> {
-    let mut batches: Vec<CoordinatorBatch> = Vec::new();
-    let mut bytes_left = 0;
-    for id in expired {
-        let record = record::encode_tombstone(id);
-        match batches.last_mut() {
-            Some(batch) if record.key.len() <= bytes_left => {
-                bytes_left -= record.key.len();
-                batch.records.push(record);
-            }
-            _ => {
-                bytes_left = limits::EXPIRY_BATCH_BYTES_MAX.saturating_sub(record.key.len());
-                batches.push(CoordinatorBatch { records: vec![record], transaction: None });
-            }
-        }
-    }
-    batches
 }
 
 /// Whether `producer_id` may be given to a producer. The sentinel -1 and other negative values may not.

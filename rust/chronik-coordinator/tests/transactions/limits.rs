@@ -1,9 +1,9 @@
 //! Tests for the coordinator's size and count limits, at each limit and just above it.
 
 use chronik_coordinator::coordinator::Coordinator;
+use chronik_coordinator::limits::DEADLINES_PER_CALL_MAX;
 use chronik_coordinator::transactions::limits::{
-    DEADLINES_PER_CALL_MAX, EXPIRY_BATCH_BYTES_MAX, PARTITIONS_BYTES_MAX, PARTITIONS_PER_TRANSACTION_MAX,
-    TRANSACTIONAL_ID_BYTES_MAX, TRANSACTIONAL_IDS_MAX,
+    PARTITIONS_BYTES_MAX, PARTITIONS_PER_TRANSACTION_MAX, TRANSACTIONAL_ID_BYTES_MAX, TRANSACTIONAL_IDS_MAX,
 };
 use chronik_coordinator::transactions::{
     TransactionCoordinator, TransactionReply, TransactionRequest, TransactionsState,
@@ -91,27 +91,8 @@ fn transactional_id_count_is_limited_and_expiry_frees_capacity() {
     let output = machine.on_time(later);
     let expired: usize = output.batches.iter().map(|batch| batch.records.len()).sum();
     assert_eq!(expired, DEADLINES_PER_CALL_MAX, "each call expires a limited number of ids");
-    for batch in &output.batches {
-        let bytes: usize = batch.records.iter().map(|record| record.key.len()).sum();
-        assert!(bytes <= EXPIRY_BATCH_BYTES_MAX);
-    }
     assert_eq!(machine.next_deadline_ms(), Some(later.now_ms), "the remaining ids are due immediately");
     assert_eq!(error_code(init_producer(&mut machine, TRANSACTIONAL_IDS_MAX)), ErrorCode::NONE);
-}
-
-#[test]
-fn long_transactional_ids_expire_in_several_batches() {
-    let mut broker = TestBroker::new();
-    let count = EXPIRY_BATCH_BYTES_MAX / TRANSACTIONAL_ID_BYTES_MAX + 1;
-    for number in 0..count {
-        let id = format!("{number:0>width$}", width = TRANSACTIONAL_ID_BYTES_MAX);
-        assert_eq!(error_code(broker.call(init_request(&id, None))), ErrorCode::NONE);
-    }
-    broker.now_ms += broker.config.id_expiration_ms;
-    let output = broker.machine.on_time(inputs_at(broker.now_ms));
-    assert!(output.batches.len() > 1);
-    broker.apply_output(output);
-    assert!(broker.follower.is_empty());
 }
 
 #[test]

@@ -169,6 +169,11 @@ struct CoordinatorRunner<K: CoordinatorKind> {
     pending: VecDeque<PendingOutput<K::Reply>>,
     /// A request that waits until the timeouts that expired before it have been handled.
     deferred: Option<QueuedRequest<K>>,
+    /// The earliest time for the next step of a cleanup, on the coordinator clock.
+    next_cleanup_ms: i64,
+    /// How many of the pending outputs must be confirmed before that step. Steps would otherwise pile up behind a slow sync, and
+    /// then be applied in one turn.
+    pending_before_cleanup: usize,
 }
 
 impl<K: CoordinatorKind> CoordinatorRunner<K> {
@@ -228,6 +233,8 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
             next_limit_notice_ms: 0,
             pending: VecDeque::new(),
             deferred: None,
+            next_cleanup_ms: 0,
+            pending_before_cleanup: 0,
         })
     }
 
@@ -259,6 +266,7 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
         let is_due =
             deadline_ms.is_some_and(|deadline_ms| deadline_ms <= shard.runtime.coordinator_clock_ms());
         let may_expire = self.pending.len() < limits::COORDINATOR_PENDING_BEFORE_EXPIRY_MAX;
+        let cleanup_ms = self.state_machine.has_unfinished_cleanup().then_some(self.next_cleanup_ms);
         tokio::select! {
             biased;
             marker = self.markers.recv() => match marker {
@@ -278,16 +286,38 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
                 }
                 Err(_) => NextStep::Stop,
             },
+            () = sleep_until_clock(&*shard.runtime, cleanup_ms), if self.pending_before_cleanup == 0 && !is_due => {
+                let output = self.state_machine.continue_cleanup(shard.sample_clocks_and_random());
+                self.process_step(output)
+            }
             queued = next_request(&mut self.deferred, &mut self.inbox), if !is_due => match queued {
                 Some(queued) => self.handle_request(queued),
                 None => NextStep::Stop,
             },
-            () = sleep_until_clock(&*shard.runtime, deadline_ms), if may_expire => {
-                self.state_machine.limit_expiry(shard.clock().confirmed_ms());
-                let output = self.state_machine.on_time(shard.sample_clocks_and_random());
-                self.process_output(output)
-            }
+            () = sleep_until_clock(&*shard.runtime, deadline_ms), if may_expire => self.handle_deadlines().await,
         }
+    }
+
+    async fn handle_deadlines(&mut self) -> NextStep {
+        self.state_machine.limit_expiry(self.shard.clock().confirmed_ms());
+        let inputs = self.shard.sample_clocks_and_random();
+        let output = self.state_machine.on_time(inputs);
+        let next = self.process_step(output);
+        if self.state_machine.next_deadline_ms().is_some_and(|deadline_ms| deadline_ms <= inputs.now_ms) {
+            sleep_until_clock(&*self.shard.runtime, Some(self.next_cleanup_ms)).await;
+        }
+        next
+    }
+
+    /// Processes the output of a bounded step, and leaves the shard time for other work before the next one.
+    fn process_step(&mut self, output: Output<K::Reply>) -> NextStep {
+        let has_appends = !output.batches.is_empty();
+        let next = self.process_output(output);
+        if has_appends {
+            self.pending_before_cleanup = self.pending.len();
+        }
+        self.next_cleanup_ms = self.shard.runtime.coordinator_clock_ms() + limits::COORDINATOR_STEP_PAUSE_MS;
+        next
     }
 
     fn handle_request(&mut self, queued: QueuedRequest<K>) -> NextStep {
@@ -433,6 +463,7 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
 
     fn on_confirmation(&mut self, outcome: ConfirmationResult) -> NextStep {
         let oldest = self.pending.pop_front();
+        self.pending_before_cleanup = self.pending_before_cleanup.saturating_sub(1);
         let PendingOutput { replies, marker_requests, .. } =
             oldest.expect("a confirmation belongs to the oldest pending output");
         match outcome {

@@ -1,4 +1,4 @@
-//! Finds the offsets to delete because they have expired or their topic was deleted.
+//! Finds the offsets and groups that have expired.
 //!
 //! In an empty classic group, the retention period starts when the group became empty, or at the commit if
 //! that is later. In other empty groups, and for topics that a group no longer subscribes to, it starts at
@@ -8,13 +8,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use chronik_metadata::MetaImage;
-use chronik_wire::types::TopicId;
-
 use crate::groups::classic::{ClassicGroup, ClassicState};
 use crate::groups::config::GroupsConfig;
 use crate::groups::record::GroupRecord;
-use crate::groups::state::{CommittedOffset, Group, GroupsState, Membership, TopicPartition};
+use crate::groups::state::{CommittedOffset, Group, Membership, TopicPartition};
 
 /// Decides which offsets of a group can expire, and when their retention period starts.
 enum RetentionRule {
@@ -73,37 +70,30 @@ impl RetentionRule {
     }
 }
 
-/// Returns the tombstones for a group's offsets that have expired by `wall_ms`, and for the group itself if
-/// it then has neither offsets nor members and is not a share group. `classic` is the group's in-memory
+/// Returns a test for whether an offset of `group` has expired by `wall_ms`. `classic` is the group's in-memory
 /// state, if it is a classic group.
-pub(crate) fn expiry_tombstones(
+pub(crate) fn expiry_test(
     config: &GroupsConfig,
-    name: &Arc<str>,
     group: &Group,
     classic: Option<&ClassicGroup>,
     wall_ms: i64,
-) -> Vec<GroupRecord> {
+) -> impl Fn(&TopicPartition, &CommittedOffset) -> bool {
     let rule = RetentionRule::for_group(group, classic);
-    let is_expired = |key: &TopicPartition, offset: &CommittedOffset| {
+    move |key: &TopicPartition, offset: &CommittedOffset| {
         let Some(since_ms) = rule.retention_start_ms(&key.0, offset) else { return false };
         let retained_ms = since_ms.saturating_add(config.offsets_retention_ms);
         let until_ms = offset.expire_timestamp_ms.unwrap_or(retained_ms);
         let lifetime_ms = until_ms.saturating_sub(since_ms);
         let is_due = |from_ms: i64| from_ms.saturating_add(lifetime_ms) <= wall_ms;
         until_ms <= wall_ms && config.ages_from_ms.is_none_or(is_due) && !group.offsets.is_unstable(key)
-    };
-    let mut records: Vec<GroupRecord> = group
-        .offsets
-        .committed()
-        .filter(|(key, offset)| is_expired(key, offset))
-        .map(|(key, _)| offset_tombstone(name, key))
-        .collect();
-    // A share group never expires; it must be deleted explicitly.
-    let is_share = matches!(group.membership, Membership::Share(_));
-    if records.len() == group.offsets.len() && !is_share && !has_members(group, classic) {
-        records.extend(group_tombstones(name, group));
     }
-    records
+}
+
+/// Whether the group has neither offsets nor members. A share group never expires; it must be deleted explicitly.
+pub(crate) fn is_group_expired(group: &Group, classic: Option<&ClassicGroup>) -> bool {
+    group.offsets.is_empty()
+        && !matches!(group.membership, Membership::Share(_))
+        && !has_members(group, classic)
 }
 
 /// Whether the group has members or, in a classic group, pending member ids.
@@ -135,33 +125,4 @@ pub(crate) fn group_tombstones(name: &Arc<str>, group: &Group) -> Vec<GroupRecor
 pub(crate) fn offset_tombstone(group: &Arc<str>, key: &TopicPartition) -> GroupRecord {
     let (topic, partition) = key;
     GroupRecord::Offset { group: group.clone(), topic: topic.clone(), partition: *partition, value: None }
-}
-
-/// Returns the tombstones for the offsets of topics that are in `before` but not in `current`. A topic that
-/// is in neither image is not considered deleted, because this node's metadata may be older than the
-/// committer's. Unless the coordinator `stores_topic_ids`, an offset belongs to the topic with its name.
-pub(crate) fn deleted_topic_tombstones(
-    state: &GroupsState,
-    before: &MetaImage,
-    current: &MetaImage,
-    stores_topic_ids: bool,
-) -> Vec<GroupRecord> {
-    let is_deleted = |topic: TopicId| {
-        topic != TopicId::ZERO && before.topic_by_id(topic).is_some() && current.topic_by_id(topic).is_none()
-    };
-    let mut records = Vec::new();
-    for (name, group) in state.groups() {
-        for (key, offset) in group.offsets.committed() {
-            let topic_id = match offset.topic_id {
-                TopicId::ZERO if !stores_topic_ids => {
-                    before.topic(&key.0).map_or(TopicId::ZERO, |topic| topic.id)
-                }
-                topic_id => topic_id,
-            };
-            if is_deleted(topic_id) {
-                records.push(offset_tombstone(name, key));
-            }
-        }
-    }
-    records
 }

@@ -8,5 +8,5 @@ mod fetch;
 
 pub(crate) use commit::{Committer, MEMBER_EPOCH_FROM, commit, commit_in_transaction};
 pub(crate) use delete::delete;
-pub(crate) use expire::{deleted_topic_tombstones, expiry_tombstones, group_tombstones, offset_tombstone};
+pub(crate) use expire::{expiry_test, group_tombstones, is_group_expired, offset_tombstone};
 pub(crate) use fetch::fetch;

@@ -28,7 +28,7 @@ pub(crate) use heartbeat::{heartbeat, on_timer};
 pub(crate) use record::ShareGroupRecord;
 pub(crate) use states::{
     initialized_partitions, on_states_deleted, on_states_initialized, prepare_offset_reset,
-    prepare_state_deletion, records_for_deleted_topics,
+    prepare_state_deletion, record_for_deleted_topics,
 };
 
 use super::context::Context;

@@ -27,8 +27,7 @@ use crate::groups::migrate;
 use crate::groups::record::GroupRecord;
 use crate::groups::request::{ShareInitReport, ShareInitRequest};
 use crate::groups::state::{
-    GroupsState, Membership, NamedPartitions, ShareGroup, named_partitions_from_lists,
-    named_partitions_to_lists,
+    GroupsState, NamedPartitions, ShareGroup, named_partitions_from_lists, named_partitions_to_lists,
 };
 
 /// Marks the subscribed partitions that have no share state as initializing, and returns them for the broker
@@ -142,25 +141,20 @@ pub(crate) fn initialized_partitions(
     }
 }
 
-/// Returns the records that remove deleted topics from the partition metadata of all share groups.
-pub(crate) fn records_for_deleted_topics(
+/// Returns the record that removes deleted topics from the partition metadata of a share group, if it has any.
+pub(crate) fn record_for_deleted_topics(
     state: &GroupsState,
-    is_deleted: impl Fn(TopicId) -> bool,
-) -> Vec<GroupRecord> {
-    let mut records = Vec::new();
-    for (name, group) in state.groups() {
-        let Membership::Share(share) = &group.membership else { continue };
-        let mut next = share.clone();
-        next.initializing.retain(|topic, _| !is_deleted(*topic));
-        next.initialized.retain(|topic, _| !is_deleted(*topic));
-        next.deleting.retain(|topic, _| !is_deleted(*topic));
-        let value = next.partition_metadata_value();
-        if value != share.partition_metadata_value() {
-            let record = ShareGroupRecord::Partitions { group: name.clone(), value: Some(value) };
-            records.push(record.into());
-        }
-    }
-    records
+    name: &Arc<str>,
+    is_deleted: impl Fn(&TopicId) -> bool,
+) -> Option<GroupRecord> {
+    let share = state.share_group(name)?;
+    let mut next = share.clone();
+    next.initializing.retain(|topic, _| !is_deleted(topic));
+    next.initialized.retain(|topic, _| !is_deleted(topic));
+    next.deleting.retain(|topic, _| !is_deleted(topic));
+    let value = next.partition_metadata_value();
+    (value != share.partition_metadata_value())
+        .then(|| ShareGroupRecord::Partitions { group: name.clone(), value: Some(value) }.into())
 }
 
 /// Looks up a share group that must have no members. Returns `None` if no group has this ID, and an error if

@@ -11,6 +11,7 @@ mod snapshot;
 mod streams;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -99,6 +100,11 @@ impl GroupsState {
     /// Iterates over all groups, sorted by id.
     pub(crate) fn groups(&self) -> impl Iterator<Item = (&Arc<str>, &Group)> {
         self.groups.iter().map(|(name, group)| (name, group.as_ref()))
+    }
+
+    /// Returns the id of the first group after `name`.
+    pub(crate) fn group_id_after(&self, name: &str) -> Option<&Arc<str>> {
+        self.groups.range::<str, _>((Bound::Excluded(name), Bound::Unbounded)).next().map(|(name, _)| name)
     }
 
     pub(crate) fn group_count(&self) -> usize {

@@ -1,6 +1,7 @@
 //! A group's committed offsets, and the pending offsets of open transactions.
 
 use std::collections::BTreeMap;
+use std::ops::Bound;
 use std::sync::Arc;
 
 use chronik_wire::messages::group_records::OffsetCommitValue;
@@ -95,6 +96,13 @@ impl Offsets {
     /// Iterates over the committed offsets.
     pub(crate) fn committed(&self) -> impl Iterator<Item = (&TopicPartition, &CommittedOffset)> {
         self.committed.iter()
+    }
+
+    pub(crate) fn committed_after(
+        &self,
+        after: Option<TopicPartition>,
+    ) -> impl Iterator<Item = (&TopicPartition, &CommittedOffset)> {
+        self.committed.range((after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded))
     }
 
     /// Iterates over the offsets of open transactions.

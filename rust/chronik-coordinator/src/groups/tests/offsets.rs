@@ -451,3 +451,31 @@ fn offsets_without_topic_ids_are_deleted_with_their_topic() {
     broker.advance_clock(1_000);
     assert_eq!(broker.fetch_offset(0, false).0, -1, "the topic was deleted and created again");
 }
+
+#[test]
+fn offsets_of_a_deleted_topic_are_removed_in_bounded_steps_and_a_new_topic_starts_no_sweep() {
+    let with_topics =
+        |topics| GroupsConfig { topics: image_with_topics(topics), ..config_with_test_topics(&[]) };
+    let mut broker = TestBroker::with_config(with_topics(&[("t", 1, 100)]));
+    for (group, partition) in
+        ["a", "b"].into_iter().flat_map(|group| (0..100).map(move |index| (group, index)))
+    {
+        broker.commit(OffsetCommitRequest { group_id: group.to_owned(), ..commit_request(partition, 1) });
+    }
+    let expiry_ms = broker.machine.next_deadline_ms();
+    broker.configure(with_topics(&[("t", 1, 100), ("new", 2, 1)]));
+    assert_eq!(broker.machine.next_deadline_ms(), expiry_ms);
+
+    broker.configure(with_topics(&[("t", 3, 100)]));
+    broker.advance_clock(crate::limits::DELETED_TOPICS_DELAY_MS);
+    broker.commit(OffsetCommitRequest { group_id: "b".to_owned(), ..commit_request(99, 7) });
+    let mut remaining = Vec::new();
+    while broker.machine.has_unfinished_cleanup() {
+        let inputs = broker.next_inputs();
+        let output = broker.machine.continue_cleanup(inputs);
+        broker.apply_output(output);
+        remaining.push(broker.log.groups().map(|(_, group)| group.offsets.len()).sum::<usize>());
+    }
+    assert_eq!(remaining, [73, 9, 1]);
+    assert_eq!(broker.fetch_partition_offset("b", "t", 99, false).committed_offset, 7);
+}

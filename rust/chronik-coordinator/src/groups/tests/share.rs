@@ -234,7 +234,7 @@ fn assignment_follows_created_grown_and_deleted_topics() {
     broker.configure(image(&[("late", 7, 2)], 9));
     let (response, _) = broker.share_heartbeat(heartbeat_request("a", response.member_epoch, None));
     assert_eq!(assigned_partitions(&response), [(7, 0), (7, 1)]);
-    broker.advance_clock(limits::DELETED_TOPICS_DELAY_MS);
+    broker.advance_clock(crate::limits::DELETED_TOPICS_DELAY_MS);
     assert_eq!(broker.initialized_partitions(), [(7, 0), (7, 1)], "the state of a deleted topic is removed");
 }
 
