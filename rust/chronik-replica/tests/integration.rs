@@ -5,6 +5,7 @@
 mod random_faults;
 mod script;
 
+mod ageing;
 mod appends;
 mod catch_up;
 mod chaos;
