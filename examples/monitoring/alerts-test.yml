@@ -277,6 +277,18 @@ tests:
         eval_time: 65m
         exp_samples: [{ labels: "{}", value: 1 }]
 
+  - name: ChronikCompactionBehind
+    interval: 1m
+    input_series:
+      - series: chronik_compaction_backlog_bytes{job="chronik"}
+        values: 1000x29 0 1000x70
+    alert_rule_test:
+      - { eval_time: 65m, alertname: ChronikCompactionBehind, exp_alerts: [] }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ChronikCompactionBehind", alertstate="firing"})
+        eval_time: 95m
+        exp_samples: [{ labels: "{}", value: 1 }]
+
   - name: ChronikClockDeviates
     interval: 1m
     input_series:

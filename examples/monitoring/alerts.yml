@@ -171,6 +171,14 @@ groups:
           summary: "The nodes disagree on {{ $value }} cluster settings."
           description: Run chronik-server cluster describe, and restart the nodes with the same values.
 
+      - alert: ChronikCompactionBehind
+        expr: chronik_compaction_backlog_bytes > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B left to compact."
+          description: If its log says that compaction cannot proceed, free disk space. Otherwise add memory or shards.
+
       - alert: ChronikClockDeviates
         expr: abs(chronik_clock_deviation_seconds) > 60
         for: 5m
