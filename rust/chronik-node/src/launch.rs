@@ -13,7 +13,7 @@ use std::sync::Arc;
 use chronik_broker::{BrokerConfig, Interceptions, LocalFuture, NodeState, ProducerIdBase, Timeline};
 use chronik_log::Disk;
 use chronik_metadata::Endpoint;
-use chronik_replica::{Faults, GateMode, HostConfig, SyncMode};
+use chronik_replica::{Faults, GateMode, HostConfig, MemoryBudget, MemoryUse, SyncMode};
 use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 use tokio::sync::watch;
@@ -30,7 +30,6 @@ use crate::shard::hosted::{HostedNode, NodePlan};
 use crate::shard::port::ShardPort;
 use crate::shard::profile::Profile;
 use crate::shard::sync_delay::SyncDelay;
-use crate::system::memory::MemoryBudget;
 use crate::system::random::os_random_u64;
 use crate::telemetry::logs::NodeLog;
 use crate::telemetry::progress;
@@ -66,7 +65,7 @@ pub(crate) struct NodeSetup {
     /// The injected delay of syncs, which outlives restarts.
     pub(crate) sync_delay: watch::Sender<SyncDelay>,
     pub(crate) seed: u64,
-    pub(crate) memory: MemoryBudget,
+    pub(crate) memory_limit_bytes: usize,
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) counters: NodeCounters,
     pub(crate) log: Arc<NodeLog>,
@@ -118,7 +117,7 @@ impl NodeSetup {
     /// Builds the plan for one start of the node, with a new random incarnation.
     pub(crate) fn build_start_plan(&self, shards: &Arc<[Arc<ShardPort>]>) -> NodePlan {
         let incarnation = os_random_u64();
-        let memory = chronik_replica::MemoryBudget::new(self.memory.limit_bytes);
+        let memory = MemoryBudget::new(self.memory_limit_bytes);
         let config = BrokerConfig {
             node: self.node,
             incarnation,
@@ -173,13 +172,14 @@ impl NodeSetup {
                 reached_limits,
                 sync: self.sync,
                 disk_reserve_bytes: chronik_replica::limits::DISK_RESERVE_BYTES,
-                memory,
-                tail_bytes_max: self.memory.tail_bytes / shards.len(),
+                memory: Arc::clone(&memory),
+                tail_bytes_max: memory.share(MemoryUse::Caches) / shards.len(),
                 snapshot_chunk_bytes: chronik_replica::limits::SNAPSHOT_CHUNK_BYTES_MAX,
                 snapshot_message_bytes_max: chronik_replica::limits::SNAPSHOT_MESSAGE_BYTES_MAX,
                 faults: Faults { gate: self.gate },
             },
-            request_bytes_max: self.memory.request_bytes / shards.len(),
+            request_bytes_max: memory.share(MemoryUse::Requests).min(crate::limits::NODE_REQUEST_BYTES_MAX)
+                / shards.len(),
             disk: Arc::clone(&self.disk),
             sync_delay: self.sync_delay.subscribe(),
             counters: self.counters.clone(),
@@ -357,7 +357,7 @@ mod tests {
             sync: SyncMode::Inline,
             sync_delay: watch::Sender::default(),
             seed: 1,
-            memory: MemoryBudget::per_node(1),
+            memory_limit_bytes: 1 << 30,
             disk: Arc::new(MemDisk::new()),
             counters: NodeCounters::default(),
             log: NodeLog::new("c", None),

@@ -65,6 +65,7 @@ pub use self::shard::sync_delay::SyncDelay;
 pub use self::system::data_dir::Durability;
 pub use self::system::directory_contents::{DirectoryContents, mark_if_new};
 pub use self::system::fork;
+pub use self::system::memory::default_memory_limit;
 pub use self::telemetry::logs::{LogLine, NodeLogLayer, log_lines_dropped, subscribe_logs, unsubscribe_logs};
 pub use self::tls::redacted_path;
 

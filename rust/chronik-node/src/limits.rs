@@ -54,12 +54,8 @@ pub const REQUESTS_WAITING_MAX: usize = 64;
 pub const REQUEST_BYTES_MAX: usize = 16 << 20;
 /// The amount of memory that is assumed if the system does not report it.
 pub const MEMORY_BYTES_ASSUMED: u64 = 4 << 30;
-/// Requests that await a response may use a node's memory divided by this number.
-pub const REQUESTS_MEMORY_DIVISOR: usize = 4;
-/// The caches of recent log entries may use a node's memory divided by this number.
-pub const TAILS_MEMORY_DIVISOR: usize = 8;
 /// The upper bound on the total size of one node's requests that await a response. A node with little memory
-/// has a lower limit; see [`REQUESTS_MEMORY_DIVISOR`].
+/// has a lower limit.
 pub const NODE_REQUEST_BYTES_MAX: usize = 512 << 20;
 /// The maximum size of one connection's unsent responses. At this limit, the connection starts no further
 /// request.

@@ -143,6 +143,9 @@ struct Options {
     /// Number of threads that serve partitions
     #[arg(long, global = true, value_name = "NUMBER")]
     shards: Option<String>,
+    /// Memory that the node stays within, such as 512MiB or 2GiB
+    #[arg(long, global = true, value_name = "SIZE")]
+    memory_limit: Option<String>,
     /// Log filter: a level, or comma-separated target=level pairs
     #[arg(long, global = true, value_name = "FILTER")]
     log: Option<String>,
@@ -259,6 +262,7 @@ impl From<Options> for Invocation {
             ("--data-dir", options.data_dir),
             ("--durability", options.durability),
             ("--shards", options.shards),
+            ("--memory-limit", options.memory_limit),
             ("--log", options.log),
             ("--set", (!options.set.is_empty()).then(|| options.set.join(VALUE_SEPARATOR))),
         ];

@@ -61,6 +61,8 @@ variables! {
         "fsync: a replica acknowledges once it has synced; os: once it has written (default: fsync)";
     WAL_ROTATION_SIZE = "CHRONIK_WAL_ROTATION_SIZE", "segment size in KB, MB or GB (default: 250MB)";
     SHARDS = "CHRONIK_SHARDS", "number of threads that serve partitions (default: cores minus one, from 1 to 64)";
+    MEMORY_LIMIT = "CHRONIK_MEMORY_LIMIT",
+        "memory that the node stays within (default: the container's limit, or the machine's memory)";
     RUST_LOG = "RUST_LOG", "log filter: a level, or target=level,... (default: info)";
     HTTP = "CHRONIK_HTTP", "port (on loopback) or host:port for the web UI, metrics and health checks (default: off)";
     SCHEMA_REGISTRY = "CHRONIK_SCHEMA_REGISTRY", "port (on loopback) or host:port for the Schema Registry (default: off)";

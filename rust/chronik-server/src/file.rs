@@ -29,6 +29,7 @@ const KEYS: &[&str] = &[
     "durability",
     "segment_size",
     "shards",
+    "memory_limit",
     "kafka_port",
     "pinned_port",
     "http",

@@ -341,6 +341,7 @@ pub(crate) fn node_options(settings: &Settings) -> NodeOptions {
         data_dir: Some(settings.data_dir.value.clone()),
         durability: settings.durability.value,
         shards: Some(settings.shards.value),
+        memory_limit_bytes: settings.memory_limit.as_ref().map(|limit| limit.value),
         config,
         defaulted_keys: [
             (KAFKA_MIN_INSYNC_REPLICAS, &settings.min_insync_replicas.source),

@@ -74,6 +74,10 @@ pub fn format_settings_table(settings: &Settings) -> String {
     ] {
         row(name, value, source);
     }
+    let default_limit =
+        || Sourced::derived(chronik_node::default_memory_limit(), "default, from the container or machine");
+    let limit = settings.memory_limit.clone().unwrap_or_else(default_limit);
+    row("memory_limit", format!("{}MiB", limit.value >> 20), &limit.source);
     row("data_dir", settings.data_dir.value.display().to_string(), &settings.data_dir.source);
     for (name, sourced) in &settings.kafka_config {
         let (mut value, source) = value_and_source(sourced);

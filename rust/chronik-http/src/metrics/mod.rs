@@ -10,6 +10,7 @@ mod disk_stalls;
 mod expiry;
 mod exposition;
 mod groups;
+mod memory;
 mod reached_limits;
 mod registry;
 mod replicas;
@@ -42,6 +43,7 @@ pub(crate) async fn scrape(
         counters::write(&mut out, context.node);
         registry::write(&mut out, context.state());
         reached_limits::write(&mut out, context.state());
+        memory::write(&mut out, context.state());
         scrub::write(&mut out, context.state());
         expiry::write(&mut out, context.state());
         set_aside::write(&mut out, context.state());

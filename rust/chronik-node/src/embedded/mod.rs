@@ -67,7 +67,7 @@ use crate::network::admission::{ClientLocation, ConnectionLimiter};
 use crate::security_review::review_test_cluster;
 use crate::shard::{PeerTransport, ShardConfig, ShardThread};
 use crate::system::clock::Clock;
-use crate::system::memory::MemoryBudget;
+use crate::system::memory::default_memory_limit;
 use crate::system::random::os_random_u64;
 use crate::telemetry::logs::{self, LogScope, NodeLog};
 
@@ -133,7 +133,7 @@ impl Cluster {
             seed,
             ages_from_ms: options.snapshot.as_ref().map(|saved| saved.wall_ms.max(clock.wall_ms())),
             clock,
-            memory: MemoryBudget::per_node(options.initial_members().len()),
+            memory_limit_bytes: default_memory_limit() / options.initial_members().len().max(1),
             config,
             security: Arc::clone(&access.security),
             interceptions: Arc::default(),

@@ -26,7 +26,6 @@ use crate::network::ports::BoundPort;
 use crate::shard::sync_delay::SyncDelay;
 use crate::system::clock::Clock;
 use crate::system::data_dir::Durability;
-use crate::system::memory::MemoryBudget;
 use crate::telemetry::logs::{LogScope, NodeLog};
 use crate::telemetry::stats::NodeCounters;
 
@@ -84,7 +83,7 @@ pub(crate) struct ClusterContext {
     pub(crate) seed: u64,
     pub(crate) clock: Clock,
     /// The memory budget of each node.
-    pub(crate) memory: MemoryBudget,
+    pub(crate) memory_limit_bytes: usize,
     /// The broker configuration, already validated against the catalogue.
     pub(crate) config: BTreeMap<String, String>,
     pub(crate) security: Arc<ClientSecurity>,
@@ -251,7 +250,7 @@ pub(crate) fn prepare_node(
     }
     let setup = NodeSetup {
         node,
-        memory: context.memory,
+        memory_limit_bytes: context.memory_limit_bytes,
         voters: options.initial_members(),
         advertised: default_endpoint,
         listeners,

@@ -52,7 +52,7 @@ use crate::shard::port::ShardPort;
 use crate::shard::{PeerTransport, Shard, ShardConfig, ShardThread, shutdown};
 use crate::system::clock::Clock;
 use crate::system::data_dir::{DataDirLock, Durability, open_data_dir};
-use crate::system::memory::MemoryBudget;
+use crate::system::memory::default_memory_limit;
 use crate::system::page_cache;
 use crate::system::random::os_random_u64;
 use crate::telemetry::logs::NodeLog;
@@ -157,7 +157,7 @@ impl NodeServer {
                 (Durability::Fsync, Some(_)) => SyncMode::Deferred,
             },
             seed: os_random_u64(),
-            memory: MemoryBudget::per_node(1),
+            memory_limit_bytes: options.memory_limit_bytes.unwrap_or_else(default_memory_limit),
             disk,
             counters: NodeCounters::default(),
             log: NodeLog::new(&options.cluster_name, Some(options.node)),

@@ -76,6 +76,8 @@ pub struct NodeOptions {
     pub durability: Durability,
     /// The number of shard threads, or `None` for the [default](crate::default_shard_count).
     pub shards: Option<usize>,
+    /// The memory that the node stays within, or `None` for the [default](crate::default_memory_limit).
+    pub memory_limit_bytes: Option<usize>,
     /// Broker settings under their Kafka names, including the replication defaults.
     pub config: BTreeMap<String, String>,
     /// The keys of `config` that the operator has not set, so that the node can adopt the cluster's values.
@@ -111,6 +113,7 @@ impl NodeOptions {
             data_dir: None,
             durability: Durability::Fsync,
             shards: None,
+            memory_limit_bytes: None,
             config: BTreeMap::new(),
             defaulted_keys: Vec::new(),
             profile: Profile::SERVER,

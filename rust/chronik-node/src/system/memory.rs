@@ -1,39 +1,14 @@
-//! Sizes a node's request buffers and log caches as a share of the memory of its machine or container.
+//! Finds the memory of the machine or container.
 
 use std::path::{Path, PathBuf};
 use std::{fs, iter};
 
 use crate::{limits, platform};
 
-/// The memory limits of one node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct MemoryBudget {
-    pub(crate) limit_bytes: usize,
-    /// The limit for requests that await a response. At this limit, no client socket is read.
-    pub(crate) request_bytes: usize,
-    /// The limit for cached recent log entries. Entries that do not fit are read from disk.
-    pub(crate) tail_bytes: usize,
-}
-
-impl MemoryBudget {
-    /// Returns the budget of a node that may use `limit_bytes` in total.
-    fn from_limit(limit_bytes: u64) -> MemoryBudget {
-        let limit_bytes = usize::try_from(limit_bytes).unwrap_or(usize::MAX);
-        MemoryBudget {
-            limit_bytes,
-            request_bytes: (limit_bytes / limits::REQUESTS_MEMORY_DIVISOR)
-                .min(limits::NODE_REQUEST_BYTES_MAX),
-            tail_bytes: limit_bytes / limits::TAILS_MEMORY_DIVISOR,
-        }
-    }
-
-    /// Returns the budget of each node, if `nodes` nodes share this process's memory equally.
-    pub(crate) fn per_node(nodes: usize) -> MemoryBudget {
-        let process_bytes = read_memory_limit(Path::new("/"))
-            .or_else(platform::physical_memory_bytes)
-            .unwrap_or(limits::MEMORY_BYTES_ASSUMED);
-        MemoryBudget::from_limit(process_bytes / nodes.max(1) as u64)
-    }
+/// Returns the memory limit of the process's container, or else the machine's memory, in bytes.
+pub fn default_memory_limit() -> usize {
+    let bytes = read_memory_limit(Path::new("/")).or_else(platform::physical_memory_bytes);
+    usize::try_from(bytes.unwrap_or(limits::MEMORY_BYTES_ASSUMED)).unwrap_or(usize::MAX)
 }
 
 /// Returns the machine's memory in bytes, or the lowest cgroup limit of this process if that is smaller.
@@ -112,15 +87,5 @@ mod tests {
     fn system_reports_the_memory_size() {
         let bytes = platform::physical_memory_bytes().expect("a memory size");
         assert!(bytes >= read_memory_limit(Path::new("/")).unwrap_or(256 << 20), "{bytes}");
-    }
-
-    #[test]
-    fn budget_scales_with_the_memory_limit_up_to_a_cap() {
-        let budget = MemoryBudget::from_limit(256 << 20);
-        assert_eq!(
-            budget,
-            MemoryBudget { limit_bytes: 256 << 20, request_bytes: 64 << 20, tail_bytes: 32 << 20 }
-        );
-        assert_eq!(MemoryBudget::from_limit(64 << 30).request_bytes, limits::NODE_REQUEST_BYTES_MAX);
     }
 }

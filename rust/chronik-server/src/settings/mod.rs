@@ -98,6 +98,8 @@ pub struct Settings {
     pub segment_bytes: Sourced<u64>,
     /// The number of threads that serve partitions.
     pub shards: Sourced<usize>,
+    /// The memory limit in bytes, or `None` for that of the container or machine.
+    pub memory_limit: Option<Sourced<usize>>,
     /// The broker settings from all sources, by their Kafka names.
     pub kafka_config: BTreeMap<String, Sourced<String>>,
     /// The log filter: a level, or `target=level` pairs.
@@ -261,6 +263,7 @@ impl Settings {
             durability: storage.durability,
             segment_bytes: storage.segment_bytes,
             shards: storage.shards,
+            memory_limit: storage.memory_limit,
             kafka_config: kafka_config.into_map(),
             log_filter: log_filter
                 .unwrap_or_else(|| Sourced::default_value(logging::DEFAULT_FILTER.to_owned())),

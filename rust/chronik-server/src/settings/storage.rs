@@ -1,4 +1,4 @@
-//! Resolves the data directory, the durability mode, the segment size and the number of shards.
+//! Resolves the data directory, the durability mode, the segment size, the number of shards and the memory limit.
 
 use std::path::PathBuf;
 
@@ -26,7 +26,11 @@ const DURABILITY: Setting =
 const SEGMENT_SIZE: Setting =
     Setting { flag: None, variable: Some(env::WAL_ROTATION_SIZE), key: Some("segment_size") };
 const SHARDS: Setting = Setting { flag: Some("--shards"), variable: Some(env::SHARDS), key: Some("shards") };
+const MEMORY_LIMIT: Setting =
+    Setting { flag: Some("--memory-limit"), variable: Some(env::MEMORY_LIMIT), key: Some("memory_limit") };
 
+/// No node fits in less, so a smaller value has probably lost its unit.
+const MEMORY_LIMIT_BYTES_MIN: u64 = 32 << 20;
 const DATA_DIR_DEFAULT: &str = "./data";
 const SEGMENT_BYTES_DEFAULT: u64 = 250 << 20;
 /// The maximum number of shard threads in one process.
@@ -38,6 +42,7 @@ pub(super) struct Storage {
     pub(super) durability: Sourced<Durability>,
     pub(super) segment_bytes: Sourced<u64>,
     pub(super) shards: Sourced<usize>,
+    pub(super) memory_limit: Option<Sourced<usize>>,
 }
 
 /// Resolves the storage settings. An invalid value is recorded as an error and replaced by the default.
@@ -66,6 +71,7 @@ pub(super) fn resolve(
                 parse_segment_bytes(text, inputs)
             })
             .unwrap_or(Sourced::default_value(SEGMENT_BYTES_DEFAULT)),
+        memory_limit: layers.parse_value(MEMORY_LIMIT, findings, parse_memory_limit),
         shards: match shards {
             Some(shards) => Sourced { value: shards.value as usize, source: shards.source },
             None => Sourced::derived(default_shard_count(inputs.cores), "default, from the number of cores"),
@@ -143,6 +149,16 @@ fn parse_durability(text: &str) -> Result<Durability, String> {
         "fsync" => Ok(Durability::Fsync),
         "os" => Ok(Durability::Os),
         _ => Err(format!("\"{text}\" is not a durability mode; expected fsync or os")),
+    }
+}
+
+fn parse_memory_limit(text: &str) -> Result<usize, String> {
+    match parse_size(text).map_err(|error| error.to_string())? {
+        ..MEMORY_LIMIT_BYTES_MIN => Err(format!(
+            "memory limit {text} is too small; expected at least {}MiB",
+            MEMORY_LIMIT_BYTES_MIN >> 20
+        )),
+        bytes => Ok(usize::try_from(bytes).unwrap_or(usize::MAX)),
     }
 }
 
