@@ -7,20 +7,18 @@ use http_body_util::BodyExt;
 use hyper::body::{Body, Incoming};
 use tokio::time::timeout;
 
-use crate::budget::MemoryBudget;
+use crate::budget::PortBudget;
 use crate::limits;
 use crate::response::{HttpError, Status};
 
 /// Reads the request bodies of one listener, which share a memory budget.
 pub(crate) struct BodyReader {
-    budget: MemoryBudget,
+    budget: PortBudget,
 }
 
 impl BodyReader {
-    pub(crate) fn new() -> BodyReader {
-        BodyReader {
-            budget: MemoryBudget::new(limits::BODIES_BYTES_MAX, limits::BODIES_BYTES_PER_CLIENT_MAX),
-        }
+    pub(crate) fn new(budget: PortBudget) -> BodyReader {
+        BodyReader { budget }
     }
 
     /// Reads a body, which counts toward the budget until it is dropped. A body whose declared length is too large is

@@ -8,7 +8,7 @@ use hyper::StatusCode;
 use hyper::header::{self, HeaderName, HeaderValue};
 use serde_json::{Value, json};
 
-use crate::budget::MemoryBudget;
+use crate::budget::PortBudget;
 
 /// The status of a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -92,7 +92,7 @@ impl Response {
     }
 
     /// Counts the body toward a budget until it is sent. Returns `None` if it does not fit.
-    pub(crate) fn counted_in(self, budget: &MemoryBudget, client: &ForwardedClient) -> Option<Response> {
+    pub(crate) fn counted_in(self, budget: &PortBudget, client: &ForwardedClient) -> Option<Response> {
         let allowance = budget.try_reserve(client, self.0.body().len())?;
         Some(Response(self.0.map(|body| allowance.attach_to(body))))
     }

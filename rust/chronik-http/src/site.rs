@@ -5,6 +5,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use chronik_broker::MemoryBudget;
 use chronik_broker::inspection::Visibility;
 use chronik_broker::security::SaslSettings;
 use hyper::body::Incoming;
@@ -13,7 +14,7 @@ use tokio::time::timeout;
 
 use crate::access::{Access, Peer};
 use crate::body::BodyReader;
-use crate::budget::MemoryBudget;
+use crate::budget::PortBudget;
 use crate::connection::{self, Activity, Stream};
 use crate::context::RequestContext;
 use crate::node::{LocalNode, LocalNodes};
@@ -39,7 +40,7 @@ pub struct Site {
     access: Access,
     nodes: LocalNodes,
     bodies: BodyReader,
-    responses: MemoryBudget,
+    responses: PortBudget,
     workers: Workers,
     /// Held while a request reads records. A batch can be many megabytes large, so only one request reads at
     /// a time.
@@ -54,13 +55,22 @@ impl Site {
         hosts: Vec<String>,
         sasl: Option<Arc<SaslSettings>>,
         nodes: LocalNodes,
+        memory: &Arc<MemoryBudget>,
     ) -> Site {
         Site {
             endpoints,
             access: Access { hosts, sasl },
             nodes,
-            bodies: BodyReader::new(),
-            responses: MemoryBudget::new(limits::RESPONSES_BYTES_MAX, limits::RESPONSES_BYTES_PER_CLIENT_MAX),
+            bodies: BodyReader::new(PortBudget::new(
+                memory,
+                limits::BODIES_BYTES_MAX,
+                limits::BODIES_BYTES_PER_CLIENT_MAX,
+            )),
+            responses: PortBudget::new(
+                memory,
+                limits::RESPONSES_BYTES_MAX,
+                limits::RESPONSES_BYTES_PER_CLIENT_MAX,
+            ),
             workers: Workers::new(),
             record_read_lock: Mutex::new(()),
         }
@@ -139,11 +149,10 @@ impl Site {
             }
         };
         response.counted_in(&self.responses, &context.client).ok_or_else(|| {
-            Status::UNAVAILABLE.with_message(format!(
-                "unread responses exceed {} bytes for this client or {} for this port; read them, then retry",
-                limits::RESPONSES_BYTES_PER_CLIENT_MAX,
-                limits::RESPONSES_BYTES_MAX
-            ))
+            let text =
+                "unread responses exceed the memory for this client or this port; read them, then retry";
+            node.state().config.reached_limits.record("http_memory", text);
+            Status::UNAVAILABLE.with_message(text)
         })
     }
 }

@@ -75,7 +75,7 @@ pub use host::{
 };
 pub use ids::MemberId;
 pub use members::{Membership, TargetMember};
-pub use memory::{Charge, MemoryBudget, MemoryUse};
+pub use memory::{Charge, MemoryBudget, MemoryUse, guarded_bytes};
 pub use message::{ChecksumComparison, DurableResponse, ReadIndexOutcome, ReplicaMessage};
 pub use offline::OfflineReplica;
 pub use producers::VerificationGuard;

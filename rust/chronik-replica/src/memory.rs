@@ -10,6 +10,11 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use bytes::Bytes;
+
+/// The precision of [`Charge::set_rounded`].
+const ROUNDING_BYTES: usize = 64 << 10;
+
 macro_rules! uses {
     ($($(#[$meta:meta])* $variant:ident = $label:literal, $percent:literal;)*) => {
         /// A purpose for which a node holds memory.
@@ -38,7 +43,7 @@ uses! {
     /// Requests that await their response.
     Requests = "requests", 10;
     /// Responses that are not sent yet.
-    Responses = "responses", 10;
+    Responses = "responses", 12;
     /// Recent log entries.
     Caches = "caches", 8;
     /// Messages that are queued for other nodes.
@@ -48,21 +53,24 @@ uses! {
     Producers = "producers", 8;
     /// Groups, offsets, transactional ids and share-partitions.
     Coordinators = "coordinators", 15;
-    /// Registered and parsed schemas.
+    /// Parsed schemas.
     Schemas = "schemas", 4;
     /// The key maps and buffers of running compactions.
     Compaction = "compaction", 6;
+    /// The request bodies and unsent responses of the HTTP ports.
+    Http = "http", 4;
 }
 
 #[derive(Debug)]
 pub struct MemoryBudget {
     limit_bytes: usize,
     used: [AtomicUsize; MemoryUse::ALL.len()],
+    peaks: [AtomicUsize; MemoryUse::ALL.len()],
 }
 
 impl MemoryBudget {
     pub fn new(limit_bytes: usize) -> Arc<MemoryBudget> {
-        Arc::new(MemoryBudget { limit_bytes, used: Default::default() })
+        Arc::new(MemoryBudget { limit_bytes, used: Default::default(), peaks: Default::default() })
     }
 
     pub fn limit_bytes(&self) -> usize {
@@ -80,6 +88,20 @@ impl MemoryBudget {
 
     pub fn available(&self, usage: MemoryUse) -> usize {
         self.share(usage).saturating_sub(self.used(usage))
+    }
+
+    /// Whether less than a quarter of the share is left.
+    pub fn is_short(&self, usage: MemoryUse) -> bool {
+        self.available(usage) < self.share(usage) / 4
+    }
+
+    /// Returns the most that `usage` has held since [`take_peak`](Self::take_peak).
+    pub fn peak(&self, usage: MemoryUse) -> usize {
+        self.peaks[usage as usize].load(Ordering::Relaxed)
+    }
+
+    pub fn take_peak(&self, usage: MemoryUse) -> usize {
+        self.peaks[usage as usize].swap(self.used(usage), Ordering::Relaxed)
     }
 
     /// Counts `bytes` as used until the result is dropped.
@@ -106,11 +128,30 @@ impl Charge {
     pub fn set(&mut self, bytes: usize) {
         if bytes != self.bytes {
             // The addition wraps, so it also subtracts.
-            self.budget.used[self.usage as usize]
-                .fetch_add(bytes.wrapping_sub(self.bytes), Ordering::Relaxed);
+            let (index, change) = (self.usage as usize, bytes.wrapping_sub(self.bytes));
+            let used = self.budget.used[index].fetch_add(change, Ordering::Relaxed).wrapping_add(change);
+            if used > self.budget.peak(self.usage) {
+                self.budget.peaks[index].fetch_max(used, Ordering::Relaxed);
+            }
             self.bytes = bytes;
         }
     }
+
+    /// Rounds down, so that a total which changes with every request rarely writes to the shared counter.
+    pub fn set_rounded(&mut self, bytes: usize) {
+        self.set(bytes - bytes % ROUNDING_BYTES);
+    }
+}
+
+/// Returns `data`, which keeps `guard`, such as a [`Charge`], until its last clone or slice is dropped.
+pub fn guarded_bytes(data: Bytes, guard: impl Send + 'static) -> Bytes {
+    struct Guarded<G>(Bytes, G);
+    impl<G> AsRef<[u8]> for Guarded<G> {
+        fn as_ref(&self) -> &[u8] {
+            &self.0
+        }
+    }
+    Bytes::from_owner(Guarded(data, guard))
 }
 
 impl Drop for Charge {

@@ -12,8 +12,16 @@ use crate::limits::{MAX_CACHED_IMPORT_BYTES, MAX_CACHED_IMPORTS};
 ///
 /// Threads can share a cache, which is not locked during parsing. A [`crate::Schema`] keeps only the types that its
 /// records can contain, so it never keeps an evicted entry alive.
-#[derive(Default)]
-pub struct ImportCache(Mutex<VecDeque<Entry>>);
+pub struct ImportCache {
+    entries: Mutex<VecDeque<Entry>>,
+    bytes_max: usize,
+}
+
+impl Default for ImportCache {
+    fn default() -> ImportCache {
+        ImportCache::new(MAX_CACHED_IMPORT_BYTES)
+    }
+}
 
 struct Entry {
     imports: Vec<String>,
@@ -23,6 +31,11 @@ struct Entry {
 }
 
 impl ImportCache {
+    /// Creates a cache that also stays within `bytes_max`.
+    pub fn new(bytes_max: usize) -> ImportCache {
+        ImportCache { entries: Mutex::default(), bytes_max: bytes_max.min(MAX_CACHED_IMPORT_BYTES) }
+    }
+
     /// An estimate of the memory that the entries use.
     pub fn memory_bytes(&self) -> usize {
         self.lock().iter().map(|entry| entry.bytes).sum()
@@ -52,7 +65,7 @@ impl ImportCache {
         let parsed = Arc::new(parsed);
         let key_bytes = dependencies.iter().map(|found| found.name.len() + found.text.len());
         let bytes = parsed_bytes + key_bytes.chain(imports.iter().map(String::len)).sum::<usize>();
-        if bytes <= MAX_CACHED_IMPORT_BYTES {
+        if bytes <= self.bytes_max {
             let dependencies =
                 dependencies.iter().map(|found| (found.name.into(), found.text.into())).collect();
             let entry = Entry { imports: imports.to_vec(), dependencies, parsed: parsed.clone(), bytes };
@@ -64,14 +77,14 @@ impl ImportCache {
             let mut total = 0;
             entries.retain(|entry| {
                 total += entry.bytes;
-                total <= MAX_CACHED_IMPORT_BYTES
+                total <= self.bytes_max
             });
         }
         Ok(parsed)
     }
 
     fn lock(&self) -> MutexGuard<'_, VecDeque<Entry>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

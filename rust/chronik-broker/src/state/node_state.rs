@@ -111,7 +111,7 @@ impl NodeState {
             access: Arc::new(AccessControl::new(&config, Arc::clone(&metadata), Arc::clone(&membership))),
             replicas: Arc::new(LocalReplicas::new(config.shards, Arc::clone(&view), wake)),
             coordinators: Arc::default(),
-            schemas: Arc::default(),
+            schemas: Arc::new(NodeSchemas::new(&config.memory)),
             share: Arc::default(),
             readiness: ReadinessState::new(),
             credentials: CredentialStore::new(Arc::clone(&config), Arc::clone(&metadata)),

@@ -21,7 +21,7 @@ use self::observer::Observer;
 pub(crate) use self::workers::Workers;
 use crate::access::{Access, Peer};
 use crate::body::BodyReader;
-use crate::budget::{Allowance, MemoryBudget};
+use crate::budget::{Allowance, PortBudget};
 use crate::node::LocalNode;
 use crate::request::Request;
 use crate::response::{HttpError, Response, Status};
@@ -35,7 +35,7 @@ const TIMED_OUT: u32 = 50002;
 /// What the requests of one listener share.
 pub(crate) struct Resources<'a> {
     pub(crate) bodies: &'a BodyReader,
-    pub(crate) responses: &'a MemoryBudget,
+    pub(crate) responses: &'a PortBudget,
     pub(crate) workers: &'a Workers,
 }
 

@@ -67,7 +67,9 @@ impl LiveNodes {
     /// Returns the configuration of a port of this cluster whose requests `nodes` serve.
     pub(super) fn site(&self, endpoints: Endpoints, host: &str, nodes: LocalNodes) -> SiteConfig {
         let (security, log) = (Arc::clone(&self.security), Arc::clone(&self.log));
-        SiteConfig { endpoints, hosts: vec![host.to_owned()], security, nodes, log }
+        // The ports of a test cluster outlive its nodes, so only their fixed limits apply.
+        let memory = chronik_replica::MemoryBudget::new(usize::MAX);
+        SiteConfig { endpoints, hosts: vec![host.to_owned()], security, nodes, memory, log }
     }
 }
 

@@ -8,6 +8,7 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread::JoinHandle;
 
 use chronik_http::{Activity, Endpoints, LocalNodes, Site};
+use chronik_replica::MemoryBudget;
 use parking_lot::Mutex;
 use tokio::net::TcpStream;
 use tokio::runtime::{Builder, Handle};
@@ -31,6 +32,7 @@ pub(crate) struct SiteConfig {
     pub(crate) hosts: Vec<String>,
     pub(crate) security: Arc<ListenerSecurity>,
     pub(crate) nodes: LocalNodes,
+    pub(crate) memory: Arc<MemoryBudget>,
     pub(crate) log: Arc<NodeLog>,
 }
 
@@ -139,8 +141,8 @@ struct PortTask {
 impl PortTask {
     async fn run(self, connections: Rc<HttpConnections>) {
         let PortTask { listeners, site, mut freezes, done } = self;
-        let SiteConfig { endpoints, hosts, security, nodes, log } = site;
-        let site = Site::new(endpoints, hosts, security.sasl.clone(), nodes);
+        let SiteConfig { endpoints, hosts, security, nodes, memory, log } = site;
+        let site = Site::new(endpoints, hosts, security.sasl.clone(), nodes, &memory);
         let port = Rc::new(Port { site, security, connections, scope: TaskScope::new(log) });
         for listener in listeners {
             port.scope.spawn(Rc::clone(&port).run_accept_loop(listener));

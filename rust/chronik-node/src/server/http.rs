@@ -20,13 +20,14 @@ pub(super) fn start_listeners(
     node: RunningNode,
 ) -> Result<Vec<HttpListener>, NodeError> {
     let (id, advertised) = (options.node, node.state.config.advertised.host.clone());
+    let memory = Arc::clone(&node.state.config.memory);
     let nodes: LocalNodes = Arc::new(move || vec![Box::new(node.clone())]);
     let start = |address: &HostPort, endpoints| {
         let bound = Some(&address.host).filter(|_| !address.is_unspecified());
         let hosts = bound.into_iter().chain([&advertised]).chain(&options.http_hosts).cloned().collect();
         let security = setup.security.for_listener(&ListenerKind::Default);
-        let site =
-            SiteConfig { endpoints, hosts, security, nodes: Arc::clone(&nodes), log: Arc::clone(&setup.log) };
+        let (nodes, memory) = (Arc::clone(&nodes), Arc::clone(&memory));
+        let site = SiteConfig { endpoints, hosts, security, nodes, memory, log: Arc::clone(&setup.log) };
         BoundPort::bind(&address.host, address.port)
             .and_then(|port| HttpListener::start(port, site))
             .map_err(|source| NodeError::Bind { address: address.to_string(), source })

@@ -9,6 +9,7 @@ use chronik_wire::types::PartitionKey;
 
 use super::replicas::Replicas;
 use crate::limits;
+use crate::memory::{Charge, MemoryUse};
 
 /// The size of one log's tail, and the number of the turn in which it was recorded.
 #[derive(Clone, Copy, Debug)]
@@ -24,6 +25,7 @@ pub(super) struct TailBudget {
     bytes: usize,
     turn: u64,
     next_release_ms: u64,
+    memory: Option<Charge>,
 }
 
 impl TailBudget {
@@ -47,6 +49,7 @@ impl TailBudget {
             tail.bytes > 0
         });
         self.bytes = self.by_key.values().map(|tail| tail.bytes).sum();
+        self.update_charge(replicas);
     }
 
     /// Records the size of a log's tail after its replica's turn.
@@ -62,10 +65,16 @@ impl TailBudget {
         self.bytes -= self.by_key.remove(&key).map_or(0, |tail| tail.bytes);
     }
 
+    fn update_charge(&mut self, replicas: &Replicas) {
+        let new_charge = || replicas.shared.env.config.memory.charge(MemoryUse::Caches, 0);
+        self.memory.get_or_insert_with(new_charge).set_rounded(self.bytes);
+    }
+
     /// Called at the end of a turn. If the budget is exceeded, clears the tails of the least recently used
     /// logs until a quarter of the budget is free. That margin keeps this scan from running in every turn.
     pub(super) fn evict_if_over_budget(&mut self, replicas: &mut Replicas) {
         self.turn += 1;
+        self.update_charge(replicas);
         let max_bytes = replicas.shared.env.config.tail_bytes_max;
         if self.bytes <= max_bytes || is_injected(Mutant::TailsUnbounded) {
             return;

@@ -51,9 +51,21 @@ pub(super) struct ParsedSchemas {
     by_last_use: BTreeMap<u64, CacheKey>,
     uses: u64,
     bytes: usize,
+    bytes_max: usize,
 }
 
 impl ParsedSchemas {
+    pub(super) fn new(bytes_max: usize) -> ParsedSchemas {
+        ParsedSchemas {
+            bytes_max: bytes_max.min(limits::PARSED_SCHEMA_BYTES_MAX),
+            ..ParsedSchemas::default()
+        }
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     pub(super) fn get(&mut self, key: &CacheKey) -> Option<Arc<Schema>> {
         let entry = self.entries.get_mut(key)?;
         let key = self.by_last_use.remove(&entry.last_use)?;
@@ -67,7 +79,7 @@ impl ParsedSchemas {
     pub(super) fn insert(&mut self, key: CacheKey, entry: CacheEntry) -> Vec<CacheEntry> {
         // Another thread may have parsed the same schema meanwhile.
         let mut displaced = Vec::from_iter(self.remove(&key));
-        while self.bytes + entry.bytes > limits::PARSED_SCHEMA_BYTES_MAX
+        while self.bytes + entry.bytes > self.bytes_max
             && let Some((_, oldest)) = self.by_last_use.pop_first()
         {
             displaced.extend(self.remove(&oldest));
@@ -105,7 +117,7 @@ mod tests {
 
     #[test]
     fn schema_in_use_outlasts_newer_ones() {
-        let (mut cache, mut sources) = (ParsedSchemas::default(), Vec::new());
+        let (mut cache, mut sources) = (ParsedSchemas::new(usize::MAX), Vec::new());
         for _ in 0..12 {
             let (source, entry) = parse("{}");
             let key = CacheKey::of(&source);

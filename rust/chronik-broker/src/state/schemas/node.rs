@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use chronik_coordinator::registry::RegistryState;
+use chronik_replica::{Charge, MemoryBudget, MemoryUse};
 use chronik_schema::{ImportCache, Schema, SchemaError};
 use chronik_wire::types::Offset;
 use parking_lot::{Mutex, RwLock};
@@ -16,7 +17,6 @@ use super::source::SchemaSource;
 pub(crate) type SharedState = Arc<RwLock<RegistryState>>;
 
 /// The node's replica or copy of the registry, and its cache of parsed schemas.
-#[derive(Default)]
 pub struct NodeSchemas {
     replica: Mutex<Option<SharedState>>,
     /// Locked during a refresh, so that concurrent reads share the next one.
@@ -24,6 +24,7 @@ pub struct NodeSchemas {
     refreshes_started: AtomicU64,
     parsed: Mutex<ParsedSchemas>,
     imports: ImportCache,
+    memory: Mutex<Charge>,
 }
 
 /// The state as a node without a replica last received it.
@@ -37,6 +38,18 @@ struct StateCopy {
 }
 
 impl NodeSchemas {
+    pub(crate) fn new(memory: &Arc<MemoryBudget>) -> NodeSchemas {
+        let share = memory.share(MemoryUse::Schemas);
+        NodeSchemas {
+            replica: Mutex::default(),
+            copy: Default::default(),
+            refreshes_started: AtomicU64::new(0),
+            parsed: Mutex::new(ParsedSchemas::new(share / 4 * 3)),
+            imports: ImportCache::new(share / 4),
+            memory: Mutex::new(memory.charge(MemoryUse::Schemas, 0)),
+        }
+    }
+
     /// Parses a registered schema, or returns it from the cache.
     ///
     /// # Errors
@@ -49,6 +62,7 @@ impl NodeSchemas {
         let schema = Arc::new(source.parse(&self.imports)?);
         let entry = CacheEntry::new(source, Arc::clone(&schema));
         let _displaced = self.parsed.lock().insert(key, entry);
+        self.memory.lock().set(self.imports.memory_bytes() + self.parsed.lock().bytes());
         Ok(schema)
     }
 

@@ -28,10 +28,11 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
         reauthentication_ms: BTreeMap::new(),
         failure_delay_ms: 0,
     };
+    let memory = Arc::clone(&state.config.memory);
     let nodes = move || {
         vec![Box::new(NodeWithoutShard(Arc::clone(&state), Histogram::default())) as Box<dyn LocalNode>]
     };
-    let site = Site::new(Endpoints::All, Vec::new(), Some(Arc::new(sasl)), Arc::new(nodes));
+    let site = Site::new(Endpoints::All, Vec::new(), Some(Arc::new(sasl)), Arc::new(nodes), &memory);
     let mut response = Vec::new();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
     let mut stream = tokio::io::join(data, &mut response);
