@@ -33,6 +33,7 @@ use crate::shard::data_directory;
 use crate::shard::internal_rpc::controller::ControllerError;
 use crate::shard::internal_rpc::peer_requests::LocalRequestHandler;
 use crate::shard::partitions::metadata_replica;
+use crate::shard::response_memory;
 use crate::shard::schemas::client::RegistryClient;
 use crate::shard::scrub::pass::start_scrubbing;
 use crate::state::connection::{Connection, RequestClass};
@@ -148,6 +149,11 @@ impl Broker {
     /// `acks=0`. Neither frame includes the length prefix.
     pub fn handle(&self, connection: &Connection, frame: Bytes) -> impl Future<Output = DispatchResult> {
         dispatch::handle(Rc::clone(&self.parts), connection, frame)
+    }
+
+    /// Ends the fetch sessions of a connection.
+    pub fn on_connection_closed(&self, connection: &Connection) {
+        self.parts.fetch_sessions.borrow_mut().on_connection_closed(connection.id);
     }
 
     /// Sends a request frame to `node`, which may be this node, and returns the response frame, or `None` if
@@ -348,8 +354,12 @@ fn local_dispatcher(parts: Weak<BrokerParts>) -> LocalRequestHandler {
     Box::new(move |client, frame| {
         let parts = parts.upgrade();
         Box::pin(async move {
+            let memory = Arc::clone(&parts.as_ref()?.node.config.memory);
             let result = dispatch::handle(parts?, &Connection::for_forwarded_request(client), frame).await;
-            result.ok()?.map(|chunks| Bytes::from(chunks.concat()))
+            let frame = Bytes::from(result.ok()??.concat());
+            // The response counts until it has been written to the node that forwarded the request.
+            let charge = response_memory::charge(&memory, frame.len());
+            Some(chronik_replica::guarded_bytes(frame, charge))
         })
     })
 }

@@ -13,9 +13,37 @@ pub const COLD_READ_BYTES: usize = 256 << 10;
 pub const COLD_READ_TRIES_MAX: u32 = 10;
 /// Maximum partitions in one Fetch request or fetch session.
 pub const FETCH_PARTITIONS_MAX: usize = 10_000;
-/// Maximum fetch sessions per shard; the least recently used one is evicted. Also the maximum connections per shard
-/// whose partitions are kept between sessionless fetches.
+/// Default maximum of fetch sessions per shard. Also the maximum connections per shard whose partitions are kept
+/// between sessionless fetches.
 pub const FETCH_SESSIONS_MAX: usize = 1_000;
+/// Time without a request after which a full cache may evict a fetch session, as in Kafka.
+pub const FETCH_SESSION_IDLE_MS: u64 = 120_000;
+/// Minimum time between two searches of a full cache for idle sessions.
+pub const FETCH_SESSION_SCAN_MS: u64 = 1_000;
+/// Measured memory of one partition in a fetch session, without the name of its topic.
+pub const FETCH_SESSION_PARTITION_BYTES: usize = 850;
+/// Record bytes that a fetch may return however short memory is. A socket accepts this much immediately.
+pub const FETCH_RESPONSE_BYTES_MIN: usize = 32 << 10;
+/// One response may have the spare memory for responses divided by this number.
+pub const FETCH_MEMORY_DIVISOR: usize = 16;
+/// Memory that is charged per byte of a response. Its batches are slices, which keep larger read buffers alive.
+pub const RESPONSE_MEMORY_FACTOR: usize = 2;
+/// Maximum size of a buffer into which a log reads several batches.
+pub const LOG_READ_BUFFER_BYTES: usize = 1 << 20;
+/// Time for which a fetch may wait for the memory of its first batch, even if its `max_wait_ms` is shorter.
+pub const FETCH_MEMORY_WAIT_MS: u64 = 5_000;
+/// The same for a forwarded fetch, whose response must arrive before the other node's deadline.
+pub const FORWARDED_FETCH_MEMORY_WAIT_MS: u64 = 2_500;
+/// Number of partitions from which the state of a fetch in progress is charged as request memory.
+pub const WIDE_FETCH_PARTITIONS: usize = 32;
+/// Measured memory of one partition in such a fetch.
+pub const WIDE_FETCH_PARTITION_BYTES: usize = 1_400;
+/// Maximum wait of such a fetch for records while memory is short, so that other fetches get their turn.
+pub const WIDE_FETCH_TURN_MS: i32 = 500;
+/// Maximum wait of such a fetch for memory. Clients give up after this time by default.
+pub const WIDE_FETCH_ADMISSION_MS: u64 = 30_000;
+/// Interval at which a fetch that waits for memory checks it.
+pub const FETCH_MEMORY_CHECK_MS: u64 = 20;
 /// Number of redirects in a row after which a leader serves a consumer that keeps fetching the partition from it.
 pub const IGNORED_REDIRECTS_MAX: u32 = 32;
 /// How long the leader then serves that consumer before it redirects it again. Redirects that are further apart do not

@@ -151,6 +151,7 @@ impl BrokerParts {
             ),
             fetch_sessions: RefCell::new(FetchSessionCache::new(
                 runtime.random_u64(),
+                Arc::clone(&node.config),
                 Arc::clone(&node.statuses),
             )),
             producer_ids: ProducerIdAllocator::new(Arc::clone(&node.config), Rc::clone(&controller)),

@@ -17,6 +17,7 @@ pub(crate) mod internal_rpc;
 pub(crate) mod metadata;
 pub(crate) mod partitions;
 pub(crate) mod produce;
+pub(crate) mod response_memory;
 pub(crate) mod schemas;
 pub(crate) mod scrub;
 pub(crate) mod share_groups;

@@ -89,6 +89,10 @@ impl ActiveFetch {
             // retry gets the current error.
             match results.remove(&key).filter(|data| data.error_code == ErrorCode::NONE) {
                 Some(data) if ends(&data) > ends(known) => part.on_received(data),
+                // The other node lacked memory for the earlier result.
+                Some(data) if ends(&data) == ends(known) && data.records.len() > known.records.len() => {
+                    part.on_received(data)
+                }
                 Some(_) => {}
                 None => part.on_received(error_data(key.partition.0, ErrorCode::NOT_LEADER_OR_FOLLOWER)),
             }

@@ -13,7 +13,7 @@ use std::collections::HashSet;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use chronik_replica::{GateDeadline, Host, Ticket, Witnesses};
+use chronik_replica::{Charge, GateDeadline, Host, Ticket, Witnesses};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::fetch::FetchRequest;
 use chronik_wire::types::PartitionKey;
@@ -27,6 +27,7 @@ use crate::api::fetch::subscription::{Basis, Subscription};
 use crate::api::request::Context;
 use crate::limits;
 use crate::shard::metadata::lookup::find_partition;
+use crate::shard::response_memory;
 use crate::state::counters::add;
 use crate::state::interception::faults::Faults;
 use crate::state::interception::subject::topic_name;
@@ -46,6 +47,8 @@ pub(crate) struct ActiveFetch {
     quota: Option<Quota>,
     max_bytes: usize,
     min_bytes: usize,
+    /// Memory for the next read, after a wait for it.
+    admission: Option<Charge>,
     ticket: Ticket,
     /// The witnesses of quiet partitions whose fresh statuses have yet to arrive.
     unconfirmed: Vec<Witnesses>,
@@ -81,6 +84,7 @@ impl ActiveFetch {
             quota,
             max_bytes,
             min_bytes: usize::try_from(request.min_bytes).unwrap_or(0).min(max_bytes),
+            admission: None,
             ticket: broker.node.statuses.ticket(),
             unconfirmed: Vec::new(),
             metadata_gate: None,
@@ -244,7 +248,13 @@ impl ActiveFetch {
 
     /// Whether there is something to return: enough records, an error, a redirect or a diverging epoch.
     fn has_result(&self) -> bool {
-        self.record_bytes() >= self.min_bytes.max(1) || self.partitions.iter().any(PartitionFetch::is_done)
+        // A node would repeat a forwarded poll that ends early, in a tight loop.
+        let parked_bytes_max = match self.context.connection.is_forwarded {
+            true => usize::MAX,
+            false => response_memory::parked_bytes_max(&self.context.broker.node.config.memory),
+        };
+        self.record_bytes() >= self.min_bytes.min(parked_bytes_max).max(1)
+            || self.partitions.iter().any(PartitionFetch::is_done)
     }
 
     fn record_bytes(&self) -> usize {

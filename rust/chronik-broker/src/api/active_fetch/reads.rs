@@ -15,6 +15,7 @@ use super::ActiveFetch;
 use crate::api::fetch::partition::{FetchSpec, PartitionReadResult, ReadLimit, ReadPermit, read_partition};
 use crate::api::fetch::progress::{FetchState, PartitionFetch};
 use crate::limits;
+use crate::shard::response_memory;
 use crate::state::hosts::ShardGone;
 
 /// The `Readable` partitions of one shard whose turn has not come yet.
@@ -43,12 +44,22 @@ impl ActiveFetch {
                 None => {}
             }
         }
-        let (max_bytes, shard_count) =
-            (self.max_bytes, shards.iter().filter(|shard| !shard.unread.is_empty()).count());
+        let (memory, admission) = (&broker.node.config.memory, self.admission.take());
+        let may_use_reserve = admission.is_some() || self.subscription.has_consumed();
+        let max_bytes = self.max_bytes.min(response_memory::allowance(memory));
+        let shard_count = shards.iter().filter(|shard| !shard.unread.is_empty()).count();
         for part in &mut self.partitions {
             if let Some(data) = part.received() {
-                let limit = ReadLimit::new(&part.request, max_bytes, used_bytes);
-                part.result = limit.cut(data.clone());
+                let limit = ReadLimit::new(&part.request, max_bytes, used_bytes, may_use_reserve);
+                let received_bytes = data.records.len();
+                part.result = limit.within(memory).cut(data.clone());
+                part.lacks_memory = received_bytes > 0 && used_bytes + part.record_bytes() == 0;
+                part.memory =
+                    response_memory::charge(memory, if part.lacks_memory { 0 } else { received_bytes });
+                if part.lacks_memory {
+                    // This drops the received records.
+                    part.finish(part.result.clone());
+                }
                 used_bytes += part.record_bytes();
             }
             let Some(permit) = readable(part) else { continue };
@@ -57,10 +68,12 @@ impl ActiveFetch {
             if shard.ahead.is_empty() {
                 let unread = std::mem::take(&mut shard.unread);
                 let share = max_bytes.saturating_sub(used_bytes) / shard_count;
-                let read = move |host: &mut Host| read_ahead(host, unread, (max_bytes, used_bytes), share);
+                let read = move |host: &mut Host| {
+                    read_ahead(host, unread, (max_bytes, used_bytes), share, may_use_reserve)
+                };
                 *shard = broker.hosts.run_on_host(key, read).await.unwrap_or_default();
             }
-            let limit = ReadLimit::new(&part.request, max_bytes, used_bytes);
+            let limit = ReadLimit::new(&part.request, max_bytes, used_bytes, may_use_reserve);
             let result = match shard.ahead.pop_front() {
                 None => Err(ShardGone),
                 Some(Ok(result)) => Ok(result.cut_to(limit)),
@@ -90,12 +103,13 @@ fn read_ahead(
     mut unread: VecDeque<(FetchSpec, ReadPermit)>,
     (max_bytes, used_bytes): (usize, usize),
     share: usize,
+    may_use_reserve: bool,
 ) -> ShardReads {
     let (mut ahead, mut read_bytes) = (VecDeque::new(), 0);
     while read_bytes <= share
         && let Some((spec, permit)) = unread.pop_front()
     {
-        let limit = ReadLimit::new(spec.request(), max_bytes, used_bytes);
+        let limit = ReadLimit::new(spec.request(), max_bytes, used_bytes, may_use_reserve);
         let (result, miss) = read_non_blocking(|| read_partition(host, &spec, permit, limit));
         // A cold partition has a backlog, which probably fills its limit.
         read_bytes += if miss.is_some() { limit.max_bytes } else { result.data.records.len() };

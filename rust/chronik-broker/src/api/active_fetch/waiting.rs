@@ -12,6 +12,8 @@ use super::ActiveFetch;
 use super::gates::{all_gates, any_gate};
 use crate::api::fetch::progress::PartitionFetch;
 use crate::api::fetch::subscription::Event;
+use crate::limits;
+use crate::shard::response_memory;
 use crate::state::counters::increment;
 use crate::state::interception::faults::Faults;
 
@@ -45,6 +47,8 @@ impl ActiveFetch {
             }
             let wake_ms = if self.needs_confirmation() {
                 self.next_check_ms()
+            } else if self.wait_for_memory().await {
+                continue;
             } else if self.can_respond() || runtime.now_ms() >= self.long_poll_deadline_ms {
                 return;
             } else {
@@ -61,6 +65,43 @@ impl ActiveFetch {
     /// Whether a result would end the request, because nothing but stragglers is left to be confirmed.
     fn may_read(&self) -> bool {
         self.stragglers.are_overdue || !self.needs_confirmation()
+    }
+
+    /// If the response is empty for lack of memory, waits until other responses are sent or their clients are
+    /// disconnected. Returns true if the partitions should be read again.
+    async fn wait_for_memory(&mut self) -> bool {
+        if !self.partitions.iter().any(|part| part.lacks_memory) || self.record_bytes() > 0 {
+            return false;
+        }
+        let (runtime, config) = (&self.context.broker.runtime, &self.context.broker.node.config);
+        config.reached_limits.record(
+            "response_memory",
+            format_args!(
+                "delaying a fetch of {}: unsent responses fill their share of the memory limit of {} MiB; \
+                 check for consumers that do not read, or raise --memory-limit",
+                self.context.connection.peer,
+                config.memory.limit_bytes() >> 20
+            ),
+        );
+        let wait_ms = if self.context.connection.is_forwarded {
+            limits::FORWARDED_FETCH_MEMORY_WAIT_MS
+        } else {
+            limits::FETCH_MEMORY_WAIT_MS
+        };
+        let deadline_ms = self.long_poll_deadline_ms.max(self.context.arrived_ms + wait_ms);
+        while runtime.now_ms() < deadline_ms {
+            runtime.sleep_until(runtime.now_ms() + limits::FETCH_MEMORY_CHECK_MS).await;
+            if response_memory::admits_large_batch(&config.memory, self.subscription.has_consumed()) {
+                // Without this, all waiting fetches would read again for memory that only a few of them get.
+                self.admission = response_memory::charge(&config.memory, limits::LOG_READ_BUFFER_BYTES / 2);
+                for part in &mut self.partitions {
+                    part.lacks_memory = false;
+                    part.mark_for_reread();
+                }
+                return true;
+            }
+        }
+        false
     }
 
     /// Waits for one change and records it, or waits until `wake_ms`.

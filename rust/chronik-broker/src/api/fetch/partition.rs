@@ -20,8 +20,8 @@ use bytes::Bytes;
 use chronik_metadata::ReadConsistency;
 use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::{
-    GateDeadline, GateError, GateErrorKind, GatePass, Host, Index, LogPosition, ReadError, ReadView, Role,
-    Ticket,
+    Charge, GateDeadline, GateError, GateErrorKind, GatePass, Host, Index, LogPosition, MemoryBudget,
+    ReadError, ReadView, Role, Ticket,
 };
 use chronik_wire::batch::{BatchHeader, assert_batches_in_range};
 use chronik_wire::codec::Records;
@@ -33,6 +33,7 @@ use tokio::sync::oneshot;
 
 use super::preferred_replica::{RackInfo, followers_in_rack, select_preferred_replica};
 use crate::shard::errors;
+use crate::shard::response_memory;
 
 /// A requested partition that was found in the metadata.
 #[derive(Debug, Clone, Copy)]
@@ -112,16 +113,34 @@ pub(crate) struct ReadLimit {
     pub(crate) max_bytes: usize,
     /// Return the first batch even if it exceeds `max_bytes`, so that the consumer makes progress (KIP-74).
     at_least_one: bool,
+    /// See [`response_memory::admits_large_batch`].
+    may_use_reserve: bool,
 }
 
 impl ReadLimit {
     /// Returns the limit for one partition of a response in which the other partitions already hold
     /// `used_bytes`.
-    pub(crate) fn new(request: &FetchPartition, response_max_bytes: usize, used_bytes: usize) -> ReadLimit {
+    pub(crate) fn new(
+        request: &FetchPartition,
+        response_max_bytes: usize,
+        used_bytes: usize,
+        may_use_reserve: bool,
+    ) -> ReadLimit {
         let partition_max_bytes = usize::try_from(request.partition_max_bytes).unwrap_or(0);
         ReadLimit {
             max_bytes: partition_max_bytes.min(response_max_bytes.saturating_sub(used_bytes)),
             at_least_one: used_bytes == 0,
+            may_use_reserve,
+        }
+    }
+
+    /// Lowers the limit to what memory allows now. Other responses may have grown since the limit was chosen.
+    pub(crate) fn within(self, memory: &MemoryBudget) -> ReadLimit {
+        ReadLimit {
+            max_bytes: self.max_bytes.min(response_memory::allowance(memory)),
+            at_least_one: self.at_least_one
+                && response_memory::admits_large_batch(memory, self.may_use_reserve),
+            ..self
         }
     }
 
@@ -139,7 +158,9 @@ impl ReadLimit {
             data.aborted_transactions
                 .iter_mut()
                 .for_each(|list| list.retain(|aborted| aborted.first_offset < end.0));
-            data.records = kept;
+            let mut kept = kept.chunks().to_vec();
+            response_memory::detach(&mut kept, data.records.len());
+            data.records = kept.into_iter().collect();
         }
         data
     }
@@ -166,6 +187,9 @@ pub(crate) struct PartitionReadResult {
     pub(crate) is_at_end: bool,
     /// Whether the log has no records that the consumer may read after those in the result.
     pub(crate) reaches_end: bool,
+    /// Whether the first batch was omitted for lack of memory.
+    pub(crate) lacks_memory: bool,
+    pub(crate) memory: Option<Charge>,
 }
 
 impl PartitionReadResult {
@@ -337,7 +361,7 @@ pub(crate) fn read_partition(
         // An empty result, a diverging epoch and OFFSET_OUT_OF_RANGE would all deny the acknowledged write.
         let code = errors::from_fetch_gate_error(GateErrorKind::Behind, spec.options.version);
         let data = error_data(spec.request.partition, code);
-        return PartitionReadResult { data, is_final: false, is_at_end: false, reaches_end: true };
+        return PartitionReadResult { is_final: false, reaches_end: true, ..final_result(data) };
     }
     if let Some(diverging) = find_diverging_epoch(host, spec) {
         let mut data = data_with_watermarks(spec, &view);
@@ -353,10 +377,17 @@ pub(crate) fn read_partition(
         view.high_watermark
     );
     let mut data = data_with_watermarks(spec, &view);
+    let mut lacks_memory = false;
     if from < end {
-        match host.read(spec.target.key, from, end, limit.max_bytes, limit.at_least_one) {
-            Ok(batches) => {
+        let allowed = limit.within(&host.config().memory);
+        match host.read(spec.target.key, from, end, allowed.max_bytes, allowed.at_least_one) {
+            Ok(mut batches) => {
                 assert_batches_in_range(&batches, from, end);
+                lacks_memory = batches.is_empty() && limit.at_least_one && !allowed.at_least_one;
+                // At the end of the log, the read buffer ends with the batches.
+                if end_offset_of(&batches) < Some(view.high_watermark) {
+                    response_memory::detach(&mut batches, allowed.max_bytes);
+                }
                 if spec.options.committed_only {
                     match aborted_transactions_in(host, spec.target.key, from, &batches) {
                         Ok(aborted) => data.aborted_transactions = Some(aborted),
@@ -381,7 +412,8 @@ pub(crate) fn read_partition(
         }
     }
     let reaches_end = end_offset_of(data.records.chunks()).unwrap_or(from) >= end;
-    PartitionReadResult { data, is_final: false, is_at_end: from >= end, reaches_end }
+    let memory = response_memory::charge(&host.config().memory, data.records.len());
+    PartitionReadResult { data, is_final: false, is_at_end: from >= end, reaches_end, lacks_memory, memory }
 }
 
 /// Builds an error result. Its watermarks are -1, because clients would treat any other value as the current
@@ -404,7 +436,14 @@ fn error_with_leader_hint(spec: &FetchSpec, code: ErrorCode, view: Option<&ReadV
 }
 
 fn final_result(data: PartitionData) -> PartitionReadResult {
-    PartitionReadResult { data, is_final: true, is_at_end: false, reaches_end: false }
+    PartitionReadResult {
+        data,
+        is_final: true,
+        is_at_end: false,
+        reaches_end: false,
+        lacks_memory: false,
+        memory: None,
+    }
 }
 
 /// Returns the error code if this replica must not serve the fetch. It is checked at admission and again

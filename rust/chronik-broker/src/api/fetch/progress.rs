@@ -19,7 +19,7 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll};
 
-use chronik_replica::{GateError, GateErrorKind, GatePass, LogPosition, Role};
+use chronik_replica::{Charge, GateError, GateErrorKind, GatePass, LogPosition, Role};
 use chronik_wire::batch::{BatchView, split_batches};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::TopicNameOrId;
@@ -67,6 +67,10 @@ pub(crate) struct PartitionFetch {
     /// The position in the order of the response.
     pub(crate) rank: u64,
     pub(crate) result: PartitionData,
+    /// The memory of the records.
+    pub(crate) memory: Option<Charge>,
+    /// Whether the last read omitted the first batch for lack of memory.
+    pub(crate) lacks_memory: bool,
     /// `None` until the partition is resolved.
     target: Option<FetchTarget>,
     state: FetchState,
@@ -87,6 +91,8 @@ impl PartitionFetch {
             topic,
             request,
             rank,
+            memory: None,
+            lacks_memory: false,
             target: None,
             is_at_end: false,
             reaches_end: false,
@@ -266,6 +272,7 @@ impl PartitionFetch {
     pub(crate) fn on_read(&mut self, permit: ReadPermit, result: PartitionReadResult) {
         self.diagnostics.role = Some(permit.role);
         (self.result, self.is_at_end, self.reaches_end) = (result.data, result.is_at_end, result.reaches_end);
+        (self.memory, self.lacks_memory) = (result.memory, result.lacks_memory);
         self.state = if result.is_final { FetchState::Done } else { FetchState::Served(permit) };
     }
 

@@ -9,15 +9,15 @@
 //! encoding.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 
-use chronik_replica::StatusBoard;
+use chronik_replica::{Charge, MemoryUse, StatusBoard};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::fetch::FetchRequest;
 
 use super::subscription::Subscription;
 use crate::limits;
-use crate::state::authentication::state::AuthenticationState;
+use crate::state::config::BrokerConfig;
 use crate::state::connection::Connection;
 
 const SESSIONS_FROM: i16 = 7;
@@ -49,29 +49,44 @@ impl SessionKind {
     }
 }
 
+/// A session, or what is kept for a connection that fetches without one.
 struct FetchSession {
     epoch: i32,
-    /// The cache's `use_counter` when the session was last used, for LRU eviction.
-    last_used: u64,
+    /// The id of the connection that used the session last.
+    connection: u64,
+    last_used_ms: u64,
     /// `None` while a request has it, and after that request was cancelled.
     subscription: Option<Subscription>,
+    memory: Charge,
 }
 
-/// What is kept for a connection that fetches without a session.
-struct SessionlessClient {
-    /// Shows whether the connection is still open.
-    connection: Weak<AuthenticationState>,
-    subscription: Option<Subscription>,
+impl FetchSession {
+    /// Charges the current size of the session's partitions, or returns false if they do not fit.
+    fn try_charge(&mut self, subscription: &Subscription, config: &BrokerConfig) -> bool {
+        let (bytes, charged) = (subscription.memory_bytes(), self.memory.bytes());
+        if bytes > charged && bytes - charged > config.memory.available(MemoryUse::FetchSessions) {
+            config.reached_limits.record("fetch_session_memory", format_args!(
+"a consumer of {} partitions fetches without a session, because sessions fill their share \
+                     of the memory limit of {} MiB; raise --memory-limit", subscription.len(), config.memory.limit_bytes() >> 20));
+            return false;
+        }
+        self.memory.set(bytes);
+        true
+    }
 }
 
-/// The fetch sessions of one shard. When the cache is full, the least recently used session is evicted.
+/// The fetch sessions of one shard. A session ends with its connection. A full cache evicts only idle sessions, and
+/// otherwise gives a newcomer none, because evicting sessions in use would make all consumers evict each other.
 pub(crate) struct FetchSessionCache {
+    config: Arc<BrokerConfig>,
     board: Arc<StatusBoard>,
     sessions: HashMap<i32, FetchSession>,
     /// By connection id; at most [`limits::FETCH_SESSIONS_MAX`].
-    sessionless: HashMap<u64, SessionlessClient>,
+    sessionless: HashMap<u64, FetchSession>,
     next_id: u64,
-    use_counter: u64,
+    /// The arrival time of the latest request.
+    pub(crate) now_ms: u64,
+    next_scan_ms: u64,
     /// The maximum number of sessions. Zero disables the creation of sessions.
     pub(crate) max_sessions: usize,
     /// The total number of evicted sessions.
@@ -81,13 +96,15 @@ pub(crate) struct FetchSessionCache {
 impl FetchSessionCache {
     /// Creates an empty cache. Session ids are derived from the random `seed`, so that an id from before a
     /// restart is unlikely to match a new session.
-    pub(crate) fn new(seed: u64, board: Arc<StatusBoard>) -> FetchSessionCache {
+    pub(crate) fn new(seed: u64, config: Arc<BrokerConfig>, board: Arc<StatusBoard>) -> FetchSessionCache {
         FetchSessionCache {
+            config,
             board,
             sessions: HashMap::new(),
             sessionless: HashMap::new(),
             next_id: seed,
-            use_counter: 0,
+            now_ms: 0,
+            next_scan_ms: 0,
             max_sessions: limits::FETCH_SESSIONS_MAX,
             evicted: 0,
         }
@@ -110,6 +127,7 @@ impl FetchSessionCache {
             || request.session_epoch == EPOCH_NEW
         {
             self.sessions.remove(&request.session_id);
+            self.evict_idle_if_full();
             let kept = self.sessionless.get_mut(&connection.id).and_then(|client| client.subscription.take());
             let mut subscription = kept.unwrap_or_else(|| Subscription::new(&self.board));
             subscription.replace(request, by_id);
@@ -117,23 +135,24 @@ impl FetchSessionCache {
                 && request.session_epoch == EPOCH_NEW
                 && (1..=limits::FETCH_PARTITIONS_MAX).contains(&subscription.len())
                 && self.max_sessions > 0;
-            let kind = if creates_session {
-                SessionKind::New(self.create_session())
-            } else {
-                SessionKind::Sessionless
-            };
-            return Ok((kind, subscription));
+            if creates_session {
+                self.sessionless.remove(&connection.id);
+                let id = self.create_session(&subscription, connection);
+                return Ok((id.map_or(SessionKind::Sessionless, SessionKind::New), subscription));
+            }
+            return Ok((SessionKind::Sessionless, subscription));
         }
-        self.use_counter += 1;
         let session =
             self.sessions.get_mut(&request.session_id).ok_or(ErrorCode::FETCH_SESSION_ID_NOT_FOUND)?;
         // If the previous request has not completed, the client cannot have received its response.
         let mut subscription = (session.subscription.take_if(|_| session.epoch == request.session_epoch))
             .ok_or(ErrorCode::INVALID_FETCH_SESSION_EPOCH)?;
         session.epoch = next_epoch(session.epoch);
-        session.last_used = self.use_counter;
+        (session.connection, session.last_used_ms) = (connection.id, self.now_ms);
         subscription.update(request, by_id);
-        if (1..=limits::FETCH_PARTITIONS_MAX).contains(&subscription.len()) {
+        if (1..=limits::FETCH_PARTITIONS_MAX).contains(&subscription.len())
+            && session.try_charge(&subscription, &self.config)
+        {
             return Ok((SessionKind::Incremental(request.session_id), subscription));
         }
         self.sessions.remove(&request.session_id);
@@ -153,31 +172,70 @@ impl FetchSessionCache {
         if let Some(session) = self.sessions.get_mut(&kind.id()) {
             session.subscription = Some(subscription);
         } else if kind == SessionKind::Sessionless && connection.is_client() {
-            if !self.sessionless.contains_key(&connection.id) {
-                self.sessionless.retain(|_, client| client.connection.strong_count() > 0);
-                if self.sessionless.len() >= limits::FETCH_SESSIONS_MAX {
-                    return;
-                }
+            let mut kept =
+                self.sessionless.remove(&connection.id).unwrap_or_else(|| self.new_session(connection));
+            if self.sessionless.len() < limits::FETCH_SESSIONS_MAX
+                && kept.try_charge(&subscription, &self.config)
+            {
+                (kept.subscription, kept.last_used_ms) = (Some(subscription), self.now_ms);
+                self.sessionless.insert(connection.id, kept);
             }
-            let client = SessionlessClient {
-                connection: Arc::downgrade(&connection.auth),
-                subscription: Some(subscription),
-            };
-            self.sessionless.insert(connection.id, client);
         }
     }
 
-    fn create_session(&mut self) -> i32 {
-        while self.sessions.len() >= self.max_sessions {
-            let oldest = self.sessions.iter().min_by_key(|(_, session)| session.last_used).map(|(id, _)| *id);
-            let Some(oldest) = oldest else { break };
-            self.sessions.remove(&oldest);
-            self.evicted += 1;
+    /// Returns the memory that is already charged for the partitions of this request.
+    pub(crate) fn charged_bytes(&self, request: &FetchRequest, connection: &Connection) -> usize {
+        let kept = self.sessions.get(&request.session_id).or_else(|| self.sessionless.get(&connection.id));
+        kept.map_or(0, |kept| kept.memory.bytes())
+    }
+
+    pub(crate) fn on_connection_closed(&mut self, id: u64) {
+        self.sessionless.remove(&id);
+        self.sessions.retain(|_, session| session.connection != id);
+    }
+
+    fn evict_idle_if_full(&mut self) {
+        let (now_ms, count) = (self.now_ms, self.sessions.len());
+        if now_ms >= self.next_scan_ms
+            && (count >= self.max_sessions || self.config.memory.is_short(MemoryUse::FetchSessions))
+        {
+            self.next_scan_ms = now_ms + limits::FETCH_SESSION_SCAN_MS;
+            let is_used =
+                |session: &FetchSession| now_ms < session.last_used_ms + limits::FETCH_SESSION_IDLE_MS;
+            self.sessions.retain(|_, session| is_used(session));
+            self.sessionless.retain(|_, session| is_used(session));
+            self.evicted += (count - self.sessions.len()) as u64;
         }
-        let id = self.allocate_id();
-        self.use_counter += 1;
-        self.sessions.insert(id, FetchSession { epoch: 1, last_used: self.use_counter, subscription: None });
-        id
+    }
+
+    fn new_session(&self, connection: &Connection) -> FetchSession {
+        let memory = self.config.memory.charge(MemoryUse::FetchSessions, 0);
+        FetchSession {
+            epoch: 1,
+            connection: connection.id,
+            last_used_ms: self.now_ms,
+            subscription: None,
+            memory,
+        }
+    }
+
+    fn create_session(&mut self, subscription: &Subscription, connection: &Connection) -> Option<i32> {
+        if self.sessions.len() >= self.max_sessions {
+            self.config.reached_limits.record(
+                "fetch_sessions",
+                format_args!(
+                    "a consumer fetches without a session, because all {} sessions of its shard are in use; \
+                     raise max.incremental.fetch.session.cache.slots",
+                    self.max_sessions
+                ),
+            );
+            return None;
+        }
+        let (id, mut session) = (self.allocate_id(), self.new_session(connection));
+        session.try_charge(subscription, &self.config).then(|| {
+            self.sessions.insert(id, session);
+            id
+        })
     }
 
     fn allocate_id(&mut self) -> i32 {
@@ -202,7 +260,12 @@ mod tests {
     use chronik_wire::messages::fetch::{FetchPartition, FetchTopic, ForgottenTopic, PartitionData};
 
     fn new_cache() -> FetchSessionCache {
-        FetchSessionCache::new(7, StatusBoard::new(1))
+        let node = chronik_wire::types::NodeId(1);
+        FetchSessionCache::new(
+            7,
+            Arc::new(crate::testing::broker_config(node, &[node], 1, 1_000)),
+            StatusBoard::new(1),
+        )
     }
 
     fn connection(id: u64) -> Connection {
@@ -309,33 +372,22 @@ mod tests {
         };
         let connections: Vec<_> = (1..limits::FETCH_SESSIONS_MAX as u64 + 10).map(connection).collect();
         assert_eq!(connections.iter().map(&mut fetch_on).max(), Some(limits::FETCH_SESSIONS_MAX));
-        drop(connections);
-        assert_eq!(fetch_on(&connection(5_000)), 1);
+        connections.iter().for_each(|closed| cache.on_connection_closed(closed.id));
+        assert_eq!(cache.config.memory.used(MemoryUse::FetchSessions), 0);
     }
 
     #[test]
-    fn lowered_session_limit_applies_when_the_next_session_is_created() {
+    fn full_cache_evicts_only_idle_sessions() {
         let mut cache = new_cache();
-        assert!((0..3).all(|_| open_session(&mut cache) > 0));
         cache.max_sessions = 2;
-        open_session(&mut cache);
-        assert_eq!((cache.sessions.len(), cache.evicted), (2, 2));
-        cache.max_sessions = 0;
+        let (used, idle) = (open_session(&mut cache), open_session(&mut cache));
+        cache.now_ms = limits::FETCH_SESSION_IDLE_MS / 2;
         assert_eq!(open_session(&mut cache), NO_SESSION);
-    }
-
-    #[test]
-    fn least_recently_used_session_is_evicted_at_the_limit() {
-        let mut cache = new_cache();
-        let first = open_session(&mut cache);
-        let second = open_session(&mut cache);
-        fetch(&mut cache, &fetch_request(first, 1, &[])).expect("used");
-        for _ in 2..limits::FETCH_SESSIONS_MAX {
-            open_session(&mut cache);
-        }
-        assert_eq!((cache.sessions.len(), cache.evicted), (limits::FETCH_SESSIONS_MAX, 0));
-        open_session(&mut cache);
-        assert_eq!((cache.sessions.len(), cache.evicted), (limits::FETCH_SESSIONS_MAX, 1));
-        assert!(cache.sessions.contains_key(&first) && !cache.sessions.contains_key(&second));
+        fetch(&mut cache, &fetch_request(used, 1, &[])).expect("used");
+        cache.now_ms = limits::FETCH_SESSION_IDLE_MS;
+        assert_ne!(open_session(&mut cache), NO_SESSION);
+        assert!(cache.sessions.contains_key(&used) && !cache.sessions.contains_key(&idle));
+        cache.max_sessions = 0;
+        assert_eq!((open_session(&mut cache), cache.evicted), (NO_SESSION, 1));
     }
 }

@@ -22,6 +22,7 @@ use chronik_wire::types::{NodeId, PartitionKey};
 use super::ignored_redirects::IgnoredRedirects;
 use super::partition::{ReadOptions, ReadPermit, Watermarks};
 use super::progress::PartitionFetch;
+use crate::limits;
 use crate::state::authentication::state::AuthenticationState;
 use crate::state::runtime::LocalFuture;
 
@@ -98,6 +99,9 @@ pub(crate) struct Subscription {
     witnesses: BTreeMap<Witnesses, usize>,
     quiet_led_count: usize,
     next_rank: u64,
+    /// The length of the longest topic name that a request has listed.
+    name_bytes_max: usize,
+    has_consumed: bool,
     basis: Option<Basis>,
     watch: Watch,
     /// A poll cannot be cancelled, so the next request continues it. Otherwise a busy local partition would leave one
@@ -114,6 +118,8 @@ impl Subscription {
             witnesses: BTreeMap::new(),
             quiet_led_count: 0,
             next_rank: 0,
+            name_bytes_max: 0,
+            has_consumed: false,
             basis: None,
             watch: Watch::new(board),
             forwarded_polls: BTreeMap::new(),
@@ -123,6 +129,17 @@ impl Subscription {
     /// Returns the number of partitions.
     pub(crate) fn len(&self) -> usize {
         self.entries.len()
+    }
+
+    /// Returns an estimate of the memory in use. The maps keep their capacity when partitions are forgotten.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.len().max(self.entries.capacity() / 2)
+            * (limits::FETCH_SESSION_PARTITION_BYTES + self.name_bytes_max)
+    }
+
+    /// Whether the client has advanced a fetch offset, which shows that it reads its responses.
+    pub(crate) fn has_consumed(&self) -> bool {
+        self.has_consumed
     }
 
     /// Returns all partitions, in response order.
@@ -156,6 +173,7 @@ impl Subscription {
     fn add_requested(&mut self, request: &FetchRequest, by_id: bool, min_rank: u64) {
         for topic in &request.topics {
             let name = Rc::new(TopicNameOrId::new(by_id, &topic.topic, topic.topic_id));
+            self.name_bytes_max = self.name_bytes_max.max(topic.topic.len());
             for requested in &topic.partitions {
                 let id = (Rc::clone(&name), requested.partition);
                 let Some(entry) = self.entries.get_mut(&id) else {
@@ -176,6 +194,7 @@ impl Subscription {
                     self.next_rank += 1;
                 }
                 if entry.request != *requested {
+                    self.has_consumed |= requested.fetch_offset > entry.request.fetch_offset;
                     entry.request = requested.clone();
                     entry.key.into_iter().for_each(|key| self.end_quiet(key));
                 }

@@ -61,6 +61,7 @@
 //! tests/broker/test_read_your_writes.py, tests/broker/test_rack_consumers.py.
 
 use chronik_metadata::MetaImage;
+use chronik_replica::{Charge, MemoryUse};
 use chronik_wire::api::ApiKey;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::fetch::{FetchRequest, FetchResponse};
@@ -72,15 +73,16 @@ use crate::api::fetch::subscription::Subscription;
 use crate::api::interception::{finish_interception, intercept};
 use crate::limits;
 use crate::state::connection::CloseReason;
-use crate::state::counters::increment;
+use crate::state::counters::{add, increment};
 use crate::state::interception::subject::Subject;
 
-pub(crate) async fn handle(mut context: Context, request: FetchRequest) -> HandlerResult<FetchResponse> {
+pub(crate) async fn handle(mut context: Context, mut request: FetchRequest) -> HandlerResult<FetchResponse> {
     if request.replica_id >= 0 || request.replica_state.replica_id >= 0 {
         return Err(CloseReason::CannotRespond(
             "Fetch requests from replicas are not supported; chronik replicates with Raft",
         ));
     }
+    let _memory = admit_wide_fetch(&mut context, &mut request).await?;
     let (session, subscription) = match begin_session(&context, &request) {
         Ok(begun) => begun,
         Err(code) => return Ok(Some(FetchResponse { error_code: code, ..FetchResponse::default() })),
@@ -108,6 +110,41 @@ pub(crate) async fn handle(mut context: Context, request: FetchRequest) -> Handl
     delivery.map(|()| Some(response))
 }
 
+/// Waits for the memory of a fetch with many partitions that no session covers, which is 50 times that of its frame.
+async fn admit_wide_fetch(
+    context: &mut Context,
+    request: &mut FetchRequest,
+) -> Result<Option<Charge>, CloseReason> {
+    let Context { broker, connection, arrived_ms, .. } = context;
+    let partitions: usize = request.topics.iter().map(|topic| topic.partitions.len()).sum();
+    if partitions < limits::WIDE_FETCH_PARTITIONS
+        || broker.fetch_sessions.borrow().charged_bytes(request, connection)
+            >= partitions * limits::FETCH_SESSION_PARTITION_BYTES
+    {
+        return Ok(None);
+    }
+    let (config, deadline_ms) = (&broker.node.config, *arrived_ms + limits::WIDE_FETCH_ADMISSION_MS);
+    let is_full = || config.memory.available(MemoryUse::Requests) == 0;
+    if is_full() {
+        config.reached_limits.record("request_memory", format_args!(
+"delaying a fetch of {partitions} partitions by {}: requests fill their share of the memory limit; \
+                 raise --memory-limit", connection.peer));
+    }
+    while is_full() {
+        if *arrived_ms >= deadline_ms {
+            return Err(CloseReason::CannotRespond("timed out waiting for the memory of a Fetch request"));
+        }
+        broker.runtime.sleep_until(*arrived_ms + limits::FETCH_MEMORY_CHECK_MS).await;
+        // The deadlines of the request start at its admission.
+        *arrived_ms = broker.runtime.now_ms();
+    }
+    let charge = config.memory.charge(MemoryUse::Requests, partitions * limits::WIDE_FETCH_PARTITION_BYTES);
+    if config.memory.is_short(MemoryUse::Requests) {
+        request.max_wait_ms = request.max_wait_ms.min(limits::WIDE_FETCH_TURN_MS);
+    }
+    Ok(Some(charge))
+}
+
 /// Returns the partitions that interception rules are matched against. These are all partitions of the
 /// session, because an incremental request lists only those that have changed.
 fn interception_subject(image: &MetaImage, subscription: &Subscription) -> Subject {
@@ -126,14 +163,14 @@ fn begin_session(
     let mut sessions = broker.fetch_sessions.borrow_mut();
     let evicted = sessions.evicted;
     let settings = broker.topic_configs.broker_settings(&broker.node.image(), &broker.node.config);
-    sessions.max_sessions = settings.fetch_sessions_max;
+    (sessions.max_sessions, sessions.now_ms) = (settings.fetch_sessions_max, context.arrived_ms);
     let (session, subscription) = sessions.begin_fetch(request, context.version, &context.connection)?;
     let counters = &broker.node.counters;
     if matches!(session, SessionKind::New(_)) {
         increment(&counters.fetch_sessions_created);
     }
     if sessions.evicted > evicted {
-        increment(&counters.fetch_sessions_evicted);
+        add(&counters.fetch_sessions_evicted, (sessions.evicted - evicted) as usize);
     }
     Ok((session, subscription))
 }

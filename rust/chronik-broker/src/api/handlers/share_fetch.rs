@@ -23,7 +23,7 @@ use std::sync::Arc;
 use std::task::Poll;
 
 use chronik_coordinator::share::{AcquireMode, AcquireRequest, AcquiredRange};
-use chronik_replica::{GateDeadline, Watch};
+use chronik_replica::{Charge, GateDeadline, Watch};
 use chronik_wire::codec::Records;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::TopicNameOrId;
@@ -37,6 +37,7 @@ use super::{Context, HandlerResult};
 use crate::api::admin::throttling::{charge_and_throttle, find_quota};
 use crate::api::share_groups::partitions::{LedPartition, confirm_leadership, gate_error_code, leader_hints};
 use crate::limits;
+use crate::shard::response_memory;
 use crate::shard::share_groups::acknowledgements::PartitionAcknowledgements;
 use crate::shard::share_groups::rules::{ShareRules, sessions_max};
 use crate::state::connection::CloseReason;
@@ -121,6 +122,7 @@ struct SharePartitionFetch {
     leader: Option<(LedPartition, ShareHandle)>,
     error: ErrorCode,
     acquired: AcquiredBatches,
+    memory: Option<Charge>,
 }
 
 /// The fetching half of a ShareFetch request in progress.
@@ -176,7 +178,13 @@ impl ActiveShareFetch {
                 Ok(leader) => (Some(leader), ErrorCode::NONE),
                 Err(code) => (None, code),
             };
-            SharePartitionFetch { partition, leader, error, acquired: AcquiredBatches::default() }
+            SharePartitionFetch {
+                partition,
+                leader,
+                error,
+                acquired: AcquiredBatches::default(),
+                memory: None,
+            }
         };
         let mut parts: Vec<SharePartitionFetch> = partitions.into_iter().zip(led).map(part).collect();
         self.acquire_records(&mut parts).await;
@@ -209,12 +217,14 @@ impl ActiveShareFetch {
         let runtime = &*self.context.broker.runtime;
         // With distant followers, the gate may have taken the whole wait.
         let deadline_ms = self.long_poll_deadline_ms.max(runtime.now_ms() + limits::GATE_WAIT_MS_MIN);
+        let memory = &self.context.broker.node.config.memory;
+        let bytes_max = self.bytes_max.min(response_memory::allowance(memory));
         let (mut records, mut bytes) = (0, 0);
         for part in parts {
             let Some((_, handle)) = part.leader.as_mut().filter(|_| part.error == ErrorCode::NONE) else {
                 continue;
             };
-            if records >= self.records_max || bytes >= self.bytes_max {
+            if records >= self.records_max || bytes >= bytes_max {
                 return;
             }
             handle.changes.borrow_and_update();
@@ -225,8 +235,7 @@ impl ActiveShareFetch {
                 mode: self.mode,
             };
             let (reply, receiver) = oneshot::channel();
-            let message =
-                ShareLeaderRequest::Fetch { request: acquire, bytes_max: self.bytes_max - bytes, reply };
+            let message = ShareLeaderRequest::Fetch { request: acquire, bytes_max: bytes_max - bytes, reply };
             let result = async {
                 handle.inbox.send(message).await.map_err(|_| ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
                 receiver.await.map_err(|_| ErrorCode::NOT_LEADER_OR_FOLLOWER)?
@@ -234,7 +243,9 @@ impl ActiveShareFetch {
             match timeout_at(runtime, deadline_ms, result).await {
                 Some(Ok(acquired)) => {
                     records += acquired.ranges.iter().map(record_count).sum::<i64>();
-                    bytes += acquired.batches.iter().map(|batch| batch.len()).sum::<usize>();
+                    let acquired_bytes = acquired.batches.iter().map(|batch| batch.len()).sum();
+                    bytes += acquired_bytes;
+                    part.memory = response_memory::charge(memory, acquired_bytes);
                     part.acquired = acquired;
                 }
                 Some(Err(code)) => part.error = code,

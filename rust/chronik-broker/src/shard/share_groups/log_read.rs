@@ -11,6 +11,7 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{LeaderEpoch, Offset, PartitionKey};
 
 use crate::shard::errors;
+use crate::shard::response_memory;
 
 /// The parameters of one log read.
 #[derive(Debug, Clone, Copy)]
@@ -55,7 +56,10 @@ pub(super) fn read_log(host: &mut Host, read: ShareLogRead) -> Result<ShareLogBa
     if read.from < view.log_start || read.from >= end {
         return Ok(found);
     }
-    let batches = host.read(read.key, read.from, end, read.bytes_max, read.at_least_one);
+    let memory = &host.config().memory;
+    let bytes_max = read.bytes_max.min(response_memory::allowance(memory));
+    let at_least_one = read.at_least_one && response_memory::admits_large_batch(memory, false);
+    let batches = host.read(read.key, read.from, end, bytes_max, at_least_one);
     found.batches = batches.map_err(|error| errors::from_read_error(&error))?;
     assert_batches_in_range(&found.batches, read.from, end);
     let headers: Vec<BatchHeader> =
@@ -114,6 +118,9 @@ impl AbortedTransactionFilter {
 pub(super) fn acquired_batches(found: ShareLogBatches, acquired: &[AcquiredRange]) -> Vec<Bytes> {
     let (Some(first), Some(last)) = (acquired.first(), acquired.last()) else { return Vec::new() };
     let overlaps = |range: &LogBatchRange| range.last >= first.first && range.first <= last.last;
+    let read_bytes = found.batches.iter().map(Bytes::len).sum();
     let batches = found.batches.into_iter().zip(&found.ranges);
-    batches.filter(|(_, range)| overlaps(range)).map(|(batch, _)| batch).collect()
+    let mut batches: Vec<_> = batches.filter(|(_, range)| overlaps(range)).map(|(batch, _)| batch).collect();
+    response_memory::detach(&mut batches, read_bytes);
+    batches
 }

@@ -64,7 +64,9 @@ impl NodeRpc {
 
     /// Queues a message that node `via` passes on to node `to`.
     pub(crate) fn send_through(&self, via: NodeId, to: NodeId, message: NodeMessage) {
-        let message = PeerMessage::Node(message).encode().concat().into();
+        // The chunks carry the memory charge of a forwarded response.
+        let chunks = PeerMessage::Node(message).encode();
+        let message = chronik_replica::guarded_bytes(chunks.concat().into(), chunks);
         self.enqueue(via, NodeMessage::Relayed { from: self.node, to, message });
     }
 
