@@ -21,6 +21,7 @@ use tokio::sync::watch;
 use crate::client_security::ClientSecurity;
 use crate::listeners::kafka;
 use crate::network::admission::ConnectionLimiter;
+use crate::network::connection::ClientMemory;
 use crate::network::kafka_listeners::ListenerKind;
 use crate::network::ports::BoundPort;
 use crate::peers::tcp::{Peers, PeersConfig, directory};
@@ -178,8 +179,8 @@ impl NodeSetup {
                 snapshot_message_bytes_max: chronik_replica::limits::SNAPSHOT_MESSAGE_BYTES_MAX,
                 faults: Faults { gate: self.gate },
             },
-            request_bytes_max: memory.share(MemoryUse::Requests).min(crate::limits::NODE_REQUEST_BYTES_MAX)
-                / shards.len(),
+            client_memory: ClientMemory::new(memory),
+            heap_peaks: Arc::default(),
             disk: Arc::clone(&self.disk),
             sync_delay: self.sync_delay.subscribe(),
             counters: self.counters.clone(),
@@ -218,7 +219,16 @@ pub(crate) fn open_node_on_shard(
         let listeners = port.listen().map_err(|error| format!("cannot listen for peers: {error}"))?;
         let counters = Arc::clone(&hosted.counters.io);
         let levels = hosted.state.membership.subscribe_levels();
-        let peers = Peers::start(config, listeners, levels, &hosted.scope, counters, Rc::downgrade(shard));
+        let node_config = Arc::clone(&hosted.state.config);
+        let peers = Peers::start(
+            config,
+            node_config,
+            listeners,
+            levels,
+            &hosted.scope,
+            counters,
+            Rc::downgrade(shard),
+        );
         // The tasks of `peers` have not run yet, so even their first handshake identifies the cluster.
         peers.set_initial_members(hosted.state.membership.initial_members());
         let follow = directory::keep_peers_in_sync(

@@ -54,12 +54,17 @@ pub const REQUESTS_WAITING_MAX: usize = 64;
 pub const REQUEST_BYTES_MAX: usize = 16 << 20;
 /// The amount of memory that is assumed if the system does not report it.
 pub const MEMORY_BYTES_ASSUMED: u64 = 4 << 30;
-/// The upper bound on the total size of one node's requests that await a response. A node with little memory
-/// has a lower limit.
-pub const NODE_REQUEST_BYTES_MAX: usize = 512 << 20;
-/// The maximum size of one connection's unsent responses. At this limit, the connection starts no further
-/// request.
-pub const RESPONSE_BYTES_MAX: usize = 8 << 20;
+/// The largest request may use a node's memory limit divided by this number.
+pub const REQUEST_MEMORY_DIVISOR: usize = 4;
+/// How long a client may make no progress with a request or response while other clients lack memory.
+pub const STALL_TIMEOUT: Duration = Duration::from_secs(2);
+/// How often a connection that has stalled for that long checks whether other clients lack memory.
+pub const STALL_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// The unsent bytes in the kernel's buffer of one client socket may use the memory limit divided by this number.
+pub const SOCKET_MEMORY_DIVISOR: usize = 4_096;
+/// The size of one connection's unsent responses from which it starts no further request. The socket's buffer keeps
+/// the network busy meanwhile.
+pub const RESPONSE_BYTES_MAX: usize = 32 << 10;
 /// A buffer for small responses that has grown larger than this is freed after they have been written.
 pub const WRITE_BUFFER_BYTES_KEPT: usize = 1 << 10;
 /// The maximum number of chunks in one vectored write.
@@ -101,6 +106,9 @@ pub const PEER_HANDSHAKE_BYTES_MAX: usize = 1 << 10;
 pub const PEER_QUEUE_BYTES_MAX: usize = 64 << 20;
 /// The size of that queue from which leaders send the peer fewer appends at a time.
 pub const PEER_CONGESTED_BYTES: usize = 8 << 20;
+/// Queued bytes are charged divided by this number, because they usually share their buffers with the log's cache and
+/// with the queues of other followers.
+pub const PEER_QUEUE_SHARING: usize = 2;
 /// The queued bytes up to which a partition is served before the busier ones.
 pub const LIGHT_FLOW_BYTES_MAX: usize = 64 << 10;
 /// The bytes by which the messages of such partitions may exceed [`PEER_QUEUE_BYTES_MAX`].
@@ -220,9 +228,18 @@ pub const WATCHDOG_INTERVAL: Duration = Duration::from_millis(250);
 /// The maximum number of threads that run blocking work for one shard. Eight remain for disk reads while both queues
 /// of schema validation are full.
 pub const BLOCKING_THREADS_MAX: usize = 8 + 2 * chronik_broker::limits::VALIDATIONS_MAX;
-/// The size that a shard's log caches must have reached for their memory to be returned to the operating system
-/// after they shrink.
-pub const RETURNED_CACHE_BYTES_MIN: usize = 4 << 20;
+/// The amount of freed memory from which a node returns it to the operating system.
+pub const RETURNED_BYTES_MIN: usize = 4 << 20;
+/// The interval at which a node checks for such memory, and at which a server compares its replicas with its limit.
+pub const MEMORY_CHECK_INTERVAL_MS: u64 = 1_000;
+/// A heap of glibc may keep free memory at its end up to a server's memory limit divided by this number.
+pub const HEAP_SLACK_DIVISOR: usize = 64;
+/// The approximate memory of a server without shards and replicas.
+pub const SERVER_BASE_BYTES: usize = 24 << 20;
+/// The same for each shard.
+pub const SHARD_BASE_BYTES: usize = 1 << 20;
+/// The same for each replica.
+pub const REPLICA_BASE_BYTES: usize = 12 << 10;
 /// The size from which an in-memory disk returns its memory to the operating system when it is released. That takes
 /// milliseconds, and the next cluster can reuse the memory of a smaller disk.
 pub const RETURNED_DISK_BYTES_MIN: u64 = 16 << 20;

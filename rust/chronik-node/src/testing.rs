@@ -12,7 +12,7 @@ use chronik_wire::frame::FrameLimits;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::limits;
-use crate::network::connection::{PerConnectionLimits, RequestBudget, Service, serve};
+use crate::network::connection::{ClientMemory, PerConnectionLimits, Service, serve};
 use crate::peers::tcp::admin::AdminRequest;
 use crate::peers::tcp::{ANY_NODE, Handshake, HandshakeError};
 use crate::telemetry::stats::{IoCounters, NodeCounters};
@@ -47,7 +47,7 @@ pub async fn serve_client<T>(
 where
     T: AsyncRead + AsyncWrite + Unpin,
 {
-    let budget = RequestBudget::new(limits::NODE_REQUEST_BYTES_MAX);
+    let budget = ClientMemory::new(chronik_replica::MemoryBudget::new(usize::MAX)).for_shard(1);
     let service = ClosureService { class, execute };
     let connection_limits = PerConnectionLimits {
         idle_timeout: limits::IDLE_TIMEOUT_UNLIMITED,

@@ -12,6 +12,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 
+/// The largest share of responses. More would only be filled by clients that do not read.
+const RESPONSES_BYTES_MAX: usize = 2 << 30;
 /// The precision of [`Charge::set_rounded`].
 const ROUNDING_BYTES: usize = 64 << 10;
 
@@ -79,7 +81,8 @@ impl MemoryBudget {
 
     /// Returns the bytes that `usage` may hold.
     pub fn share(&self, usage: MemoryUse) -> usize {
-        self.limit_bytes / 100 * usage.percent()
+        let share = self.limit_bytes / 100 * usage.percent();
+        if usage == MemoryUse::Responses { share.min(RESPONSES_BYTES_MAX) } else { share }
     }
 
     pub fn used(&self, usage: MemoryUse) -> usize {

@@ -16,7 +16,6 @@ use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 
 use crate::client_security::{ListenerSecurity, TlsError};
-use crate::limits;
 use crate::network::admission::{ConnectionLimiter, ConnectionPermit};
 use crate::network::connection::{self, DisconnectReason, PerConnectionLimits, RequestFuture, Service};
 use crate::network::kafka_listeners::ListenerKind;
@@ -26,6 +25,7 @@ use crate::shard::Shard;
 use crate::shard::hosted::HostedNode;
 use crate::shard::port::ShardEvent;
 use crate::telemetry::stats::IoCounters;
+use crate::{limits, platform};
 
 static NEXT_CONNECTION_ID: AtomicU64 = AtomicU64::new(1);
 
@@ -93,6 +93,11 @@ fn dispatch_connection(
         connection.listener = Some(Arc::clone(name));
     }
     let Some(hosted) = shard.hosted_node(node) else { return Ok(()) };
+    // A container's limit includes socket buffers, which otherwise grow to megabytes for a client that does not read.
+    let unsent_bytes = hosted.state.config.memory.limit_bytes() / limits::SOCKET_MEMORY_DIVISOR;
+    let unsent_bytes = unsent_bytes.clamp(limits::RESPONSE_BYTES_MAX, i32::MAX as usize);
+    // The connection also works on a system without this option.
+    let _ = platform::set_unsent_bytes_limit(&SockRef::from(&stream), unsent_bytes as u32);
     let security = hosted.security.for_listener(kind);
     connection.pinned |= security.is_pinned;
     let port = shard.next_connection_shard_port();
@@ -141,7 +146,7 @@ fn spawn_connection(
     counters.connections_accepted.add(1);
     let open = OpenConnectionGuard::new(Arc::clone(&counters));
     let (broker, client) = (Rc::clone(&hosted.broker), connection.peer);
-    let id = connection.id;
+    let (id, reached_limits) = (connection.id, Arc::clone(&hosted.state.config.reached_limits));
     let serve = move |registration: Registration| async move {
         let _guards = (open, permit);
         let service = |certificate_principal: Option<&str>| BrokerService {
@@ -170,6 +175,13 @@ fn spawn_connection(
         };
         match end_reason {
             DisconnectReason::ByClient | DisconnectReason::Idle => {}
+            DisconnectReason::UnreadResponses(_) => {
+                reached_limits
+                    .record("unread_responses", format_args!("disconnected {client}: {end_reason}"));
+            }
+            DisconnectReason::IncompleteRequest(_) | DisconnectReason::RequestExceedsMemory(_) => {
+                reached_limits.record("request_memory", format_args!("disconnected {client}: {end_reason}"));
+            }
             reason => tracing::info!(%client, %reason, "connection closed"),
         }
     };
@@ -197,6 +209,12 @@ struct BrokerService<'a> {
     broker: Rc<Broker>,
     connection: Rc<Connection>,
     registration: &'a Registration,
+}
+
+impl Drop for BrokerService<'_> {
+    fn drop(&mut self) {
+        self.broker.on_connection_closed(&self.connection);
+    }
 }
 
 impl Service for BrokerService<'_> {

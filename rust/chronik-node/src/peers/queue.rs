@@ -11,9 +11,11 @@
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 
 use bytes::Bytes;
-use chronik_broker::PeerMessage;
+use chronik_broker::{BrokerConfig, PeerMessage};
+use chronik_replica::{Charge, MemoryUse};
 use chronik_wire::types::PartitionKey;
 
 use super::SendMode;
@@ -38,6 +40,8 @@ pub(super) struct SendQueue {
     data_bytes: usize,
     /// Whether a `SendMode::Immediate` message has been added to a flow since there was none.
     has_immediate: bool,
+    /// The node whose memory the flows use. `None` on the simulated links of a test cluster.
+    owner: Option<(Arc<BrokerConfig>, Charge)>,
 }
 
 /// The queued messages of one flow with their sizes, in FIFO order.
@@ -71,6 +75,30 @@ impl Flow {
 }
 
 impl SendQueue {
+    pub(super) fn charged_to(node: &Arc<BrokerConfig>) -> SendQueue {
+        let charge = node.memory.charge(MemoryUse::PeerQueues, 0);
+        SendQueue { owner: Some((Arc::clone(node), charge)), ..SendQueue::default() }
+    }
+
+    /// Drops all messages and returns their number.
+    pub(super) fn clear(&mut self) -> usize {
+        self.set_data_bytes(0);
+        let empty = SendQueue { owner: self.owner.take(), ..SendQueue::default() };
+        std::mem::replace(self, empty).len()
+    }
+
+    fn set_data_bytes(&mut self, bytes: usize) {
+        self.data_bytes = bytes;
+        self.owner.iter_mut().for_each(|(_, charge)| charge.set_rounded(bytes / limits::PEER_QUEUE_SHARING));
+    }
+
+    /// Returns the bytes that all queues of the node together may still add.
+    fn available_bytes(&self) -> usize {
+        self.owner.as_ref().map_or(usize::MAX, |(node, _)| {
+            node.memory.available(MemoryUse::PeerQueues) * limits::PEER_QUEUE_SHARING
+        })
+    }
+
     /// Queues a message. Drops it and returns false if its queue is full or it exceeds the frame limit.
     pub(super) fn push(&mut self, message: PeerMessage, send_mode: SendMode) -> bool {
         if message.is_urgent() {
@@ -91,9 +119,14 @@ impl SendQueue {
             return false;
         }
         if !self.has_space(partition, bytes) {
+            if let Some((node, _)) = &self.owner {
+                node.reached_limits.record("peer_queue", format_args!(
+"dropping a message for a node that has {} bytes queued; check that node and the network, \
+                         or raise --memory-limit", self.data_bytes));
+            }
             return false;
         }
-        self.data_bytes += bytes;
+        self.set_data_bytes(self.data_bytes + bytes);
         self.has_immediate |= send_mode == SendMode::Immediate;
         let flow = self.flows.entry(partition).or_default();
         let is_new = flow.messages.is_empty();
@@ -109,10 +142,13 @@ impl SendQueue {
         let fits = |bytes_max| self.data_bytes + bytes <= bytes_max;
         let stays_light =
             || self.flows.get(&key).map_or(0, |flow| flow.bytes) + bytes <= limits::LIGHT_FLOW_BYTES_MAX;
+        // A queue leaves as much memory as it holds, so a slow peer cannot take that of the others.
         self.data_messages < limits::PEER_QUEUE_MESSAGES_MAX
             && (self.flows.is_empty()
-                || fits(limits::PEER_QUEUE_BYTES_MAX)
-                || (stays_light() && fits(limits::PEER_QUEUE_BYTES_MAX + limits::LIGHT_FLOWS_RESERVE_BYTES)))
+                || (fits(limits::PEER_QUEUE_BYTES_MAX) && self.data_bytes < self.available_bytes())
+                || (stays_light()
+                    && self.available_bytes() > 0
+                    && fits(limits::PEER_QUEUE_BYTES_MAX + limits::LIGHT_FLOWS_RESERVE_BYTES)))
     }
 
     /// Returns the number of queued messages.
@@ -127,7 +163,8 @@ impl SendQueue {
 
     /// Whether so much is queued that leaders should hold further appends back.
     pub(super) fn is_congested(&self) -> bool {
-        self.data_bytes >= limits::PEER_CONGESTED_BYTES
+        self.fills_a_write()
+            && self.data_bytes >= limits::PEER_CONGESTED_BYTES.min(self.available_bytes() / 8)
     }
 
     /// Whether the write can be deferred: every queued message may linger, and together they are smaller than
@@ -163,7 +200,7 @@ impl SendQueue {
         self.light_bytes_sent =
             if is_light && !self.heavy.is_empty() { self.light_bytes_sent + bytes } else { 0 };
         self.data_messages -= 1;
-        self.data_bytes -= bytes;
+        self.set_data_bytes(self.data_bytes - bytes);
         self.has_immediate &= !self.flows.is_empty();
         Some((message, bytes))
     }
@@ -299,6 +336,20 @@ mod tests {
                 && queue.data_bytes <= limits::PEER_QUEUE_BYTES_MAX + limits::LIGHT_FLOW_BYTES_MAX
         );
         assert!(queue.push(heartbeat(), Immediate) && queue.push(append_message(1, 0, 1, 1_000), Immediate));
+    }
+
+    #[test]
+    fn slow_peer_leaves_memory_for_other_queues() {
+        let (id, memory) = (chronik_wire::types::NodeId(1), chronik_replica::MemoryBudget::new(256 << 20));
+        let node =
+            Arc::new(BrokerConfig { memory, ..chronik_broker::testing::broker_config(id, &[id], 1, 1_000) });
+        let mut queues = [SendQueue::charged_to(&node), SendQueue::charged_to(&node)];
+        for queue in &mut queues {
+            while queue.push(append_message(0, 0, 1, 200_000), Immediate) {}
+            assert!(queue.is_congested() && queue.len() > 10 && queue.available_bytes() > 0);
+        }
+        assert!(queues.iter_mut().all(|queue| queue.clear() > 0));
+        assert_eq!(node.memory.used(MemoryUse::PeerQueues), 0);
     }
 
     #[test]

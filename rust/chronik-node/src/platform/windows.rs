@@ -123,3 +123,5 @@ impl Drop for PreciseTimers {
 }
 
 pub(crate) fn return_free_memory() {}
+
+pub(crate) fn limit_heap_slack(_: usize) {}

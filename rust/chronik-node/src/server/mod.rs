@@ -7,6 +7,7 @@ mod disk_space;
 mod http;
 mod joining;
 mod levels;
+mod memory_check;
 pub mod offline;
 mod options;
 mod removal;
@@ -171,6 +172,7 @@ impl NodeServer {
         }
         .with_config(config)
         .with_data_dir(options.data_dir.as_deref());
+        crate::platform::limit_heap_slack(setup.memory_limit_bytes / limits::HEAP_SLACK_DIVISOR);
         let cores = || std::thread::available_parallelism().map_or(1, usize::from);
         let shards = options.shards.unwrap_or_else(|| default_shard_count(cores()));
         let ports: Arc<[Arc<ShardPort>]> = (0..shards).map(|_| ShardPort::new()).collect();
@@ -236,8 +238,9 @@ impl NodeServer {
         if options.requests_admission_when_safe() {
             server.readmit_when_safe()?;
         }
+        server.spawn_monitor(memory_check::run(Arc::clone(&plan.node)))?;
         if let Some(disk_space) = disk_space {
-            server.spawn_disk_space_monitor(disk_space)?;
+            server.spawn_monitor(disk_space.run())?;
         }
         if let Some(data_dir) = &options.data_dir {
             server.start_backup_endpoint(data_dir.clone())?;
@@ -263,11 +266,11 @@ impl NodeServer {
         }))
     }
 
-    fn spawn_disk_space_monitor(&self, disk_space: DiskSpaceMonitor) -> Result<(), NodeError> {
+    fn spawn_monitor(&self, monitor: impl Future<Output = ()> + Send + 'static) -> Result<(), NodeError> {
         let node = self.node;
         self.wait_for_startup_step(&self.ports[0].call(move |shard| {
             if let Some(hosted) = shard.hosted_node(node) {
-                hosted.scope.spawn(disk_space.run());
+                hosted.scope.spawn(monitor);
             }
             launch::ready_future(())
         }))

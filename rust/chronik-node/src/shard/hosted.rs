@@ -9,19 +9,20 @@ use std::sync::Arc;
 use chronik_broker::{Broker, Hosts, NodeState, PeerMessage, ShardSender};
 use chronik_log::Disk;
 use chronik_replica::{
-    ColdRead, Host, HostConfig, LogTaskKind, LogTaskReport, ReplicaError, SyncJob, SyncMode, SyncReport,
-    TurnOutput,
+    ColdRead, Host, HostConfig, LogTaskKind, LogTaskReport, MemoryUse, ReplicaError, SyncJob, SyncMode,
+    SyncReport, TurnOutput,
 };
 use chronik_wire::types::NodeId;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::disk_thread::DiskThread;
-use super::heap::CachePeak;
+use super::heap::HeapPeaks;
 use super::log_thread::LogThread;
 use super::port::{HostSender, ShardPort};
 use super::sync_delay::{self, SyncDelay};
 use crate::client_security::ClientSecurity;
-use crate::network::connection::RequestBudget;
+use crate::network::connection::{ClientMemory, RequestBudget};
 use crate::network::open_connections::OpenConnections;
 use crate::peers::SendMode;
 use crate::peers::backlog::Backlog;
@@ -42,8 +43,8 @@ pub(crate) struct NodePlan {
     pub(crate) security: Arc<ClientSecurity>,
     /// The timer and durability settings of the node's replicas.
     pub(crate) host: HostConfig,
-    /// The request memory budget per shard, in bytes.
-    pub(crate) request_bytes_max: usize,
+    pub(crate) client_memory: ClientMemory,
+    pub(crate) heap_peaks: Arc<Mutex<HeapPeaks>>,
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) sync_delay: watch::Receiver<SyncDelay>,
     pub(crate) counters: NodeCounters,
@@ -93,7 +94,9 @@ pub(crate) struct HostedNode {
     disk_thread: Option<Rc<DiskThread>>,
     sync_delay: watch::Receiver<SyncDelay>,
     compaction_due_ms: Cell<u64>,
-    cache_peak: RefCell<CachePeak>,
+    heap_peaks: Arc<Mutex<HeapPeaks>>,
+    /// The last result of [`HeapPeaks::is_worth_returning`], so that a turn needs no lock.
+    has_heap_peak: Cell<bool>,
     /// One thread per kind of background log task, started when its first task is due.
     log_threads: RefCell<BTreeMap<LogTaskKind, LogThread>>,
     port: Arc<ShardPort>,
@@ -146,7 +149,7 @@ impl HostedNode {
             state: Arc::clone(&plan.node),
             counters,
             security: Arc::clone(&plan.security),
-            budget: RequestBudget::new(plan.request_bytes_max),
+            budget: plan.client_memory.for_shard(plan.shards.len()),
             connections: OpenConnections::new(Arc::clone(&plan.node.config.interceptions)),
             peers: RefCell::new(None),
             lanes: Rc::default(),
@@ -157,7 +160,8 @@ impl HostedNode {
             is_draining_backlog: Cell::new(false),
             disk_thread,
             compaction_due_ms: Cell::new(0),
-            cache_peak: RefCell::default(),
+            heap_peaks: Arc::clone(&plan.heap_peaks),
+            has_heap_peak: Cell::new(false),
             log_threads: RefCell::default(),
             port,
         });
@@ -347,18 +351,21 @@ impl HostedNode {
         self.host.borrow_mut().on_tick(now_ms);
     }
 
-    /// Releases unused log caches, and returns their memory to the operating system if they have shrunk a lot.
+    /// Releases unused log caches, and returns freed memory to the operating system on another thread.
     pub(super) fn release_memory(&self, now_ms: u64) {
         let _scope = self.scope.enter_log_scope();
-        let cached_bytes = self.host.borrow_mut().release_unused_tails(now_ms);
-        if self.cache_peak.borrow_mut().should_return_memory(cached_bytes) {
+        self.host.borrow_mut().release_unused_tails(now_ms);
+        let mut peaks = self.heap_peaks.lock();
+        if peaks.should_return_memory(&self.state.config.memory, now_ms) {
             tokio::task::spawn_blocking(crate::platform::return_free_memory);
         }
+        self.has_heap_peak.set(peaks.is_worth_returning());
     }
 
     /// Whether [`release_memory`](Self::release_memory) may still have memory to return.
     pub(super) fn has_memory_to_return(&self) -> bool {
-        self.cache_peak.borrow().is_worth_returning()
+        let peaks = MemoryUse::ALL.iter().map(|usage| self.state.config.memory.peak(*usage));
+        self.has_heap_peak.get() || peaks.sum::<usize>() >= crate::limits::RETURNED_BYTES_MIN
     }
 
     /// Checks the disk and, on shard 0, runs the node heartbeat. `is_late` means that the shard itself

@@ -1,147 +1,177 @@
-//! Bounds the memory that client requests use. A connection is charged for its requests until they complete,
-//! and for the buffer of a large frame while that frame arrives. When the budget is exhausted, connections
-//! stop reading.
+//! Charges the requests and the unsent responses of client connections to the node's memory budget.
 //!
-//! Partially received frames alone could exhaust the budget and deadlock, each waiting for the others to
-//! release memory. To prevent this, one connection that is in the middle of a large frame is exempt from the
-//! limit until its frame is complete or times out.
+//! Half of the share of requests is for frames that are arriving, and half for requests that await their response.
+//! A connection that lacks memory stops reading. One without outstanding requests may always read a small one, so
+//! heartbeats and fetches never wait for producers.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
+use std::sync::Arc;
 use std::task::{Context, Waker};
+
+use chronik_broker::limits::{FETCH_RESPONSE_BYTES_MIN, RESPONSE_MEMORY_FACTOR};
+use chronik_replica::MemoryUse::{Requests, Responses};
+use chronik_replica::{Charge, MemoryBudget};
+use parking_lot::Mutex;
+
+use super::frame_pool::{FramePool, FrameTicket};
+use crate::limits;
+
+/// The part of the budget that the shards of a node share.
+#[derive(Clone, Debug)]
+pub(crate) struct ClientMemory {
+    memory: Arc<MemoryBudget>,
+    /// For the first large frame of a connection, so that clients which never complete one delay no running producer.
+    first_frames: Arc<Mutex<FramePool>>,
+    later_frames: Arc<Mutex<FramePool>>,
+    /// Admits one request above `oversized_bytes` at a time, until its response.
+    oversized_frames: Arc<Mutex<FramePool>>,
+    oversized_bytes: usize,
+}
+
+impl ClientMemory {
+    pub(crate) fn new(memory: Arc<MemoryBudget>) -> ClientMemory {
+        let pool_bytes = memory.share(Requests) / 4;
+        ClientMemory {
+            memory,
+            first_frames: FramePool::new(pool_bytes),
+            later_frames: FramePool::new(pool_bytes),
+            oversized_frames: FramePool::new(0),
+            oversized_bytes: pool_bytes,
+        }
+    }
+
+    /// Returns the budget of one of `shards` shards.
+    pub(crate) fn for_shard(&self, shards: usize) -> Rc<RequestBudget> {
+        Rc::new(RequestBudget {
+            node: self.clone(),
+            max: self.memory.share(Requests) / 2 / shards,
+            used: Cell::new(0),
+            arriving: Cell::new(0),
+            charge: RefCell::new(self.memory.charge(Requests, 0)),
+            waiting: RefCell::default(),
+        })
+    }
+}
 
 /// The memory budget, in bytes, that all client connections of one node on one shard share.
 #[derive(Debug)]
 pub(crate) struct RequestBudget {
-    used: Cell<usize>,
+    node: ClientMemory,
     max: usize,
+    /// The size of the complete requests, which `max` limits.
+    used: Cell<usize>,
+    /// The size of the buffers of incomplete large frames.
+    arriving: Cell<usize>,
+    charge: RefCell<Charge>,
+    /// The connections with an admitted frame that wait until `used` is below `max`.
     waiting: RefCell<Vec<Waker>>,
-    /// Incremented whenever the waiting connections are woken, so that each registers its waker only once per
-    /// wait.
-    wake_generation: Cell<u64>,
-    /// The ID of the share whose connection may finish its frame although the budget is exhausted.
-    exempt_share: Cell<Option<u64>>,
-    next_share_id: Cell<u64>,
-}
-
-impl RequestBudget {
-    /// Creates a budget of `max` bytes.
-    pub(crate) fn new(max: usize) -> Rc<RequestBudget> {
-        Rc::new(RequestBudget {
-            used: Cell::new(0),
-            max,
-            waiting: RefCell::new(Vec::new()),
-            wake_generation: Cell::new(1),
-            exempt_share: Cell::new(None),
-            next_share_id: Cell::new(0),
-        })
-    }
-
-    fn update_usage(&self, from: usize, to: usize) {
-        let was_full = self.used.get() >= self.max;
-        self.used.set(self.used.get() - from + to);
-        if was_full && self.used.get() < self.max {
-            self.wake_all();
-        }
-    }
-
-    fn wake_all(&self) {
-        self.wake_generation.set(self.wake_generation.get() + 1);
-        for waker in self.waiting.take() {
-            waker.wake();
-        }
-    }
 }
 
 /// The part of the budget that one connection uses. It is released on drop.
 #[derive(Debug)]
 pub(crate) struct BudgetShare {
-    id: u64,
     budget: Rc<RequestBudget>,
-    held_bytes: usize,
-    queued_generation: u64,
+    request_bytes: usize,
+    arriving_bytes: usize,
+    responses: Charge,
+    /// The ticket of the frame that is arriving.
+    ticket: Option<FrameTicket>,
+    /// The ticket of an oversized request that awaits its response.
+    oversized: Option<FrameTicket>,
+    has_completed_frame: bool,
 }
 
 impl BudgetShare {
     pub(crate) fn new(budget: Rc<RequestBudget>) -> BudgetShare {
-        let id = budget.next_share_id.replace(budget.next_share_id.get() + 1);
-        BudgetShare { id, budget, held_bytes: 0, queued_generation: 0 }
-    }
-
-    /// Records that the connection now holds `requests` bytes of complete requests and a buffer of `partial`
-    /// bytes for an incomplete large frame.
-    pub(crate) fn set_usage(&mut self, requests: usize, partial: usize) {
-        let bytes = requests + partial;
-        if bytes != self.held_bytes {
-            self.budget.update_usage(self.held_bytes, bytes);
-            self.held_bytes = bytes;
-        }
-        if partial == 0 && self.budget.exempt_share.get() == Some(self.id) {
-            self.budget.exempt_share.set(None);
-            self.budget.wake_all();
+        let responses = budget.node.memory.charge(Responses, 0);
+        BudgetShare {
+            budget,
+            request_bytes: 0,
+            arriving_bytes: 0,
+            responses,
+            ticket: None,
+            oversized: None,
+            has_completed_frame: false,
         }
     }
 
-    /// Whether the connection may read more. `in_frame` is true in the middle of a large frame. If the result
-    /// is false, the task is woken when it should check again.
-    pub(crate) fn may_read(&mut self, in_frame: bool, context: &Context<'_>) -> bool {
-        if self.budget.used.get() < self.budget.max {
+    /// Returns the size of the largest request that the memory limit allows.
+    pub(crate) fn frame_bytes_max(&self) -> usize {
+        self.budget.node.memory.limit_bytes() / limits::REQUEST_MEMORY_DIVISOR
+    }
+
+    pub(crate) fn on_frame_received(&mut self, bytes: usize) {
+        if let Some(ticket) = self.ticket.take() {
+            self.has_completed_frame = true;
+            if bytes > self.budget.node.oversized_bytes {
+                self.oversized = Some(ticket);
+            }
+        }
+    }
+
+    /// Records that the connection now holds `requests` bytes of complete requests, a buffer of `arriving` bytes for an
+    /// incomplete large frame, and `unsent` bytes of responses.
+    pub(crate) fn set_usage(&mut self, requests: usize, arriving: usize, unsent: usize) {
+        let budget = &*self.budget;
+        self.responses.set(unsent * RESPONSE_MEMORY_FACTOR);
+        self.oversized.take_if(|_| requests <= budget.node.oversized_bytes);
+        budget.used.set(budget.used.get() + requests - self.request_bytes);
+        budget.arriving.set(budget.arriving.get() + arriving - self.arriving_bytes);
+        (self.request_bytes, self.arriving_bytes) = (requests, arriving);
+        budget.charge.borrow_mut().set_rounded(budget.used.get() + budget.arriving.get());
+        if budget.used.get() < budget.max {
+            budget.waiting.take().into_iter().for_each(Waker::wake);
+        }
+    }
+
+    /// Whether the connection may read more. `frame_bytes` is the length of the large frame that is arriving, or 0.
+    /// If the result is false, the task is woken when it should check again.
+    pub(crate) fn may_read(&mut self, frame_bytes: usize, context: &Context<'_>) -> bool {
+        let RequestBudget { node, max, used, waiting, .. } = &*self.budget;
+        // A connection leaves as much memory as it holds. The completion of its own requests wakes it.
+        if self.ticket.is_none() && self.request_bytes > max.saturating_sub(used.get()) {
+            return false;
+        }
+        if frame_bytes <= limits::LARGE_FRAME_BYTES_INITIAL {
             return true;
         }
-        if in_frame && self.budget.exempt_share.get().is_none_or(|id| id == self.id) {
-            self.budget.exempt_share.set(Some(self.id));
-            return true;
+        let pool = match self.has_completed_frame {
+            _ if frame_bytes > node.oversized_bytes => &node.oversized_frames,
+            true => &node.later_frames,
+            false => &node.first_frames,
+        };
+        if !self.ticket.get_or_insert_with(|| FrameTicket::new(pool, frame_bytes, context)).is_admitted() {
+            return false;
         }
-        if self.queued_generation != self.budget.wake_generation.get() {
-            self.queued_generation = self.budget.wake_generation.get();
-            self.budget.waiting.borrow_mut().push(context.waker().clone());
+        if used.get() >= *max && !waiting.borrow().iter().any(|waker| waker.will_wake(context.waker())) {
+            waiting.borrow_mut().push(context.waker().clone());
         }
-        false
+        used.get() < *max
+    }
+
+    /// Whether other clients lack the memory of this connection's requests.
+    pub(crate) fn holds_contended_requests(&self) -> bool {
+        self.ticket.iter().chain(&self.oversized).any(FrameTicket::is_contended)
+            || (self.request_bytes > 0 && self.budget.used.get() >= self.budget.max)
+            || (self.arriving_bytes > 0 && self.budget.node.memory.available(Requests) == 0)
+    }
+
+    pub(crate) fn is_response_memory_short(&self) -> bool {
+        self.budget.node.memory.is_short(Responses)
+    }
+
+    /// Whether this connection has a large unsent response although the others alone far exceed the share. Only
+    /// responses that cannot shrink, such as Metadata, accumulate that far.
+    pub(crate) fn is_response_overdrawn(&self) -> bool {
+        let (memory, own) = (&self.budget.node.memory, self.responses.bytes());
+        own > RESPONSE_MEMORY_FACTOR * FETCH_RESPONSE_BYTES_MIN
+            && memory.used(Responses).saturating_sub(own) > RESPONSE_MEMORY_FACTOR * memory.share(Responses)
     }
 }
 
 impl Drop for BudgetShare {
     fn drop(&mut self) {
-        self.set_usage(0, 0);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn exhausted_budget_blocks_reads_until_bytes_are_released() {
-        let budget = RequestBudget::new(100);
-        let (mut first, mut second) =
-            (BudgetShare::new(Rc::clone(&budget)), BudgetShare::new(Rc::clone(&budget)));
-        let context = Context::from_waker(Waker::noop());
-        first.set_usage(99, 0);
-        assert!(second.may_read(false, &context));
-        first.set_usage(100, 0);
-        assert!(!second.may_read(false, &context));
-        assert!(!second.may_read(false, &context));
-        assert_eq!(budget.waiting.borrow().len(), 1);
-        drop(first);
-        assert!(second.may_read(false, &context));
-        assert!(budget.waiting.borrow().is_empty());
-        assert_eq!(budget.used.get(), 0);
-    }
-
-    #[test]
-    fn one_partial_frame_may_exceed_an_exhausted_budget() {
-        let budget = RequestBudget::new(100);
-        let (mut first, mut second) =
-            (BudgetShare::new(Rc::clone(&budget)), BudgetShare::new(Rc::clone(&budget)));
-        let context = Context::from_waker(Waker::noop());
-        first.set_usage(0, 60);
-        second.set_usage(0, 60);
-        assert!(first.may_read(true, &context) && first.may_read(true, &context));
-        assert!(!second.may_read(true, &context), "only one connection is exempt");
-        first.set_usage(70, 0);
-        assert!(second.may_read(true, &context), "the exemption moves on when the frame is complete");
-        drop(second);
-        first.set_usage(70, 60);
-        assert!(first.may_read(true, &context), "the exemption ends when its connection closes");
+        self.set_usage(0, 0, 0);
     }
 }

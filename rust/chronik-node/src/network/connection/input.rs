@@ -73,6 +73,11 @@ impl FrameReader {
         self.large.as_ref().map_or(0, |large| large.buffer.capacity())
     }
 
+    /// Returns the declared length of that frame, or 0.
+    pub(crate) fn large_frame_length(&self) -> usize {
+        self.large.as_ref().map_or(0, |large| large.length)
+    }
+
     /// Reads from `stream` once. Returns the number of bytes read, which is 0 at the end of the stream.
     pub(crate) fn poll_read(
         &mut self,

@@ -6,6 +6,7 @@
 //! fetches, are then cancelled.
 
 mod budget;
+mod frame_pool;
 pub(crate) mod input;
 pub(crate) mod output;
 mod pipeline;
@@ -25,7 +26,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::{Instant, Sleep};
 
 use self::budget::BudgetShare;
-pub(crate) use self::budget::RequestBudget;
+pub(crate) use self::budget::{ClientMemory, RequestBudget};
 use self::input::FrameReader;
 use self::output::FrameWriter;
 use self::pipeline::Pipeline;
@@ -75,6 +76,18 @@ pub(crate) enum DisconnectReason {
     /// The client did not authenticate within the handshake timeout.
     #[error("the client did not authenticate within {} s", limits::HANDSHAKE_TIMEOUT.as_secs())]
     AuthenticationTimeout,
+    #[error(
+        "the client does not read {0} bytes of responses while memory is short; fix the client, or raise --memory-limit"
+    )]
+    UnreadResponses(usize),
+    #[error(
+        "a request of {0} bytes is incomplete while memory is short; fix the client, or raise --memory-limit"
+    )]
+    IncompleteRequest(usize),
+    #[error(
+        "a request of {0} bytes exceeds a quarter of the memory limit; send smaller requests, or raise --memory-limit"
+    )]
+    RequestExceedsMemory(usize),
 }
 
 /// The timeout and size limits of one client connection.
@@ -134,6 +147,8 @@ where
         active_at: now,
         frame_since: now,
         write_since: now,
+        read_blocked_since: None,
+        has_new_response: false,
     };
     let mut timer = pin!(tokio::time::sleep_until(now + connection_limits.idle_timeout));
     poll_fn(|context| session.poll(context, timer.as_mut())).await
@@ -171,6 +186,9 @@ struct Session<T, S> {
     active_at: Instant,
     frame_since: Instant,
     write_since: Instant,
+    /// Since when the socket has had nothing to read. `None` while the broker applies backpressure.
+    read_blocked_since: Option<Instant>,
+    has_new_response: bool,
 }
 
 impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
@@ -188,12 +206,15 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
             if self.closing.is_some() && (self.is_output_flushed() || !self.writable) {
                 return self.take_disconnect_reason();
             }
+            self.update_memory_usage();
             progress |= self.read(context);
             if !progress {
                 break;
             }
         }
-        self.update_memory_usage();
+        if std::mem::take(&mut self.has_new_response) && self.share.is_response_overdrawn() {
+            return Poll::Ready(DisconnectReason::UnreadResponses(self.output.pending_bytes()));
+        }
         if self.read_state == ReadState::Eof && self.pipeline.is_empty() {
             if self.is_output_flushed() || !self.writable {
                 return Poll::Ready(DisconnectReason::ByClient);
@@ -244,6 +265,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
             self.write_since = self.now;
         }
         self.output.push(response);
+        self.has_new_response = true;
     }
 
     /// Whether all queued responses have been written and flushed.
@@ -295,22 +317,20 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
         if self.read_state == ReadState::Eof || self.closing.is_some() {
             return false;
         }
-        let in_frame = self.input.large_frame_bytes() > 0;
-        if !self.pipeline.has_capacity() {
-            // Time during which the broker applies backpressure does not count toward the frame timeout.
-            self.frame_since = self.now;
-            return false;
-        }
-        if !self.share.may_read(in_frame, context) {
-            // Waiting for the budget does not count either, unless this client's partial large frame holds
-            // memory that other connections are waiting for.
-            if !in_frame {
+        let blocked_since = self.read_blocked_since.take();
+        if !self.pipeline.has_capacity() || !self.share.may_read(self.input.large_frame_length(), context) {
+            // Waiting for the connection's own requests does not count toward the frame timeout. Waiting for memory does,
+            // because nothing else would notice a client that has gone.
+            if !self.pipeline.is_empty() {
                 self.frame_since = self.now;
             }
             return false;
         }
         match self.input.poll_read(context, &mut self.stream) {
-            Poll::Pending => false,
+            Poll::Pending => {
+                self.read_blocked_since = blocked_since.or(Some(self.now));
+                false
+            }
             Poll::Ready(Ok(0)) => {
                 self.read_state = ReadState::Eof;
                 self.pipeline.cancel_all_but_produces();
@@ -334,6 +354,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
             match self.input.next_frame() {
                 Ok(Some(frame)) => {
                     self.frame_since = self.now;
+                    self.share.on_frame_received(frame.len());
                     let class = self.service.request_class(&frame);
                     self.pipeline.push(class, frame);
                 }
@@ -345,12 +366,18 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
                 }
             }
         }
-        self.update_memory_usage();
+        if self.input.large_frame_length() > self.share.frame_bytes_max() {
+            self.closing = Some(DisconnectReason::RequestExceedsMemory(self.input.large_frame_length()));
+        }
     }
 
-    /// Charges this connection's current request memory to the budget.
+    /// Charges this connection's current memory to the budget.
     fn update_memory_usage(&mut self) {
-        self.share.set_usage(self.pipeline.bytes(), self.input.large_frame_bytes());
+        self.share.set_usage(
+            self.pipeline.bytes(),
+            self.input.large_frame_bytes(),
+            self.output.pending_bytes(),
+        );
     }
 
     fn on_socket_error(&mut self) {
@@ -375,6 +402,8 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
         }
         loop {
             let (due, reason) = self.next_deadline();
+            let (due, reason) =
+                self.stall_deadline().filter(|(stall_due, _)| *stall_due < due).unwrap_or((due, reason));
             if due <= self.now {
                 return Poll::Ready(reason);
             }
@@ -386,6 +415,23 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
             }
             timer.as_mut().reset(due);
         }
+    }
+
+    /// Returns when a client that holds memory without making progress is disconnected, or checked again.
+    fn stall_deadline(&self) -> Option<(Instant, DisconnectReason)> {
+        let (unsent, frame_bytes) = (self.output.pending_bytes(), self.input.large_frame_length());
+        let (since, reason) = match unsent {
+            0 => (
+                self.read_blocked_since.filter(|_| frame_bytes > 0)?,
+                DisconnectReason::IncompleteRequest(frame_bytes),
+            ),
+            _ => (self.write_since, DisconnectReason::UnreadResponses(unsent)),
+        };
+        let due = since + limits::STALL_TIMEOUT;
+        let applies = due > self.now
+            || self.share.holds_contended_requests()
+            || (unsent > 0 && self.share.is_response_memory_short());
+        Some((if applies { due } else { self.now + limits::STALL_CHECK_INTERVAL }, reason))
     }
 
     fn next_deadline(&self) -> (Instant, DisconnectReason) {

@@ -66,8 +66,12 @@ struct Client {
     counters: Arc<IoCounters>,
 }
 
+fn budget(limit_bytes: usize) -> Rc<RequestBudget> {
+    ClientMemory::new(chronik_replica::MemoryBudget::new(limit_bytes)).for_shard(1)
+}
+
 fn connect(echo: &Echo, pipe_bytes: usize) -> Client {
-    connect_with_budget(echo, pipe_bytes, &RequestBudget::new(limits::NODE_REQUEST_BYTES_MAX))
+    connect_with_budget(echo, pipe_bytes, &budget(4 << 30))
 }
 
 fn connect_with_budget(echo: &Echo, pipe_bytes: usize, budget: &Rc<RequestBudget>) -> Client {
@@ -188,7 +192,7 @@ fn client_that_reads_late_receives_every_response() {
         let payload = vec![b'p'; 1 << 20];
         let (mut reader, mut writer) = tokio::io::split(client.pipe);
         let sent = async {
-            for _ in 0..3 * limits::RESPONSE_BYTES_MAX / payload.len() {
+            for _ in 0..2 * limits::REQUEST_BYTES_MAX / payload.len() {
                 writer.write_all(&(payload.len() as u32).to_be_bytes()).await.unwrap();
                 writer.write_all(&payload).await.unwrap();
             }
@@ -197,7 +201,7 @@ fn client_that_reads_late_receives_every_response() {
             // Long enough to fill every queue, but shorter than the write timeout.
             tokio::time::sleep(Duration::from_secs(10)).await;
             let mut response = vec![0; 4 + payload.len()];
-            for _ in 0..3 * limits::RESPONSE_BYTES_MAX / payload.len() {
+            for _ in 0..2 * limits::REQUEST_BYTES_MAX / payload.len() {
                 reader.read_exact(&mut response).await.unwrap();
             }
         };
@@ -242,11 +246,11 @@ fn parked_request_does_not_trigger_the_idle_timeout() {
 fn partial_frames_count_toward_the_budget_and_time_out() {
     const FRAME: usize = 2 << 20;
     run(async {
-        let (echo, budget) = (Echo::default(), RequestBudget::new(1 << 20));
+        let (echo, budget) = (Echo::default(), budget(100 << 20));
         let started_at = Instant::now();
         let accepted_bytes = Rc::new(Cell::new(0));
         let mut ends = Vec::new();
-        for _ in 0..8 {
+        for _ in 0..50 {
             let mut client = connect_with_budget(&echo, 1 << 10, &budget);
             ends.push(client.ended);
             let accepted_bytes = Rc::clone(&accepted_bytes);
@@ -262,18 +266,26 @@ fn partial_frames_count_toward_the_budget_and_time_out() {
                 std::future::pending::<()>().await;
             });
         }
-        tokio::time::sleep(Duration::from_secs(10)).await;
+        tokio::time::sleep(Duration::from_secs(1)).await;
         assert!(
-            accepted_bytes.get() <= 2 * FRAME,
+            accepted_bytes.get() <= FRAME + FRAME / 2,
             "{} bytes of partial frames were read",
             accepted_bytes.get()
         );
         let mut client = connect_with_budget(&echo, 1 << 10, &budget);
         client.send(b"a").await;
         assert_eq!(client.receive().await, b"a");
-        assert!(started_at.elapsed() < limits::FRAME_TIMEOUT + Duration::from_secs(1));
+        assert!(started_at.elapsed() < limits::STALL_TIMEOUT, "a small request does not wait");
+        for _ in 0..5 {
+            client.send(&vec![b'p'; FRAME]).await;
+            assert_eq!(client.receive().await.len(), FRAME);
+        }
+        assert!(started_at.elapsed() < 3 * limits::STALL_TIMEOUT, "only the first large request waits");
         for ended in ends {
-            assert!(matches!(ended.await, Ok(DisconnectReason::FrameTimeout)));
+            assert!(matches!(
+                ended.await,
+                Ok(DisconnectReason::FrameTimeout | DisconnectReason::IncompleteRequest(FRAME))
+            ));
         }
         assert!(started_at.elapsed() < 2 * limits::FRAME_TIMEOUT + Duration::from_secs(1));
     });

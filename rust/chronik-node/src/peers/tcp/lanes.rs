@@ -28,6 +28,7 @@ use super::stream::PeerStream;
 use super::{Handshake, Peers, dial, inbound};
 use crate::limits;
 use crate::peers::SendMode;
+use crate::peers::queue::SendQueue;
 use crate::shard::Shard;
 use crate::shard::hosted::HostedNode;
 use crate::shard::port::ShardEvent;
@@ -75,8 +76,8 @@ struct OpenLane {
 }
 
 impl OpenLane {
-    fn register(lanes: &Rc<Lanes>, peer: NodeId) -> OpenLane {
-        let sender = Rc::new(Sender::new());
+    fn register(lanes: &Rc<Lanes>, peer: NodeId, queue: SendQueue) -> OpenLane {
+        let sender = Rc::new(Sender::new(queue));
         lanes.0.borrow_mut().insert(peer, Rc::clone(&sender));
         OpenLane { lanes: Rc::clone(lanes), peer, sender }
     }
@@ -131,8 +132,9 @@ impl Peers {
                 dial::set_dead_peer_timeout(stream.socket(), timeout);
                 dial::limit_unsent_bytes(stream.socket());
                 self.run_on_shard(index, stream, move |_, hosted, mut stream| {
+                    let queue = SendQueue::charged_to(&hosted.state.config);
                     let (lane, counters) =
-                        (OpenLane::register(&hosted.lanes, peer), Arc::clone(&hosted.counters.io));
+                        (OpenLane::register(&hosted.lanes, peer, queue), Arc::clone(&hosted.counters.io));
                     Box::pin(async move {
                         let error = lane.sender.write_until_error(&mut stream, timeout, &counters).await;
                         counters.peer_messages_dropped.add(lane.sender.drop_queued_messages() as u64);
@@ -227,7 +229,7 @@ mod tests {
         let uses_main =
             |message| matches!(lanes.offer(PEER, message, SendMode::Immediate), LaneOutcome::UseMain(_));
         assert!(uses_main(raft_message(MessageType::MsgAppend, 1)));
-        let lane = OpenLane::register(&lanes, PEER);
+        let lane = OpenLane::register(&lanes, PEER, SendQueue::default());
         assert!(uses_main(PeerMessage::Node(NodeMessage::LeadershipRequest)));
         assert!(!uses_main(raft_message(MessageType::MsgHeartbeat, 0)));
         assert!(!uses_main(raft_message(MessageType::MsgAppend, limits::PEER_WRITE_BYTES)));

@@ -41,6 +41,7 @@ use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::Duration;
 
+use chronik_broker::BrokerConfig;
 use chronik_broker::PeerMessage;
 use chronik_log::{InitialMembers, StoredLevels};
 use chronik_wire::level::LevelSupport;
@@ -53,6 +54,7 @@ use self::outbound::Outbound;
 use super::SendMode;
 use crate::limits;
 use crate::network::ports::ListeningPort;
+use crate::peers::queue::SendQueue;
 use crate::shard::Shard;
 use crate::shard::task_scope::TaskScope;
 use crate::telemetry::stats::IoCounters;
@@ -105,6 +107,7 @@ struct KnownPeer {
 /// All peer connections of a node.
 pub(crate) struct Peers {
     config: PeersConfig,
+    node_config: Arc<BrokerConfig>,
     counters: Arc<IoCounters>,
     /// Shard 0, on which this runs.
     shard: Weak<Shard>,
@@ -130,6 +133,7 @@ impl Peers {
     /// Starts dialing every initial peer and accepting connections on all `listeners`.
     pub(crate) fn start(
         config: PeersConfig,
+        node_config: Arc<BrokerConfig>,
         listeners: Vec<ListeningPort>,
         levels: watch::Receiver<StoredLevels>,
         scope: &Rc<TaskScope>,
@@ -147,6 +151,7 @@ impl Peers {
             started_at: Instant::now(),
             levels,
             config,
+            node_config,
             counters,
             shard: Weak::clone(&shard),
         });
@@ -178,7 +183,11 @@ impl Peers {
             known.outbound.record_address(source, address);
             return;
         }
-        let outbound = Outbound::new(peer, self.config.addresses.get(&peer).cloned());
+        let outbound = Outbound::new(
+            peer,
+            self.config.addresses.get(&peer).cloned(),
+            SendQueue::charged_to(&self.node_config),
+        );
         outbound.record_address(source, address);
         scope.spawn(dialer::run(Rc::clone(&outbound), Rc::clone(self)));
         all.insert(

@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use super::addresses::{AddressSource, PeerAddresses};
 use super::sender::Sender;
 use crate::limits;
+use crate::peers::queue::SendQueue;
 
 /// The kinds of log lines about a node ID that two processes use. Each is rate-limited separately.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -46,13 +47,13 @@ pub(crate) struct Outbound {
 
 impl Outbound {
     /// Creates the outbound state for `peer`, with its configured address if it has one.
-    pub(crate) fn new(peer: NodeId, configured: Option<String>) -> Rc<Outbound> {
+    pub(super) fn new(peer: NodeId, configured: Option<String>, queue: SendQueue) -> Rc<Outbound> {
         Rc::new(Outbound {
             peer,
             addresses: RefCell::new(PeerAddresses::new(configured)),
             process: RefCell::default(),
             conflicts_logged_at: RefCell::default(),
-            sender: Sender::new(),
+            sender: Sender::new(queue),
             peer_seen: Notify::new(),
             receive_count: Cell::new(0),
             inactivity_logged_at_count: Cell::new(None),

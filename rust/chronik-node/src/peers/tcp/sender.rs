@@ -32,9 +32,9 @@ pub(super) struct Sender {
 }
 
 impl Sender {
-    pub(super) fn new() -> Sender {
+    pub(super) fn new(queue: SendQueue) -> Sender {
         Sender {
-            queue: RefCell::default(),
+            queue: RefCell::new(queue),
             writer_waker: Cell::new(None),
             is_lingering: Cell::new(false),
             last_append_times: Cell::new((Instant::now(), Instant::now())),
@@ -100,7 +100,7 @@ impl Sender {
 
     /// Drops all queued messages and returns their number.
     pub(super) fn drop_queued_messages(&self) -> usize {
-        self.queue.take().len()
+        self.queue.borrow_mut().clear()
     }
 
     /// Writes queued messages until the connection fails or a write times out, and returns the error.
@@ -182,7 +182,7 @@ mod tests {
             [(SendMode::Linger, true), (SendMode::Linger, false), (SendMode::Immediate, true)]
         {
             run(async move {
-                let sender = Sender::new();
+                let sender = Sender::new(SendQueue::default());
                 let append = Message { msg_type: MessageType::MsgAppend, ..Message::default() };
                 assert!(
                     sender.push(

@@ -93,8 +93,17 @@ impl TestNode {
         };
         let counters = Arc::new(IoCounters::default());
         let levels = tokio::sync::watch::Sender::new(StoredLevels::at(Level::V1));
-        let peers =
-            Peers::start(config, port.listen().unwrap(), levels.subscribe(), &scope, counters, Weak::new());
+        let node_config =
+            Arc::new(chronik_broker::testing::broker_config(config.node, &[config.node], 1, 1_000));
+        let peers = Peers::start(
+            config,
+            node_config,
+            port.listen().unwrap(),
+            levels.subscribe(),
+            &scope,
+            counters,
+            Weak::new(),
+        );
         TestNode { peers, scope, address, levels }
     }
 
