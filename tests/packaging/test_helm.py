@@ -232,6 +232,13 @@ def test_an_upgrade_is_rejected_if_it_could_stop_the_majority(states, values, er
         render(f"--set={values}", live=live)
 
 
+@pytest.mark.parametrize(("limit", "expected"), [("1Gi", ["limits.memory"]), ("null", [])])
+def test_the_memory_limit_is_passed_on(limit, expected):
+    variables = pod_spec(render(f"--set=resources.limits.memory={limit}"))["containers"][0]["env"]
+    sources = [variable["valueFrom"] for variable in variables if variable["name"] == "CHRONIK_MEMORY_LIMIT"]
+    assert [source["resourceFieldRef"]["resource"] for source in sources] == expected
+
+
 def test_an_image_of_release_0_5_gets_its_secrets_as_before(packaging_of_0_5):
     arguments = (f"--values={packaging_of_0_5}/values-secure.yaml", "--set-string=image.tag=0.5")
     old, new = render(*arguments, chart=packaging_of_0_5 / "chronik"), render(*arguments)

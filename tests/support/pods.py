@@ -253,6 +253,8 @@ class Pods:
             match variable:
                 case {"valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}}:
                     value = f"chronik-{pod}"
+                case {"valueFrom": {"resourceFieldRef": {"resource": "limits.memory"}}}:
+                    value = self._container(pod)["resources"]["limits"]["memory"] + "B"
                 case {"valueFrom": {"secretKeyRef": {"name": name, "key": key}}}:
                     value = self.secrets[name][key]
                 case _:

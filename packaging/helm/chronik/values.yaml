@@ -82,7 +82,7 @@ monitoring:
   # Further fields of the PodMonitor's endpoint, such as interval, basicAuth and tlsConfig.
   endpoint: {}
 
-# A node derives its cache sizes from the memory limit.
+# A node gets the memory limit as CHRONIK_MEMORY_LIMIT, and stays within it.
 resources:
   requests:
     cpu: 500m

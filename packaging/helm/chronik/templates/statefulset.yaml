@@ -97,6 +97,14 @@ spec:
             # A subdirectory, because the root of a volume belongs to root and may contain lost+found.
             - name: CHRONIK_DATA_DIR
               value: /var/lib/chronik/data
+            {{- /* Release 0.5 keeps its pod template, so that it does not restart for a variable that it ignores. */}}
+            {{- if and $readsFiles ((.Values.resources).limits).memory }}
+            - name: CHRONIK_MEMORY_LIMIT
+              valueFrom:
+                resourceFieldRef:
+                  resource: limits.memory
+                  divisor: "1"
+            {{- end }}
             {{- if not $readsFiles }}
             - name: CHRONIK_RAFT_SECRET
               valueFrom:
