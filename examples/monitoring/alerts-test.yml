@@ -407,6 +407,20 @@ tests:
         eval_time: 60m
         exp_samples: [{ labels: "{}", value: 1 }]
 
+  - name: ChronikMemoryShort
+    interval: 1m
+    input_series:
+      - { series: 'chronik_memory_used_bytes{job="chronik", use="responses"}', values: 10x29 80x40 }
+      - { series: 'chronik_memory_share_bytes{job="chronik", use="responses"}', values: 100x70 }
+      - { series: 'chronik_memory_used_bytes{job="chronik", use="caches"}', values: 100x70 }
+      - { series: 'chronik_memory_share_bytes{job="chronik", use="caches"}', values: 100x70 }
+    alert_rule_test:
+      - { eval_time: 29m, alertname: ChronikMemoryShort, exp_alerts: [] }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ChronikMemoryShort", alertstate="firing"})
+        eval_time: 60m
+        exp_samples: [{ labels: "{}", value: 1 }]
+
   - name: ChronikCertificateExpiresSoon
     interval: 1m
     input_series:

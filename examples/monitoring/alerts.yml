@@ -256,6 +256,14 @@ groups:
           summary: "An open transaction blocks read_committed consumers of {{ $labels.topic }}-{{ $labels.partition }}."
           description: Find its producer with kafka-transactions.sh describe-producers.
 
+      - alert: ChronikMemoryShort
+        expr: chronik_memory_used_bytes{use!~"caches|schemas|compaction"} / chronik_memory_share_bytes > 0.7
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Node {{ $labels.node_id }} is running out of memory for {{ $labels.use }}."
+          description: Check the node's log for the clients that cause it, or raise --memory-limit.
+
       - alert: ChronikCertificateExpiresSoon
         expr: chronik_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         for: 10m
