@@ -115,7 +115,19 @@ def test_explored_applications_count_misses_false_findings_and_different_replays
 
 @pytest.mark.extended(reason="runs benchmarks on server processes, and needs openssl and prlimit")
 @pytest.mark.parametrize(
-    "name", ["python", "pytest", "producers", "tls", "failover", "catch-up", "restart", "partitions", "schema-load"]
+    "name",
+    [
+        "python",
+        "pytest",
+        "producers",
+        "tls",
+        "failover",
+        "catch-up",
+        "restart",
+        "partitions",
+        "compaction",
+        "schema-load",
+    ],
 )
 def test_a_measurement_runs_at_a_small_size(name, tmp_path):
     cells = measure_at_a_small_size(name, tmp_path)

@@ -90,12 +90,15 @@ def follower_of(servers: Servers, topic: str) -> int:
     return next(id for id in servers if id != leader)
 
 
-def set_consistency(servers: Servers, topic: str, consistency: str) -> None:
-    setting = {"name": "chronik.read.consistency", "value": consistency}
-    resource = {"resource_type": TOPIC_RESOURCE, "resource_name": topic, "configs": [setting]}
-    with Connection(servers[1].address, timeout=TIMEOUT_SECONDS) as connection:
+def configure_topic(server: Server, topic: str, name: str, value: str) -> None:
+    resource = {"resource_type": TOPIC_RESOURCE, "resource_name": topic, "configs": [{"name": name, "value": value}]}
+    with Connection(server.address, timeout=TIMEOUT_SECONDS) as connection:
         (response,) = connection.ask("IncrementalAlterConfigs", 1, resources=[resource])["responses"]
     if response["error_code"]:
-        raise RuntimeError(f"cannot set the consistency of {topic} to {consistency}: {response['error_message']}")
+        raise RuntimeError(f"cannot set {name} of {topic} to {value}: {response['error_message']}")
+
+
+def set_consistency(servers: Servers, topic: str, consistency: str) -> None:
+    configure_topic(servers[1], topic, "chronik.read.consistency", consistency)
     # Metadata passes the read gate, so every node has applied the change when it responds.
     servers.wait_until_healthy()

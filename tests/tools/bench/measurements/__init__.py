@@ -9,6 +9,7 @@ from typing import NamedTuple
 from ..run import Run
 from ..tables import Samples
 from . import (
+    compaction,
     distance,
     explore,
     fetches,
@@ -58,6 +59,7 @@ TABLES = {
     "segments": Measurement(storage.segments, rounds=1),
     "cold-reads": Measurement(storage.cold_reads),
     "deletion": Measurement(storage.deletion, rounds=1),
+    "compaction": Measurement(compaction.measure, rounds=3),
     "idle-consumer": Measurement(idle_consumer.measure, rounds=3),
     "hot-partition": Measurement(hot_partition.measure, rounds=3),
     "shards": Measurement(fetches.shards),
