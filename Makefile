@@ -126,6 +126,10 @@ fuzz: check-tools ## run each fuzz target for FUZZ_SECONDS (default 25); FUZZ_AR
 chaos: install ## inject faults into three server processes, in five two-minute runs; CHAOS_ARGS="--runs 1 --seconds 30 --seed 7"
 	$(BIN)/python -m tests.tools.chaos $(CHAOS_ARGS)
 
+.PHONY: soak
+soak: install ## age three server processes with careless clients, under a memory limit; SOAK_ARGS="--only many-keys --size 2"
+	$(BIN)/python -m tests.tools.soak $(SOAK_ARGS)
+
 .PHONY: upgrade-test
 upgrade-test: install ## test a rolling upgrade from each earlier release and a rollback under load; UPGRADE_ARGS="--old PATH" uses a given binary
 	$(BIN)/python -m tests.tools.upgrade $(UPGRADE_ARGS)

@@ -13,8 +13,6 @@ from kafka import KafkaConsumer, KafkaProducer, TopicPartition
 from chronik.testing import History
 from tests.support.servers import NODES
 
-from .servers import ProxiedServers
-
 DELIVERY_MS = 120_000
 IN_FLIGHT_MAX = 200
 SEND_PAUSE_SECONDS = 0.004
@@ -35,8 +33,11 @@ class KafkaPythonClients:
     `failures` lists the sends that the producer gave up on, and the clients that crashed or did not stop.
     """
 
-    def __init__(self, servers: ProxiedServers, history: History, topic: str) -> None:
-        self._servers = servers
+    def __init__(
+        self, bootstrap_servers: str, history: History, topic: str, pause_seconds: float = SEND_PAUSE_SECONDS
+    ) -> None:
+        self._bootstrap_servers = bootstrap_servers
+        self._pause_seconds = pause_seconds
         self._history = history
         self._topic = topic
         self._stop = threading.Event()
@@ -62,6 +63,10 @@ class KafkaPythonClients:
             if thread.is_alive():
                 self.failures.append(f"{thread.name} did not stop")
 
+    def abandon(self) -> None:
+        """Lets the `with` block end without waiting for sends, which take minutes to fail if the servers are down."""
+        self._threads.clear()
+
     def _run_client(self, name: str, work: Callable[[], None]) -> None:
         try:
             work()
@@ -70,12 +75,12 @@ class KafkaPythonClients:
 
     def _produce(self) -> None:
         producer = KafkaProducer(
-            bootstrap_servers=self._servers.bootstrap_servers, delivery_timeout_ms=DELIVERY_MS, **FAST_RETRIES
+            bootstrap_servers=self._bootstrap_servers, delivery_timeout_ms=DELIVERY_MS, **FAST_RETRIES
         )
         recorded = self._history.wrap(producer, client_name="kafka-python")
         try:
             for number in itertools.count():
-                if self._stop.wait(SEND_PAUSE_SECONDS):
+                if self._stop.wait(self._pause_seconds):
                     break
                 if not self._in_flight_slots.acquire(timeout=0.1):
                     continue
@@ -89,7 +94,7 @@ class KafkaPythonClients:
 
     def _consume(self, id: int) -> None:
         consumer = KafkaConsumer(
-            bootstrap_servers=self._servers.bootstrap_servers,
+            bootstrap_servers=self._bootstrap_servers,
             group_id=None,
             auto_offset_reset="earliest",
             client_rack=f"rack-{id}",

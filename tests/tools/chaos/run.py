@@ -110,7 +110,7 @@ def _run_workload(
     result: RunResult,
     refill_seconds: float,
 ) -> None:
-    clients = KafkaPythonClients(servers, history, TOPIC)
+    clients = KafkaPythonClients(servers.bootstrap_servers, history, TOPIC)
     with history:
         with clients:
             history.wait_for_reads(10)
