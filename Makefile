@@ -56,7 +56,7 @@ $(DEMO)/.ready: tests/requirements.txt Makefile
 export STRICT_SKIPS ?=
 
 TEST_STAGES := venv fmt-check lint-python lint-web build develop stubs test-rust test-python
-EXTENDED_STAGES := docs test-rust-long install clients
+EXTENDED_STAGES := builds-and-units test-rust-systems
 
 .PHONY: test
 test: check-tools ## run format, lint and type checks, the Rust tests, and the Python tests with Python clients
@@ -273,14 +273,39 @@ develop: venv build ## install the output of make build into .venv; changes to p
 
 .PHONY: test-rust
 test-rust: ## run the quick Rust tests, with a few cases of each property test
-	PROPTEST_CASES="$${PROPTEST_CASES:-16}" $(LINTING_CARGO) test --locked $(FIRST_TIER) -- --quiet
+	PROPTEST_CASES="$${PROPTEST_CASES:-16}" $(LINTING_CARGO) test --locked $(FIRST_TIER) -- --quiet $(RUST_TEST_FILTER)
+
+# These tests only repeat a shorter test many times, which takes minutes.
+REPEATED_TESTS := sharded::wiped_node_recovers_repeatedly many_generated_schemas
+LONG_TESTS := --quiet --include-ignored $(addprefix --skip ,$(REPEATED_TESTS))
 
 # The integration tests include the simulator and the fuzz targets, which gain more from optimization than it costs.
+OPTIMIZED_TEST := CARGO_PROFILE_TEST_OPT_LEVEL=1 $(LINTING_CARGO) test --locked
+
 .PHONY: test-rust-long
-test-rust-long: crates ## run all Rust tests at full size, with the simulator's regressions, the fuzz targets, the benchmark and a small model
-	$(LINTING_CARGO) test --locked $(WITHOUT_MODEL) --lib --examples -- --quiet --include-ignored
-	CARGO_PROFILE_TEST_OPT_LEVEL=1 $(LINTING_CARGO) test --locked $(WITHOUT_MODEL) --test '*' -- --quiet --include-ignored
-	CARGO_PROFILE_TEST_OPT_LEVEL=1 $(LINTING_CARGO) test --locked -p chronik-model -- --quiet
+test-rust-long: test-rust-units test-rust-systems ## run the Rust tests at full size, with the simulator's regressions, the fuzz targets, the benchmark and a small model
+
+.PHONY: test-rust-units
+test-rust-units: crates
+	$(LINTING_CARGO) test --locked $(WITHOUT_MODEL) --lib --examples -- $(LONG_TESTS)
+	$(OPTIMIZED_TEST) -p chronik-model -- --quiet
+
+.PHONY: build-rust-systems
+build-rust-systems: test-rust-units
+	$(OPTIMIZED_TEST) $(WITHOUT_MODEL) --test '*' --no-run
+
+.PHONY: test-rust-systems
+test-rust-systems: crates
+	$(OPTIMIZED_TEST) $(WITHOUT_MODEL) --test '*' -- $(LONG_TESTS)
+
+.PHONY: test-repeated
+test-repeated: crates ## run the Rust tests that repeat a shorter test hundreds of times
+	$(OPTIMIZED_TEST) $(WITHOUT_MODEL) --tests -- --quiet --ignored $(REPEATED_TESTS)
+
+# Alone, each of these leaves cores idle while it downloads, or waits for one large crate or one long test.
+.PHONY: builds-and-units
+builds-and-units:
+	$(MAKE) -j docs install clients build-rust-systems
 
 .PHONY: clients
 clients: venv ## build the test clients in other languages, for each toolchain that is installed

@@ -12,8 +12,9 @@ fn same_seed_produces_same_trace() {
 
 #[test]
 #[ignore = "long; `make test-extended` runs it"]
-fn same_seed_produces_same_trace_for_100_seeds() {
-    assert_deterministic(100);
+fn same_seed_produces_same_trace_for_20_seeds() {
+    // `make sim` compares 100 longer schedules.
+    assert_deterministic(20);
 }
 
 fn assert_deterministic(seeds: u64) {
