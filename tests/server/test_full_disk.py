@@ -212,7 +212,7 @@ def test_write_failure_despite_free_space_is_logged_with_its_cause(server):
         admin.create_topics([NewTopic("large", 1, 1)])
     with Connection(server.address) as connection:
         assert connection.produce("large", [bytes(MIB - 1_000)], timeout_ms=100).error_code == REQUEST_TIMED_OUT
-    assert "has reached the file size limit; raise the limit" in server.log()
+    server.wait_for_log("has reached the file size limit; raise the limit")
     assert produce(server, "large", b"refused") == KAFKA_STORAGE_ERROR
 
 

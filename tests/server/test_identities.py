@@ -19,7 +19,6 @@ from chronik.testing import wait_for
 from tests.support.certificates import CertificateAuthority, TokenKey, needs_openssl
 from tests.support.ports import free_ports
 from tests.support.servers import SERVER, set_flags, single_server
-from tests.support.tiers import slow
 from tests.support.web import WebClient
 from tests.tools.parity.sasl import BEARER, PLAIN, SHA_256, SHA_512, bearer_token, plain_token, try_authentication
 from tests.tools.parity.secured import SaslConnection, credential
@@ -79,10 +78,11 @@ def test_denials_are_logged_with_the_address_and_a_count(tmp_path):
         assert all("principal=User:bob host=127.0.0.1" in line for line in node.log_lines("authorization denied"))
 
 
-@slow("waits for the periodic count of denials")
 def test_denials_beyond_the_budget_are_counted_but_not_logged(tmp_path):
     def unlogged_denial_count():
-        return sum(int(count) for count in re.findall(r"(\d+) denials were not logged", node.log()))
+        return sum(
+            int(count) for count in re.findall(r"(\d+) similar lines were not logged: authorization denied", node.log())
+        )
 
     config = AUTHORIZER | {
         "sasl.enabled.mechanisms": PLAIN,
@@ -92,8 +92,9 @@ def test_denials_beyond_the_budget_are_counted_but_not_logged(tmp_path):
     with secured_server(tmp_path, "SASL_PLAINTEXT", config) as node:
         with SaslConnection(node.address, "bob", PLAIN, plain_token("bob", "secret")) as bob:
             bob.ask(MetadataRequest, topics=topics)
-        wait_for(lambda: unlogged_denial_count() + len(node.log_lines("authorization denied")) >= len(topics), TIMEOUT)
-        assert 0 < len(node.log_lines("authorization denied")) < len(topics)
+        assert node.terminate() == 0
+        assert unlogged_denial_count() + len(node.log_lines("name=topic-")) >= len(topics)
+        assert 0 < len(node.log_lines("name=topic-")) < len(topics)
 
 
 def test_quota_for_a_principal_in_release_0_1_format_still_applies(tmp_path):

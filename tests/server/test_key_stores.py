@@ -293,7 +293,7 @@ def test_certificate_expiry_is_reported_by_a_warning_and_a_metric(authority):
         assert "expire" not in server.log()
         authority.issue("node", days=-1)
         wait_for(lambda: certificate_expiry(server, alice) < time.time(), TIMEOUT)
-        assert '"CN=node" in the keystore expired on' in server.log()
+        server.wait_for_log('"CN=node" in the keystore expired on')
 
 
 def test_a_certificate_that_peers_would_reject_fails_the_check(authority):

@@ -86,10 +86,6 @@ pub const AUDIT_EVENTS_MAX: usize = 10_000;
 pub const DENIALS_ALWAYS_LOGGED: u64 = 10;
 /// After the first [`DENIALS_ALWAYS_LOGGED`], one log line is written per this many identical denials.
 pub const DENIALS_PER_LINE: u64 = 100;
-/// Maximum denials that a node logs per window, over all clients. Further denials are only counted.
-pub const DENIAL_LINES_PER_WINDOW_MAX: u64 = 100;
-/// Minimum duration of the window for [`DENIAL_LINES_PER_WINDOW_MAX`].
-pub const DENIAL_WINDOW_MS: u64 = 1_000;
 /// Maximum topics in one Metadata, DescribeTopicPartitions or DeleteShareGroupOffsets request, and maximum
 /// resources in one DescribeConfigs request.
 pub const METADATA_TOPICS_MAX: usize = 10_000;

@@ -31,6 +31,11 @@ pub trait LocalNode {
     fn certificate_expiries(&self) -> BTreeMap<(String, &'static str), u64> {
         BTreeMap::new()
     }
+
+    /// Returns the number of log lines that the process has dropped because its output was blocked.
+    fn dropped_log_lines(&self) -> usize {
+        0
+    }
     /// Returns the time of the node's broker clock, in milliseconds since the Unix epoch.
     fn wall_ms(&self) -> i64;
     /// Returns the monotonic time of the node's timeline, in microseconds.

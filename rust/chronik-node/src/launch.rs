@@ -32,7 +32,7 @@ use crate::shard::port::ShardPort;
 use crate::shard::profile::Profile;
 use crate::shard::sync_delay::SyncDelay;
 use crate::system::random::os_random_u64;
-use crate::telemetry::logs::NodeLog;
+use crate::telemetry::logs::{NodeLog, report_suppressed_lines};
 use crate::telemetry::progress;
 use crate::telemetry::stats::NodeCounters;
 
@@ -249,6 +249,7 @@ pub(crate) fn start_broker(shard: &Shard, node: NodeId) {
         let _scope = hosted.scope.enter_log_scope();
         hosted.broker.start();
         if shard.index() == 0 {
+            hosted.scope.spawn(report_suppressed_lines());
             hosted.scope.spawn(progress::log_progress_periodically(Rc::clone(&hosted.broker)));
         }
         shard.port().wake();

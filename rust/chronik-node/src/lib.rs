@@ -66,7 +66,10 @@ pub use self::system::data_dir::Durability;
 pub use self::system::directory_contents::{DirectoryContents, mark_if_new};
 pub use self::system::fork;
 pub use self::system::memory::default_memory_limit;
-pub use self::telemetry::logs::{LogLine, NodeLogLayer, log_lines_dropped, subscribe_logs, unsubscribe_logs};
+pub use self::telemetry::log_output::LogOutput;
+pub use self::telemetry::logs::{
+    LogLine, LogRateLayer, NodeLogLayer, log_lines_dropped, subscribe_logs, unsubscribe_logs,
+};
 pub use self::tls::redacted_path;
 
 /// Every released artifact depends on this crate, so this assertion keeps mutants (injected bugs) out of all

@@ -25,9 +25,6 @@ pub const ADMISSION_RECHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The pause after `accept` has failed, for example for lack of file descriptors or memory.
 pub const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// The minimum time between two warnings of a listener about connections that it could not accept.
-pub const ACCEPT_WARNING_INTERVAL: Duration = Duration::from_secs(1);
-
 /// The initial and minimum size of a read from a client connection.
 pub const READ_BUFFER_BYTES: usize = 4 << 10;
 /// A read buffer larger than this is freed when its connection becomes idle. Small frames do not grow a
@@ -279,6 +276,15 @@ pub const LOG_LINE_BYTES_MAX: usize = 4 << 10;
 /// The maximum number of log lines queued for the receiver from `subscribe_logs`. Further lines are counted
 /// and dropped.
 pub const LOG_FEED_LINES_MAX: usize = 10_000;
+/// The maximum number of log lines queued for standard error. Further lines are counted and dropped.
+pub const LOG_OUTPUT_LINES_MAX: usize = 8_192;
+/// How long an exiting process waits for its queued log lines to be written.
+pub const LOG_FLUSH_TIMEOUT: Duration = Duration::from_millis(1_200);
+/// The maximum lines per [`LOG_RATE_WINDOW`] of a log statement that has the given field. One line about a limit is
+/// enough, because a metric counts the rest. Lines about a principal form the audit log, so they get the most.
+pub const LOG_LINES_PER_WINDOW_MAX: [(&str, u32); 3] = [("limit", 1), ("principal", 1_000), ("client", 100)];
+/// The period of [`LOG_LINES_PER_WINDOW_MAX`], and of the reports of suppressed lines.
+pub const LOG_RATE_WINDOW: Duration = Duration::from_secs(10);
 /// How long a query for a partition's leader waits for an election.
 pub const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
 /// The timeout for an admin operation, such as a topic change, a leader transfer, a call to a coordinator or

@@ -152,7 +152,7 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> i32 {
             }
         };
     }
-    logging::init(&settings.log_filter.value);
+    let _log_output = logging::init(&settings.log_filter.value);
     for warning in &findings.warnings {
         tracing::warn!("{warning}");
     }

@@ -5,8 +5,8 @@
 //! needs no regular expressions. The targets `chronik_server::fetch_handler` and `chronik_raft::read_index`
 //! are documented for operators, so they are fixed names and not module paths.
 
+use chronik_node::{LogOutput, LogRateLayer};
 use thiserror::Error;
-use tracing_subscriber::Layer;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
@@ -32,15 +32,16 @@ pub(crate) fn parse_filter(text: &str) -> Result<Targets, FilterError> {
 
 /// Installs a subscriber that logs to standard error. If the server is embedded in a program that has
 /// installed its own subscriber, that subscriber is kept.
-pub(crate) fn init(filter: &str) {
+pub(crate) fn init(filter: &str) -> LogOutput {
     // Callers have already validated the filter. Fall back to the default if it is invalid anyway.
     let default = Targets::new().with_default(tracing_subscriber::filter::LevelFilter::INFO);
     let filter = parse_filter(filter).unwrap_or(default);
+    let (writer, output) = LogOutput::start();
     let layer = tracing_subscriber::fmt::layer()
-        .with_writer(std::io::stderr)
-        .with_ansi(crate::platform::stderr_supports_escape_codes())
-        .with_filter(filter);
-    let _ = tracing_subscriber::registry().with(layer).try_init();
+        .with_writer(writer)
+        .with_ansi(crate::platform::stderr_supports_escape_codes());
+    let _ = tracing_subscriber::registry().with(filter).with(LogRateLayer::default()).with(layer).try_init();
+    output
 }
 
 #[cfg(test)]

@@ -42,8 +42,8 @@ pub(crate) async fn scrape(
         out.node = context.node_id().0;
         counters::write(&mut out, context.node);
         registry::write(&mut out, context.state());
-        reached_limits::write(&mut out, context.state());
         memory::write(&mut out, context.state());
+        reached_limits::write(&mut out, context.node);
         scrub::write(&mut out, context.state());
         expiry::write(&mut out, context.state());
         set_aside::write(&mut out, context.state());

@@ -17,6 +17,7 @@ use super::http_thread::{HttpThread, ServedPort, SiteConfig};
 use crate::network::ports::BoundPort;
 use crate::shard::port::{ShardEvent, ShardPort};
 use crate::system::clock::Clock;
+use crate::telemetry::log_output;
 use crate::telemetry::logs::LogScope;
 use crate::telemetry::stats::NodeCounters;
 use crate::tls::TlsContext;
@@ -47,6 +48,10 @@ impl LocalNode for RunningNode {
 
     fn certificate_expiries(&self) -> BTreeMap<(String, &'static str), u64> {
         self.tls.iter().flat_map(|context| context.expiries()).collect()
+    }
+
+    fn dropped_log_lines(&self) -> usize {
+        log_output::dropped_lines()
     }
 
     fn wall_ms(&self) -> i64 {

@@ -45,7 +45,6 @@ pub(crate) async fn run_accept_loop(
     kind: ListenerKind,
     limiter: Arc<ConnectionLimiter>,
 ) {
-    let mut warning = RateLimitedWarning::default();
     loop {
         match listener.accept().await {
             Ok((stream, address)) => {
@@ -53,20 +52,20 @@ pub(crate) async fn run_accept_loop(
                 let permit = permit.map_err(|error| error.to_string());
                 let admitted = permit
                     .and_then(|permit| dispatch_connection(&shard, node, stream, address, &kind, permit));
-                if let Err(reason) = admitted {
-                    if let Some(hosted) = shard.hosted_node(node) {
-                        hosted.counters.io.connections_refused.add(1);
-                    }
-                    warning.log(|suppressed| {
-                        tracing::warn!(%address, %reason, suppressed, "connection rejected");
-                    });
+                if let Err(reason) = admitted
+                    && let Some(hosted) = shard.hosted_node(node)
+                {
+                    hosted.counters.io.connections_refused.add(1);
+                    let message = format!("connection rejected from {address}: {reason}");
+                    hosted.state.config.reached_limits.record("connections", message);
                 }
             }
             Err(error) if is_per_connection_error(&error) => {}
             Err(error) => {
-                warning.log(
-                    |suppressed| tracing::warn!(%error, suppressed, "cannot accept connections; pausing"),
-                );
+                if let Some(hosted) = shard.hosted_node(node) {
+                    let message = format!("cannot accept connections; pausing: {error}");
+                    hosted.state.config.reached_limits.record("file_descriptors", message);
+                }
                 tokio::time::sleep(limits::ACCEPT_PAUSE).await;
             }
         }
@@ -120,7 +119,9 @@ fn dispatch_connection(
                     connection_limits,
                 );
             }
-            Err(error) => tracing::warn!(%error, "cannot hand a connection over to its shard"),
+            Err(error) => {
+                tracing::warn!(client = %address, %error, "cannot hand a connection over to its shard")
+            }
         }
     })));
     Ok(())
@@ -244,23 +245,4 @@ fn is_per_connection_error(error: &io::Error) -> bool {
             | ErrorKind::ConnectionRefused
             | ErrorKind::Interrupted
     )
-}
-
-/// Limits a warning to one log line per second, and counts the lines suppressed in between.
-#[derive(Default)]
-struct RateLimitedWarning {
-    last: Option<tokio::time::Instant>,
-    suppressed: u64,
-}
-
-impl RateLimitedWarning {
-    fn log(&mut self, write_line: impl FnOnce(u64)) {
-        let now = tokio::time::Instant::now();
-        if self.last.is_some_and(|last| now.duration_since(last) < limits::ACCEPT_WARNING_INTERVAL) {
-            self.suppressed += 1;
-            return;
-        }
-        write_line(std::mem::take(&mut self.suppressed));
-        self.last = Some(now);
-    }
 }

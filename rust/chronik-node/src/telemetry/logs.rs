@@ -20,6 +20,7 @@ use tracing::level_filters::LevelFilter;
 use tracing::{Event, Level, Metadata, Subscriber};
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 
+use super::log_rates::LogRates;
 use crate::limits;
 
 /// One captured log line.
@@ -50,11 +51,17 @@ pub(crate) struct NodeLog {
     cluster: Arc<str>,
     node: Option<NodeId>,
     lines: Mutex<VecDeque<LogLine>>,
+    rates: LogRates,
 }
 
 impl NodeLog {
     pub(crate) fn new(cluster: &str, node: Option<NodeId>) -> Arc<NodeLog> {
-        Arc::new(NodeLog { cluster: Arc::from(cluster), node, lines: Mutex::new(VecDeque::new()) })
+        Arc::new(NodeLog {
+            cluster: Arc::from(cluster),
+            node,
+            lines: Mutex::default(),
+            rates: LogRates::default(),
+        })
     }
 
     /// Returns the most recent lines that were logged at or after `since_ms`, oldest first.
@@ -64,6 +71,7 @@ impl NodeLog {
 
     pub(crate) fn clear(&self) {
         self.lines.lock().clear();
+        self.rates.clear();
     }
 
     fn push(&self, line: LogLine) {
@@ -87,7 +95,7 @@ pub(crate) struct LogScope {
 impl LogScope {
     /// Returns the log to which this thread's lines are attributed.
     pub(crate) fn current() -> Option<Arc<NodeLog>> {
-        CURRENT_LOG.with(|current| current.borrow().clone())
+        CURRENT_LOG.try_with(|current| current.borrow().clone()).ok().flatten()
     }
 
     /// Attributes this thread's log lines to `log` until the guard is dropped.
@@ -137,6 +145,33 @@ pub fn log_lines_dropped() -> u64 {
     FEED_DROPPED.load(Ordering::Relaxed)
 }
 
+/// Reports the suppressed lines of the current node periodically, and once more when the node stops.
+pub(crate) async fn report_suppressed_lines() {
+    struct ReportOnDrop(Arc<NodeLog>);
+    impl Drop for ReportOnDrop {
+        fn drop(&mut self) {
+            let _scope = LogScope::enter(&self.0);
+            self.0.rates.report_suppressed();
+        }
+    }
+    while let Some(_report) = LogScope::current().map(ReportOnDrop) {
+        tokio::time::sleep(limits::LOG_RATE_WINDOW).await;
+    }
+}
+
+/// The `tracing` layer that limits the rate of the lines that clients cause, separately for each node.
+#[derive(Debug, Default)]
+pub struct LogRateLayer {
+    /// For lines outside of any `LogScope`.
+    unscoped: LogRates,
+}
+
+impl<S: Subscriber> Layer<S> for LogRateLayer {
+    fn event_enabled(&self, event: &Event<'_>, _context: Context<'_, S>) -> bool {
+        LogScope::current().as_ref().map_or(&self.unscoped, |log| &log.rates).admit(event)
+    }
+}
+
 /// The `tracing` layer that captures log lines. It is public for binaries that build their own subscriber.
 #[derive(Debug)]
 pub struct NodeLogLayer {
@@ -162,7 +197,7 @@ impl<S: Subscriber> Layer<S> for NodeLogLayer {
     fn on_event(&self, event: &Event<'_>, _context: Context<'_, S>) {
         let mut text = LineText::default();
         event.record(&mut text);
-        let log = CURRENT_LOG.try_with(|current| current.borrow().clone()).ok().flatten();
+        let log = LogScope::current();
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let line = LogLine {
             at_ms: i64::try_from(now.as_millis()).unwrap_or(i64::MAX),
@@ -190,7 +225,7 @@ pub(crate) fn install_log_capture() {
     INSTALLED.call_once(|| {
         let subscriber = tracing_subscriber::registry().with(NodeLogLayer::new(LevelFilter::INFO));
         // This fails if the process has its own subscriber. The node logs then stay empty, as documented.
-        let _ = tracing::subscriber::set_global_default(subscriber);
+        let _ = tracing::subscriber::set_global_default(subscriber.with(LogRateLayer::default()));
     });
 }
 

@@ -140,7 +140,7 @@ impl<'a> DelegationTokens<'a> {
         let result = reply.and_then(|reply| reply.body.rejection().cloned().map_or(Ok(()), Err));
         result.map_err(|error| {
             // Delegation token responses have no error message field, so the message is logged instead.
-            tracing::info!(%error, "delegation token request failed");
+            tracing::info!(client = %self.context.connection.peer, %error, "delegation token request failed");
             error.code
         })
     }

@@ -66,7 +66,8 @@ async fn allocate_producer_id(context: &Context) -> Option<i64> {
     let deadline_ms = context.arrived_ms + limits::PRODUCER_ID_TIMEOUT_MS;
     let id = context.broker.producer_ids.allocate(deadline_ms).await;
     id.inspect_err(|error| {
-        tracing::warn!(node = context.broker.node.config.node.0, %error, "cannot allocate a producer id");
+        tracing::warn!(node = context.broker.node.config.node.0, client = %context.connection.peer, %error,
+            "cannot allocate a producer id");
     })
     .ok()
 }

@@ -184,7 +184,13 @@ fn is_known_key(resource: &ConfigResource, name: &str, level: Level) -> bool {
 pub(crate) fn warn_of_ineffective_configs<'a>(topic: &str, names: impl Iterator<Item = &'a str>) {
     let ineffective = config_catalogue::topic_keys_without_effect(names).join(", ");
     if !ineffective.is_empty() {
-        tracing::warn!(topic, settings = ineffective, "topic settings are stored but have no effect");
+        // The `client` field subjects the line to the rate limit.
+        tracing::warn!(
+            client = tracing::field::Empty,
+            topic,
+            settings = ineffective,
+            "topic settings are stored but have no effect"
+        );
     }
 }
 

@@ -17,7 +17,6 @@ impl Cluster {
             self.on_peer_down(node, false);
         }
         self.replied_unknown_peers.borrow_mut().clear();
-        self.audit.renew_line_budget(now_ms);
         self.drive_level_change();
         self.send_heartbeats();
         self.maintain_detours(now_ms);

@@ -23,7 +23,6 @@ use chronik_wire::types::NodeId;
 
 use crate::shard::context::ShardContext;
 use crate::shard::internal_rpc::controller::ControllerClient;
-use crate::state::authorization::audit::AuditLog;
 use crate::state::cluster::node_membership::NodeMembership;
 use crate::state::cluster::shared_view::SharedView;
 use crate::state::config::BrokerConfig;
@@ -42,7 +41,6 @@ pub(crate) struct Cluster {
     view: Arc<SharedView>,
     membership: Arc<NodeMembership>,
     rpc: Arc<NodeRpc>,
-    audit: Arc<AuditLog>,
     disk: Arc<DiskMonitor>,
     controller: Rc<ControllerClient>,
     hosts: Hosts,
@@ -69,7 +67,6 @@ impl Cluster {
             view: Arc::clone(&node.view),
             membership: Arc::clone(&node.membership),
             rpc: Arc::clone(&node.rpc),
-            audit: Arc::clone(&node.access.audit),
             disk: Arc::clone(&node.disk),
             controller,
             hosts,

@@ -11,7 +11,7 @@ use crate::state::metadata::MetadataState;
 /// A node's authorizer, the metadata that holds the ACLs, and the log of denials.
 pub struct AccessControl {
     pub(crate) authorizer: Authorizer,
-    pub(crate) audit: Arc<AuditLog>,
+    pub(crate) audit: AuditLog,
     pub(crate) metadata: Arc<MetadataState>,
     pub(super) membership: Arc<NodeMembership>,
 }
@@ -22,7 +22,12 @@ impl AccessControl {
         metadata: Arc<MetadataState>,
         membership: Arc<NodeMembership>,
     ) -> AccessControl {
-        AccessControl { authorizer: Authorizer::new(config), audit: Arc::default(), metadata, membership }
+        AccessControl {
+            authorizer: Authorizer::new(config),
+            audit: AuditLog::default(),
+            metadata,
+            membership,
+        }
     }
 
     /// Describes which clients the cluster's ACLs restrict, for the startup log; `None` if there are no ACLs.

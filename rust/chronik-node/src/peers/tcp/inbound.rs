@@ -36,7 +36,7 @@ pub(crate) async fn run_accept_loop(
         match listener.accept().await {
             Ok((stream, address)) => {
                 if peers.inbound_open.get() >= limits::PEER_CONNECTIONS_MAX {
-                    tracing::warn!(%address, "peer connection rejected: too many open connections");
+                    tracing::warn!(client = %address, "peer connection rejected: too many open connections");
                     continue;
                 }
                 let open = InboundConnectionGuard::new(&peers);
@@ -87,7 +87,7 @@ impl Peers {
             Ok(Ok(None)) => return Ok(()),
             Ok(Err(HandshakeError::Socket(error))) => return Err(error.into()),
             Ok(Err(error)) => {
-                tracing::warn!(%address, %error, "peer connection rejected");
+                tracing::warn!(client = %address, %error, "peer connection rejected");
                 return Ok(());
             }
             Err(_) => return Err(io::Error::from(io::ErrorKind::TimedOut).into()),
