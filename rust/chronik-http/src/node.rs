@@ -32,6 +32,11 @@ pub trait LocalNode {
         BTreeMap::new()
     }
 
+    /// Returns the longest recent turn of each shard, in seconds of CPU time.
+    fn longest_turn_seconds(&self) -> Vec<f64> {
+        Vec::new()
+    }
+
     /// Returns the number of log lines that the process has dropped because its output was blocked.
     fn dropped_log_lines(&self) -> usize {
         0

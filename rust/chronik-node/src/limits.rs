@@ -212,6 +212,12 @@ pub const DELAYED_MESSAGES_MAX: usize = 200_000;
 
 /// The maximum number of passes over a shard's hosts before the turn yields to connections.
 pub const TURN_PASSES_MAX: usize = 16;
+/// The number of polls of other tasks after which a shard schedules a turn, even if its replicas have no work.
+pub const POLLS_BEFORE_TURN_MAX: u32 = 32;
+/// The minimum interval at which a shard reads its CPU time, and so the error of the longest turn.
+pub const TURN_RESOLUTION: Duration = Duration::from_millis(1);
+/// How long the longest turn of a shard is reported.
+pub const LONGEST_TURN_WINDOW: Duration = Duration::from_secs(60);
 /// The maximum number of shards of a server or an embedded cluster.
 pub const SHARDS_MAX: usize = 64;
 /// The maximum number of nodes of an embedded cluster.

@@ -63,6 +63,10 @@ const ERRORS: Metric =
 const GATE_WAITS: Metric = ("chronik_read_gate_wait_seconds", "Time that fetches wait at the read gate.");
 const SYNCS: Metric =
     ("chronik_disk_sync_seconds", "Time to sync all writes since the previous sync to disk.");
+const LONGEST_TURN: Metric = (
+    "chronik_shard_longest_turn_seconds",
+    "Longest CPU time for which a shard did not get to its replicas, in the last minute.",
+);
 const CERTIFICATE_EXPIRY: Metric = (
     "chronik_certificate_expiry_timestamp_seconds",
     "Unix time at which the first certificate in a listener's key store or trust store expires.",
@@ -78,6 +82,9 @@ pub(super) fn write(out: &mut Exposition, node: &dyn LocalNode) {
     out.add(HAS_VOTE, u8::from(membership.has_vote() && !membership.is_recovering_from_rollback()));
     for ((listener, store), seconds) in node.certificate_expiries() {
         out.add_with_labels(CERTIFICATE_EXPIRY, &[("listener", &listener), ("store", store)], &seconds);
+    }
+    for (shard, seconds) in node.longest_turn_seconds().iter().enumerate() {
+        out.add_with_labels(LONGEST_TURN, &[("shard", &shard.to_string())], seconds);
     }
     let stats = node.stats();
     for (counter, name, help) in STATS_METRICS {

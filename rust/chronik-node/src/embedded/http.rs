@@ -24,7 +24,7 @@ use crate::telemetry::logs::NodeLog;
 pub(super) struct LiveNodes {
     nodes: Arc<Nodes>,
     clock: Clock,
-    first_shard: Arc<ShardPort>,
+    shards: Arc<[Arc<ShardPort>]>,
     security: Arc<ListenerSecurity>,
     log: Arc<NodeLog>,
 }
@@ -39,7 +39,7 @@ impl LiveNodes {
         LiveNodes {
             nodes: Arc::clone(nodes),
             clock: context.clock.clone(),
-            first_shard: Arc::clone(&shards.ports()[0]),
+            shards: Arc::clone(shards.ports()),
             security: context.security.for_listener(&ListenerKind::Default),
             log: Arc::clone(log),
         }
@@ -57,7 +57,7 @@ impl LiveNodes {
                 state: record.state_if_live()?,
                 counters: record.setup.counters.clone(),
                 clock: self.clock.clone(),
-                port: Arc::clone(&self.first_shard),
+                shards: Arc::clone(&self.shards),
                 tls: record.setup.security.tls_contexts().collect(),
             }) as Box<dyn LocalNode>)
         });

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Instant;
 
 use chronik_broker::{Histogram, NodeState};
 use chronik_http::{BrokerTask, Endpoints, LocalNode, WorkerTask};
@@ -28,8 +29,8 @@ pub(crate) struct RunningNode {
     pub(crate) state: Arc<NodeState>,
     pub(crate) counters: NodeCounters,
     pub(crate) clock: Clock,
-    /// The port of the node's first shard, on which work that needs the broker runs.
-    pub(crate) port: Arc<ShardPort>,
+    /// Work that needs the broker runs on the first shard.
+    pub(crate) shards: Arc<[Arc<ShardPort>]>,
     pub(crate) tls: Vec<Arc<TlsContext>>,
 }
 
@@ -50,6 +51,10 @@ impl LocalNode for RunningNode {
         self.tls.iter().flat_map(|context| context.expiries()).collect()
     }
 
+    fn longest_turn_seconds(&self) -> Vec<f64> {
+        self.shards.iter().map(|port| port.longest_turn.get(Instant::now()).as_secs_f64()).collect()
+    }
+
     fn dropped_log_lines(&self) -> usize {
         log_output::dropped_lines()
     }
@@ -64,7 +69,7 @@ impl LocalNode for RunningNode {
 
     fn submit_task(&self, work: BrokerTask) {
         let node = self.state.config.node;
-        self.port.send(ShardEvent::Run(Box::new(move |shard| {
+        self.shards[0].send(ShardEvent::Run(Box::new(move |shard| {
             if let Some(hosted) = shard.hosted_node(node) {
                 hosted.scope.spawn(work(Rc::clone(&hosted.broker)));
             }

@@ -113,6 +113,11 @@ pub(crate) async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
     TcpStream::connect(address).await
 }
 
+/// Returns the CPU time that the calling thread has used.
+pub(crate) fn thread_cpu_time() -> Duration {
+    rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime).try_into().unwrap_or_default()
+}
+
 /// Returns the size of the machine's memory. On macOS, this is the value of `hw.memsize`.
 #[expect(unsafe_code, reason = "neither std nor rustix wraps sysconf")]
 pub(crate) fn physical_memory_bytes() -> Option<u64> {

@@ -12,12 +12,14 @@ use std::time::Duration;
 
 use socket2::Socket;
 use tokio::net::{TcpSocket, TcpStream};
+use windows_sys::Win32::Foundation::FILETIME;
 use windows_sys::Win32::Media::{timeBeginPeriod, timeEndPeriod};
 use windows_sys::Win32::Networking::WinSock::{
     SIO_TCP_INITIAL_RTO, SOCKET, TCP_INITIAL_RTO_DEFAULT_RTT, TCP_INITIAL_RTO_NO_SYN_RETRANSMISSIONS,
     TCP_INITIAL_RTO_PARAMETERS, WSAIoctl,
 };
 use windows_sys::Win32::System::SystemInformation::{GlobalMemoryStatusEx, MEMORYSTATUSEX};
+use windows_sys::Win32::System::Threading::{GetCurrentThread, GetThreadTimes};
 
 /// A Windows client retries a refused connection for about two seconds.
 pub(crate) const BOUND_PORT_REFUSES_CONNECTIONS: bool = false;
@@ -68,6 +70,15 @@ pub(crate) async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
         disable_syn_retransmissions(&socket);
     }
     socket.connect(address).await
+}
+
+/// The result advances in steps of about 16 ms.
+pub(crate) fn thread_cpu_time() -> Duration {
+    let [mut created, mut exited, mut kernel, mut user] = [FILETIME::default(); 4];
+    // SAFETY: the handle of the current thread is always valid, and the outputs point to live structures.
+    unsafe { GetThreadTimes(GetCurrentThread(), &mut created, &mut exited, &mut kernel, &mut user) };
+    let ticks = |time: FILETIME| (u64::from(time.dwHighDateTime) << 32) | u64::from(time.dwLowDateTime);
+    Duration::from_nanos(100 * (ticks(kernel) + ticks(user)))
 }
 
 /// Makes a refused connection fail immediately. An error is ignored, because the connect timeout still applies.

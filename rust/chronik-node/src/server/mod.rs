@@ -201,7 +201,7 @@ impl NodeServer {
             state: Arc::clone(&plan.node),
             counters: setup.counters.clone(),
             clock: clock.clone(),
-            port: Arc::clone(&ports[0]),
+            shards: Arc::clone(&ports),
             tls,
         };
         let server = NodeServer {

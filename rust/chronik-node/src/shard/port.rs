@@ -14,6 +14,7 @@ use tokio::sync::Notify;
 use super::Shard;
 use crate::limits;
 use crate::peers::SendMode;
+use crate::telemetry::turns::LongestTurn;
 
 /// A closure to run on a shard's thread.
 pub(crate) type ShardTask = Box<dyn FnOnce(&Rc<Shard>) + Send>;
@@ -58,6 +59,7 @@ pub(crate) struct ShardPort {
     /// The queued events, or `None` once the shard has stopped.
     events: Mutex<Option<Vec<ShardEvent>>>,
     has_events: AtomicBool,
+    pub(crate) longest_turn: Arc<LongestTurn>,
 }
 
 impl ShardPort {
@@ -67,6 +69,7 @@ impl ShardPort {
             wakeup: Notify::new(),
             events: Mutex::new(Some(Vec::new())),
             has_events: AtomicBool::new(false),
+            longest_turn: Arc::default(),
         })
     }
 

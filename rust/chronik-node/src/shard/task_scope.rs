@@ -17,6 +17,7 @@ use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 
 use crate::telemetry::logs::{LogScope, NodeLog};
+use crate::telemetry::turns;
 
 /// All tasks of one incarnation of a node on one shard.
 pub(crate) struct TaskScope {
@@ -120,6 +121,7 @@ impl Future for ScopedTask {
             return Poll::Pending;
         }
         let _scope = this.scope.enter_log_scope();
+        turns::count_poll();
         this.future.as_mut().poll(context)
     }
 }

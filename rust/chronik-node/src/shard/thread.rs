@@ -11,6 +11,7 @@ use tokio::sync::oneshot;
 
 use super::{Shard, ShardConfig};
 use crate::limits;
+use crate::telemetry::turns;
 
 /// A handle to a shard's thread, held by the thread that started it.
 pub(crate) struct ShardThread {
@@ -67,8 +68,11 @@ fn run(
 ) {
     let _timers = crate::platform::PreciseTimers::request();
     let port = Arc::clone(&config.ports[index]);
+    let woken = Arc::clone(&port);
+    turns::measure_thread(Arc::clone(&port.longest_turn), Box::new(move || woken.wake()));
     let runtime = Builder::new_current_thread()
         .enable_all()
+        .on_thread_park(turns::end_stretch)
         .max_blocking_threads(limits::BLOCKING_THREADS_MAX)
         .build_local(LocalOptions::default());
     match runtime {

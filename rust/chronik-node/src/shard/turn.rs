@@ -22,6 +22,7 @@ use super::port::ShardEvent;
 use super::profile::Profile;
 use crate::limits;
 use crate::peers::SendMode;
+use crate::telemetry::turns;
 
 /// The sleep duration when no timer is due. It is long enough to cost nothing, and short enough not to
 /// overflow an `Instant`.
@@ -52,6 +53,7 @@ impl Shard {
                 () = timer.as_mut() => {}
             }
             let now_ms = self.config.clock.now_ms();
+            turns::end_stretch();
             self.handle_events();
             self.run_timers(&mut timers, now_ms);
             if !self.run_turn(now_ms) {

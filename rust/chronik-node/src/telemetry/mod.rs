@@ -5,3 +5,4 @@ mod log_rates;
 pub(crate) mod logs;
 pub(crate) mod progress;
 pub(crate) mod stats;
+pub(crate) mod turns;
