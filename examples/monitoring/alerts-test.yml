@@ -341,6 +341,18 @@ tests:
         eval_time: 60m
         exp_samples: [{ labels: "{}", value: 1 }]
 
+  - name: ChronikSeriesLeftOut
+    interval: 1m
+    input_series:
+      - series: chronik_series_left_out{job="chronik", of="groups"}
+        values: 0x29 5x40
+    alert_rule_test:
+      - { eval_time: 29m, alertname: ChronikSeriesLeftOut, exp_alerts: [] }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ChronikSeriesLeftOut", alertstate="firing"})
+        eval_time: 60m
+        exp_samples: [{ labels: "{}", value: 1 }]
+
   - name: ChronikLeadersImbalanced
     interval: 1m
     input_series:

@@ -212,6 +212,14 @@ groups:
           summary: "Node {{ $labels.node_id }} has coordinator state or metadata at a size limit."
           description: The node's log names the limit. Delete unused groups, offsets or settings.
 
+      - alert: ChronikSeriesLeftOut
+        expr: chronik_series_left_out > 0
+        for: 20m
+        labels: { severity: warning }
+        annotations:
+          summary: "Node {{ $labels.node_id }} omits the series of {{ $value }} {{ $labels.of }}, so no alert covers them."
+          description: Delete unused groups and topics, or silence this alert for the kinds of series that you do not need.
+
       - alert: ChronikLeadersImbalanced
         expr: |
           max by (job) (kafka_controller_kafkacontroller_preferredreplicaimbalancecount{job=~"chronik.*"})

@@ -16,6 +16,7 @@ from confluent_kafka import Producer, ShareConsumer
 import chronik
 from chronik import cli
 from chronik.testing import Connection, encode_batch, wait_for
+from tests.support.group_requests import join
 from tests.support.paths import ROOT
 from tests.support.ports import free_ports, is_listening
 from tests.support.servers import single_server
@@ -96,6 +97,28 @@ def test_series_are_bounded_and_a_scrape_wakes_no_partition():
     assert (len(found.values("kafka_log_log_size")), len(found.values("kafka_consumergroup_lag"))) == (500, 1000)
     assert found.values("chronik_series_left_out", of="offsets") == [100]
     assert found.sum("chronik_series_left_out", of="partitions") >= 600
+
+
+@slow("creates more groups and partitions than the series limits")
+def test_groups_with_members_and_partitions_with_open_transactions_keep_their_series():
+    with chronik.Cluster(1, http=True) as cluster, Connection(cluster.bootstrap_servers) as connection:
+        cluster.create_topic("archive", 500)
+        cluster.create_topic("orders")
+        commit(cluster, "live", "orders", [0])
+        offsets = [{"name": "orders", "partitions": [{"partition_index": 0}]}]
+        for number in range(1000):
+            connection.ask("OffsetCommit", 8, group_id=f"abandoned-{number}", topics=offsets)
+        join(connection, "classic", "live", "orders")
+        producer = Producer({"bootstrap.servers": cluster.bootstrap_servers, "transactional.id": "billing"})
+        producer.init_transactions(30)
+        producer.begin_transaction()
+        producer.produce("orders", b"open")
+        assert producer.flush(30) == 0
+        found = WebClient(cluster.http_url).scrape()
+        del producer
+    assert found.values("kafka_consumergroup_lag", consumergroup="live") == [1]
+    assert found.values("kafka_cluster_partition_laststableoffsetlag", topic="orders") == [1]
+    assert found.values("chronik_series_left_out", of="groups") == [1]
 
 
 def test_topic_series_are_bounded_and_end_with_their_topic():

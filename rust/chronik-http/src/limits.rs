@@ -92,5 +92,7 @@ pub(crate) const TOPIC_SERIES_MAX: usize = 1_000;
 /// The maximum number of groups per node that get metric series, and the maximum number of series of each
 /// group metric.
 pub(crate) const GROUP_SERIES_MAX: usize = 1_000;
+/// The maximum number of groups in one request for members or offsets. A shard encodes each response in one step.
+pub(crate) const GROUPS_PER_REQUEST_MAX: usize = 32;
 /// A group with a longer name gets no metric series.
 pub(crate) const LABEL_BYTES_MAX: usize = 256;

@@ -10,6 +10,7 @@ use chronik_wire::types::NodeId;
 
 pub(crate) use self::group::{CommittedOffset, Group, Member, total_lag};
 use crate::context::RequestContext;
+use crate::limits;
 use crate::partitions;
 use crate::response::HttpError;
 
@@ -35,8 +36,10 @@ pub(crate) async fn fill_in_details(context: &RequestContext<'_>, groups: &mut [
     let mut remaining: Vec<&mut Group> = groups.iter_mut().collect();
     // Groups with the same type and coordinator are described together.
     while let Some((node, kind)) = remaining.first().map(|first| (first.coordinator, first.kind.clone())) {
-        let batch: Vec<&mut Group> =
-            remaining.extract_if(.., |group| group.coordinator == node && group.kind == kind).collect();
+        let batch: Vec<&mut Group> = remaining
+            .extract_if(.., |group| group.coordinator == node && group.kind == kind)
+            .take(limits::GROUPS_PER_REQUEST_MAX)
+            .collect();
         let names: Vec<String> = batch.iter().map(|group| group.name.clone()).collect();
         let mut members =
             members::describe_members(context, node, &kind, names.clone()).await.unwrap_or_default();

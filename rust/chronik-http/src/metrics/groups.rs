@@ -1,8 +1,10 @@
 //! Metrics for the members and the lag of the groups that a node coordinates.
 
+use tokio::time::{Instant, timeout_at};
+
 use super::exposition::{Exposition, Metric};
 use crate::context::RequestContext;
-use crate::groups::{self, total_lag};
+use crate::groups::{self, Group, total_lag};
 use crate::limits;
 
 const MEMBERS: Metric = ("kafka_consumergroup_members", "Number of members in a group.");
@@ -15,14 +17,24 @@ const OFFSET: Metric =
     ("kafka_consumergroup_current_offset", "Committed offset of a group for one partition.");
 
 pub(super) async fn write(out: &mut Exposition, context: &RequestContext<'_>) {
+    // Computing the lag requires requests to other nodes. An unresponsive node must not make the whole scrape time out.
+    let deadline = Instant::now() + limits::LAG_TIMEOUT;
     // Listing fails while a coordinator is changing. The group series then have a gap, but the rest of the
     // scrape is still valid.
-    let Ok(mut groups) = groups::list(context, context.node_id()).await else { return };
+    let Ok(Ok(mut groups)) = timeout_at(deadline, groups::list(context, context.node_id())).await else {
+        return;
+    };
     let group_count = groups.len();
     groups.retain(|group| group.name.len() <= limits::LABEL_BYTES_MAX);
+    // Abandoned groups must use up neither the series nor the time of those with members.
+    let is_empty = |group: &Group| group.state == "Empty";
+    groups.sort_by_key(is_empty);
     groups.truncate(limits::GROUP_SERIES_MAX);
-    out.add_omitted_count("groups", group_count - groups.len());
-    groups::fill_in_details(context, &mut groups).await;
+    for class in groups.chunk_by_mut(|left, right| is_empty(left) == is_empty(right)) {
+        let _ = timeout_at(deadline, groups::fill_in_details(context, class)).await;
+    }
+    let described = groups.iter().filter(|group| group.members.is_some()).count();
+    out.add_omitted_count("groups", group_count - described);
     let (mut topics, mut offsets) = (0, 0);
     for group in &groups {
         let name = ("consumergroup", group.name.as_str());

@@ -19,11 +19,9 @@ mod set_aside;
 mod topics;
 
 use chronik_wire::error_code::ErrorCode;
-use tokio::time::timeout;
 
 use self::exposition::Exposition;
 use crate::context::RequestContext;
-use crate::limits;
 use crate::node::LocalNode;
 use crate::response::{HttpError, Response};
 
@@ -51,9 +49,7 @@ pub(crate) async fn scrape(
         disk_stalls::write(&mut out, context.state());
         topics::write(&mut out, &context);
         replicas::write(&mut out, &context).await;
-        // Computing the lag requires requests to other nodes. An unresponsive node must not make the whole
-        // scrape time out.
-        let _ = timeout(limits::LAG_TIMEOUT, groups::write(&mut out, &context)).await;
+        groups::write(&mut out, &context).await;
     }
     Ok(Response::ok("text/plain; version=0.0.4", out.into_text()))
 }

@@ -1,6 +1,8 @@
 //! Gauges for a node's replicas, leaderships, disk and background tasks. The controller also reports
 //! cluster-wide totals.
 
+use std::cmp::Reverse;
+
 use chronik_broker::BackgroundTaskKind;
 use chronik_broker::inspection::{Inventory, ReplicaStatus};
 use chronik_metadata::Topic;
@@ -179,9 +181,13 @@ fn write_inventory_metrics(out: &mut Exposition, context: &RequestContext<'_>, i
         .iter()
         .filter_map(|replica| Some((&*context.image.topic_by_id(replica.key.topic)?.name, replica)));
     let mut named: Vec<_> = named.filter(|(topic, _)| context.visibility.may_describe_topic(topic)).collect();
-    // Sort before applying `PARTITION_SERIES_MAX`, so that the same partitions are left out of each scrape,
-    // and internal topics are left out before user topics.
-    named.sort_unstable_by_key(|(topic, replica)| (topic.starts_with("__"), *topic, replica.key.partition));
+    // The partitions in which a transaction holds back the most records come first, because an alert depends on them.
+    // Otherwise the same partitions are left out of each scrape, and internal topics before user topics.
+    named.sort_unstable_by_key(|(topic, replica)| {
+        let held_back = (replica.is_leader && replica.open_transactions > 0)
+            .then(|| replica.high_watermark.0 - replica.last_stable_offset.0);
+        (Reverse(held_back), topic.starts_with("__"), *topic, replica.key.partition)
+    });
     out.add_omitted_count("partitions", named.len().saturating_sub(limits::PARTITION_SERIES_MAX));
     for (topic, replica) in named.into_iter().take(limits::PARTITION_SERIES_MAX) {
         let labels = [("topic", topic), ("partition", &replica.key.partition.to_string())];
