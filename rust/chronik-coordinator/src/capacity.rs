@@ -1,7 +1,8 @@
-//! The limit on the size of a coordinator's state, which keeps its snapshots storable and replicable.
+//! The limits on a coordinator's state: its size in a snapshot, which must stay storable and replicable, and the memory
+//! of the leader's node.
 //!
-//! Only the leader enforces it, before it appends, so applying a record never fails. Sizes approximate the bytes in a
-//! snapshot. Requests that do not grow the state are accepted at any size.
+//! Only the leader enforces them, before it appends, so applying a record never fails. Requests that do not grow the
+//! state are always accepted.
 
 use chronik_mutants::{Mutant, is_injected};
 
@@ -17,33 +18,83 @@ pub(crate) enum Growth {
     Existing,
 }
 
-impl Growth {
-    /// Returns the state size, in bytes, up to which this kind of growth is accepted.
-    pub(crate) fn size_limit(self, state_bytes_max: usize) -> usize {
-        match self {
-            Growth::New => state_bytes_max,
-            Growth::Existing => state_bytes_max * limits::EXISTING_STATE_FACTOR,
-        }
+/// Decides whether a coordinator's state may grow, and remembers the last rejection.
+#[derive(Debug, Default)]
+pub struct Capacity {
+    /// The used and the allowed bytes; `None` if memory is not limited.
+    memory: Option<(usize, usize)>,
+    pub(crate) rejection: Option<StateFull>,
+}
+
+impl Capacity {
+    /// Sets the memory that the node's coordinators use, and their share of its limit.
+    pub fn set_memory(&mut self, used_bytes: usize, share_bytes: usize) {
+        self.memory = Some((used_bytes, share_bytes));
     }
 
-    /// Checks that a state of size `bytes` may grow by `added` bytes.
-    pub(crate) fn check_fits(
-        self,
+    /// Checks that a state whose snapshot has `bytes` may grow by `added` bytes.
+    pub(crate) fn check(
+        &mut self,
+        growth: Growth,
         bytes: usize,
         added: usize,
-        state_bytes_max: usize,
+        bytes_max: usize,
     ) -> Result<(), StateFull> {
-        let limit = self.size_limit(state_bytes_max);
-        let fits = added == 0 || bytes + added <= limit || is_injected(Mutant::StateUnbounded);
-        if fits { Ok(()) } else { Err(StateFull { unit: "bytes", used: bytes, added, limit }) }
+        self.check_snapshot(growth, bytes, added, bytes_max)?;
+        // Running applications must also continue on a node whose limit is too low for the state that it has opened.
+        if growth == Growth::Existing && added <= limits::ROUTINE_GROWTH_BYTES_MAX {
+            return Ok(());
+        }
+        self.check_memory(growth, added)
     }
+
+    pub(crate) fn check_snapshot(
+        &mut self,
+        growth: Growth,
+        used: usize,
+        added: usize,
+        bytes_max: usize,
+    ) -> Result<(), StateFull> {
+        let limit = bytes_max * if growth == Growth::New { 1 } else { limits::EXISTING_STATE_FACTOR };
+        self.check_limit(StateLimit::Snapshot, used, added, limit)
+    }
+
+    pub(crate) fn check_memory(&mut self, growth: Growth, added: usize) -> Result<(), StateFull> {
+        let Some((used, share)) = self.memory else { return Ok(()) };
+        let limit = share * if growth == Growth::New { 1 } else { limits::EXISTING_MEMORY_FACTOR };
+        // The leader has two copies of the state.
+        self.check_limit(StateLimit::Memory, used, 2 * added, limit)
+    }
+
+    pub(crate) fn check_limit(
+        &mut self,
+        kind: StateLimit,
+        used: usize,
+        added: usize,
+        limit: usize,
+    ) -> Result<(), StateFull> {
+        if added == 0 || used + added <= limit || is_injected(Mutant::StateUnbounded) {
+            return Ok(());
+        }
+        Err(*self.rejection.insert(StateFull { kind, used, added, limit }))
+    }
+}
+
+/// What a limit on the state counts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StateLimit {
+    /// The bytes of one coordinator's snapshot.
+    Snapshot,
+    /// The bytes of the node's memory.
+    Memory,
+    /// The transactional ids or share-partitions of one coordinator.
+    Entries,
 }
 
 /// A request was rejected because the state would have exceeded its limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StateFull {
-    /// What the other fields count: bytes, or transactional ids.
-    pub unit: &'static str,
+    pub kind: StateLimit,
     /// The current size of the state.
     pub used: usize,
     /// How much the request would have added.

@@ -26,7 +26,7 @@ use bytes::Bytes;
 use chronik_wire::codec::DecodeError;
 use chronik_wire::types::{Offset, PartitionIndex};
 
-use crate::capacity::StateFull;
+use crate::capacity::{Capacity, StateFull};
 
 /// Matches a reply to its request. An id is never reused during the lifetime of a state machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -149,6 +149,9 @@ pub trait CoordinatorState: Clone + Default {
     /// Applies a transaction's commit or abort marker.
     fn apply_marker(&mut self, transaction: OpenTransaction, committed: bool);
 
+    /// Estimates the memory of this copy of the state, including the overhead of maps and allocations. Takes constant time.
+    fn memory_bytes(&self) -> usize;
+
     /// Serializes the entire state.
     fn snapshot(&self) -> Bytes;
 
@@ -226,7 +229,15 @@ pub trait Coordinator {
 
     /// Takes the details of the last request that was rejected because the state is full, for the broker's
     /// log and metrics.
-    fn take_state_full_rejection(&mut self) -> Option<StateFull>;
+    fn take_state_full_rejection(&mut self) -> Option<StateFull> {
+        self.capacity().rejection.take()
+    }
+
+    /// Returns the limits on the state. The caller updates the node's memory use in them before each request.
+    fn capacity(&mut self) -> &mut Capacity;
+
+    /// Estimates the memory of the soft state and of the coordinator's copy of the hard state. Takes constant time.
+    fn memory_bytes(&self) -> usize;
 
     /// Applies a changed broker configuration.
     fn configure(&mut self, config: Self::Config);

@@ -18,6 +18,6 @@ pub mod registry;
 pub mod share;
 pub mod transactions;
 
-pub use capacity::StateFull;
+pub use capacity::{Capacity, StateFull, StateLimit};
 pub use changes::CoordinatorChange;
 pub use describe::describe_record;

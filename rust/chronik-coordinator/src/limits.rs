@@ -11,6 +11,11 @@ pub const EXISTING_STATE_FACTOR: usize = 4;
 // a coordinator writes on its own, such as assignments after a topic has grown.
 const _: () = assert!(2 * EXISTING_STATE_FACTOR * STATE_BYTES_MAX <= MAX_STORED_STATE_BYTES);
 
+/// Running applications may use this multiple of the coordinators' share of a node's memory.
+pub const EXISTING_MEMORY_FACTOR: usize = 2;
+/// A rebalance, transaction or acknowledgement that adds at most this many bytes is accepted at any memory use.
+pub const ROUTINE_GROWTH_BYTES_MAX: usize = 64 << 10;
+
 /// Maximum length of a client's regular expression, in bytes.
 pub(crate) const PATTERN_BYTES_MAX: usize = 8 * 1_024;
 /// Maximum memory of a compiled regular expression, in bytes.

@@ -11,6 +11,8 @@ use super::state::{GroupsState, Membership};
 #[derive(Debug)]
 pub(crate) struct ClassicGroups {
     groups: BTreeMap<Arc<str>, ClassicGroup>,
+    /// The sum of [`ClassicGroup::memory_bytes`] over all groups.
+    memory_bytes: usize,
 }
 
 impl ClassicGroups {
@@ -23,7 +25,7 @@ impl ClassicGroups {
                 groups.insert(name.clone(), ClassicGroup::from_record(name.clone(), value));
             }
         }
-        ClassicGroups { groups }
+        ClassicGroups { memory_bytes: groups.values().map(ClassicGroup::memory_bytes).sum(), groups }
     }
 
     /// Starts the session timers of all members when the coordinator becomes active, and a rebalance in each
@@ -32,7 +34,9 @@ impl ClassicGroups {
         for group in self.groups.values_mut() {
             group.restart_session_timers(ctx);
             if group.is_leaderless() {
+                self.memory_bytes -= group.memory_bytes();
                 group.prepare_rebalance(ctx);
+                self.memory_bytes += group.memory_bytes();
             }
         }
     }
@@ -50,13 +54,17 @@ impl ClassicGroups {
         self.groups.len()
     }
 
-    /// Adds a group that was converted from another type.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.memory_bytes
+    }
+
     pub(crate) fn insert(&mut self, name: Arc<str>, group: ClassicGroup) {
-        self.groups.insert(name, group);
+        self.memory_bytes += group.memory_bytes();
+        self.memory_bytes -= self.groups.insert(name, group).map_or(0, |replaced| replaced.memory_bytes());
     }
 
     pub(crate) fn remove(&mut self, name: &str) -> Option<ClassicGroup> {
-        self.groups.remove(name)
+        self.groups.remove(name).inspect(|group| self.memory_bytes -= group.memory_bytes())
     }
 
     /// Runs `action` on a group, creating the group if necessary. Afterwards the group is dropped if it has
@@ -67,11 +75,12 @@ impl ClassicGroups {
         name: &Arc<str>,
         action: impl FnOnce(&mut ClassicGroup, &mut Context<'_>),
     ) {
-        let group = self.groups.remove(name);
+        let group = self.remove(name);
         let mut group = group.unwrap_or_else(|| ClassicGroup::new(name.clone(), ctx.inputs.wall_ms));
         action(&mut group, ctx);
+        group.shrink_if_empty();
         if !group.has_no_members_or_pending_ids() || has_classic_group_record(ctx.state, name) {
-            self.groups.insert(name.clone(), group);
+            self.insert(name.clone(), group);
         }
     }
 }

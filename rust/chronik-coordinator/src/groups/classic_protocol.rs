@@ -106,7 +106,12 @@ fn to_join_request(request_id: RequestId, request: JoinGroupRequest, caller: Cal
         session_timeout_ms: request.session_timeout_ms,
         rebalance_timeout_ms,
         protocol_type: request.protocol_type,
-        protocols: request.protocols.into_iter().map(|protocol| (protocol.name, protocol.metadata)).collect(),
+        // A slice would keep the connection's read buffer alive.
+        protocols: request
+            .protocols
+            .into_iter()
+            .map(|protocol| (protocol.name, protocol.metadata.to_vec().into()))
+            .collect(),
     }
 }
 

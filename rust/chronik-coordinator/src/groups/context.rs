@@ -11,7 +11,6 @@ use super::expired::ExpiredGroups;
 use super::limits;
 use super::record::GroupRecord;
 use super::request::GroupReply;
-use super::size::StateSize;
 use super::state::GroupsState;
 use super::streams::StreamsSoftState;
 use super::timers::{Timer, Timers};
@@ -22,7 +21,6 @@ use crate::coordinator::{CoordinatorBatch, CoordinatorRecord, Inputs, OpenTransa
 pub(crate) struct Context<'a> {
     pub(crate) config: &'a GroupsConfig,
     pub(crate) state: &'a mut GroupsState,
-    pub(crate) size: &'a mut StateSize,
     pub(crate) timers: &'a mut Timers,
     /// For each consumer or share group, the offset of the metadata image against which its subscribed topics
     /// were last checked.
@@ -43,23 +41,17 @@ pub(crate) struct Context<'a> {
 impl Context<'_> {
     /// Appends a record to the output and applies it to the leader's copy of the hard state.
     pub(crate) fn write(&mut self, record: GroupRecord) {
-        self.append(&record, None);
+        self.output.append(record.encode(), None);
         self.state.apply_record(record, None).expect("a record outside of transactions always applies");
     }
 
     /// Appends an offset record as part of a transaction and applies it to the leader's copy of the hard
     /// state.
     pub(crate) fn write_in_transaction(&mut self, transaction: OpenTransaction, record: GroupRecord) {
-        self.append(&record, Some(transaction));
+        self.output.append(record.encode(), Some(transaction));
         self.state
             .apply_record(record, Some(transaction))
             .expect("only offset records are written in a transaction");
-    }
-
-    fn append(&mut self, record: &GroupRecord, transaction: Option<OpenTransaction>) {
-        let encoded = record.encode();
-        self.size.on_write(record.group(), encoded.size_bytes());
-        self.output.append(encoded, transaction);
     }
 
     /// Adds the reply to a request to the output.

@@ -16,13 +16,13 @@ use super::config::GroupsConfig;
 use super::context::{Context, OutputBuilder};
 use super::expired::ExpiredGroups;
 use super::request::{Caller, GroupCall, GroupControl, GroupControlError, GroupReply, GroupRequest};
-use super::size::StateSize;
+use super::size::check_capacity;
 use super::state::GroupsState;
 use super::streams::StreamsSoftState;
 use super::timers::{Timer, Timers};
 use super::topic_filter::PatternFilters;
-use super::{admin, classic_protocol, consumer, control, limits, offsets, share, streams};
-use crate::capacity::StateFull;
+use super::{admin, classic_protocol, consumer, control, limits, messages, offsets, share, streams};
+use crate::capacity::Capacity;
 use crate::coordinator::{Coordinator, CoordinatorState, Inputs, OpenTransaction, Output, RequestId};
 
 /// The state machine at the leader of one `__consumer_offsets` partition.
@@ -30,9 +30,7 @@ use crate::coordinator::{Coordinator, CoordinatorState, Inputs, OpenTransaction,
 pub struct Groups {
     config: GroupsConfig,
     state: GroupsState,
-    size: StateSize,
-    /// See [`Coordinator::take_state_full_rejection`].
-    rejection: Option<StateFull>,
+    capacity: Capacity,
     classics: ClassicGroups,
     timers: Timers,
     checked_image_offsets: BTreeMap<Arc<str>, Offset>,
@@ -62,7 +60,6 @@ impl Groups {
         let mut ctx = Context {
             config: &self.config,
             state: &mut self.state,
-            size: &mut self.size,
             timers: &mut self.timers,
             checked_image_offsets: &mut self.checked_image_offsets,
             pattern_filters: &mut self.pattern_filters,
@@ -86,8 +83,7 @@ impl Coordinator for Groups {
 
     fn activate(state: GroupsState, config: GroupsConfig, inputs: Inputs) -> Groups {
         let mut groups = Groups {
-            size: StateSize::from_state(&state),
-            rejection: None,
+            capacity: Capacity::default(),
             classics: ClassicGroups::from_state(&state),
             cleanup: CleanupSchedule::new(&config, inputs.now_ms),
             config,
@@ -122,15 +118,24 @@ impl Coordinator for Groups {
         if self.expired_groups.is_from_former_member(&request.call, &self.state) {
             return Output::from_reply(request_id, request.call.error_reply(ErrorCode::UNKNOWN_MEMBER_ID));
         }
-        if let Err(full) = self.size.check_capacity(&request.call, &self.state, self.config.state_bytes_max) {
-            self.rejection = Some(full);
+        if check_capacity(&mut self.capacity, &request.call, &self.state, self.config.state_bytes_max)
+            .is_err()
+        {
             let error = match request.call {
                 GroupCall::OffsetCommit(_) | GroupCall::TxnOffsetCommit(_) => {
                     ErrorCode::INVALID_COMMIT_OFFSET_SIZE
                 }
                 _ => ErrorCode::GROUP_MAX_SIZE_REACHED,
             };
-            return Output::from_reply(request_id, request.call.error_reply(error));
+            let mut reply = request.call.error_reply(error);
+            let message = Some(messages::COORDINATOR_FULL.to_owned());
+            match &mut reply {
+                GroupReply::ConsumerHeartbeat(response) => response.error_message = message,
+                GroupReply::ShareHeartbeat { response, .. } => response.error_message = message,
+                GroupReply::StreamsHeartbeat { response, .. } => response.error_message = message,
+                _ => {}
+            }
+            return Output::from_reply(request_id, reply);
         }
         self.with_context(inputs, |ctx, classics| dispatch(ctx, classics, request_id, request))
     }
@@ -177,13 +182,16 @@ impl Coordinator for Groups {
         inputs: Inputs,
     ) -> Output<GroupReply> {
         self.now_ms = inputs.now_ms;
-        self.state.groups_of_producer(transaction.producer).for_each(|group| self.size.mark_changed(group));
         self.state.apply_marker(transaction, committed);
         Output::default()
     }
 
-    fn take_state_full_rejection(&mut self) -> Option<StateFull> {
-        self.rejection.take()
+    fn capacity(&mut self) -> &mut Capacity {
+        &mut self.capacity
+    }
+
+    fn memory_bytes(&self) -> usize {
+        self.state.memory_bytes() + self.classics.memory_bytes()
     }
 
     fn configure(&mut self, config: GroupsConfig) {

@@ -20,3 +20,5 @@ pub(super) fn fenced_epoch_message(protocol: &str, received: i32, known: i32) ->
          coordinator ({known}). The member must abandon all its partitions and rejoin."
     )
 }
+
+pub(crate) const COORDINATOR_FULL: &str = "The group coordinator is full; the broker's log names the limit. Delete unused groups, or raise --memory-limit.";

@@ -156,7 +156,13 @@ impl GroupRecord {
     pub(crate) fn decode(record: &CoordinatorRecord) -> Result<Option<GroupRecord>, DecodeError> {
         let mut key = Reader::new(record.key.clone());
         let kind = key.read_i16()?;
-        let value = record.value.as_ref();
+        // These two types keep slices of their value, which would keep a whole log buffer or snapshot alive.
+        let copy = record
+            .value
+            .as_deref()
+            .filter(|_| matches!(kind, CLASSIC_GROUP | CONSUMER_MEMBER))
+            .map(Bytes::copy_from_slice);
+        let value = copy.as_ref().or(record.value.as_ref());
         Ok(Some(match kind {
             LEGACY_OFFSET | OFFSET => {
                 let key: OffsetCommitKey = decode_remaining(key, 0)?;
@@ -271,7 +277,7 @@ pub(super) fn encode_record<K: Message, V: Message>(
     }
 }
 
-fn encode_with_prefix<M: Message>(prefix: i16, message: &M, version: i16) -> Bytes {
+pub(super) fn encode_with_prefix<M: Message>(prefix: i16, message: &M, version: i16) -> Bytes {
     let mut writer = Writer::new();
     writer.put_i16(prefix);
     message.encode(&mut writer, version).expect("names and metadata are bounded when they are accepted");

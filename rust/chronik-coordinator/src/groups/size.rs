@@ -1,87 +1,36 @@
-//! Tracks the size of the groups' state and decides whether a call still fits. See [`crate::capacity`].
-//!
-//! Measuring a group takes time proportional to its size, so a write only raises an upper bound and marks its
-//! group as changed. The changed groups are measured when that bound reaches the limit.
+//! Decides whether a call fits into the limits on the groups' state. See [`crate::capacity`].
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
-
-use super::limits;
 use super::request::GroupCall;
-use super::state::{GroupsState, RECORD_OVERHEAD_BYTES, offset_bytes};
-use crate::capacity::{Growth, StateFull};
+use super::state::{GroupsState, RECORD_OVERHEAD_BYTES};
+use crate::capacity::{Capacity, Growth, StateFull};
 
-/// The leader's estimate of the size of its state.
-#[derive(Debug, Default)]
-pub(crate) struct StateSize {
-    /// The size of each group when it was last measured.
-    measured: BTreeMap<Arc<str>, usize>,
-    measured_bytes: usize,
-    /// The groups that have changed since they were last measured.
-    changed: BTreeSet<Arc<str>>,
-    /// An upper bound on how much the `changed` groups have grown, in bytes.
-    written_bytes: usize,
+/// Checks that the state stays within its limits if the call writes everything that it requests.
+pub(crate) fn check_capacity(
+    capacity: &mut Capacity,
+    call: &GroupCall,
+    state: &GroupsState,
+    bytes_max: usize,
+) -> Result<(), StateFull> {
+    let bytes = state.snapshot_bytes();
+    let exists = call.group_id().and_then(|name| state.group(name)).is_some();
+    let growth = |is_running| if is_running { Growth::Existing } else { Growth::New };
+    let generation = match call {
+        GroupCall::OffsetCommit(request) => request.generation_id_or_member_epoch,
+        GroupCall::TxnOffsetCommit(request) => {
+            // Until the transaction ends, its offsets are kept in addition to those that they replace.
+            capacity.check(Growth::Existing, bytes, estimate_bytes_to_write(call), bytes_max)?;
+            request.generation_id
+        }
+        _ => return capacity.check(growth(exists), bytes, estimate_bytes_to_write(call), bytes_max),
+    };
+    let (added, adds_offsets) = growth_of_commit(call, state);
+    capacity.check_snapshot(Growth::New, bytes, added, bytes_max)?;
+    // A member may commit a partition for the first time long after it has joined.
+    capacity.check_memory(growth(exists && (generation >= 0 || !adds_offsets)), added)
 }
 
-impl StateSize {
-    pub(crate) fn from_state(state: &GroupsState) -> StateSize {
-        let changed = state.groups().map(|(name, _)| name.clone()).collect();
-        let mut size = StateSize { changed, ..StateSize::default() };
-        size.measure_changed_groups(state);
-        size
-    }
-
-    /// Accounts for a record of size `bytes` that was written for `group`.
-    pub(crate) fn on_write(&mut self, group: &Arc<str>, bytes: usize) {
-        self.mark_changed(group);
-        self.written_bytes += bytes + RECORD_OVERHEAD_BYTES;
-    }
-
-    /// Marks a group as changed without raising `written_bytes`.
-    pub(crate) fn mark_changed(&mut self, group: &Arc<str>) {
-        if !self.changed.contains(group) {
-            self.changed.insert(group.clone());
-        }
-    }
-
-    /// Checks that the state stays within its limit if the call writes everything that it requests.
-    pub(crate) fn check_capacity(
-        &mut self,
-        call: &GroupCall,
-        state: &GroupsState,
-        bytes_max: usize,
-    ) -> Result<(), StateFull> {
-        let written = estimate_bytes_to_write(call);
-        let fits = self.measured_bytes + self.written_bytes + written <= bytes_max;
-        if (written == 0 || fits) && self.changed.len() < limits::GROUPS_MAX {
-            return Ok(());
-        }
-        self.measure_changed_groups(state);
-        let check = |growth: Growth, added| growth.check_fits(self.measured_bytes, added, bytes_max);
-        match call {
-            GroupCall::OffsetCommit(_) => check(Growth::New, bytes_added_by_commit(call, state)),
-            // Until the transaction ends, its offsets are kept in addition to those that they replace.
-            GroupCall::TxnOffsetCommit(_) => {
-                check(Growth::New, bytes_added_by_commit(call, state))?;
-                check(Growth::Existing, written)
-            }
-            _ if call.group_id().and_then(|name| state.group(name)).is_some() => {
-                check(Growth::Existing, written)
-            }
-            _ => check(Growth::New, written),
-        }
-    }
-
-    fn measure_changed_groups(&mut self, state: &GroupsState) {
-        for name in std::mem::take(&mut self.changed) {
-            self.measured_bytes -= self.measured.remove(&name).unwrap_or(0);
-            if let Some(bytes) = state.group_bytes(&name) {
-                self.measured_bytes += bytes;
-                self.measured.insert(name, bytes);
-            }
-        }
-        self.written_bytes = 0;
-    }
+fn offset_bytes(group: &str, topic: &str, metadata: &str) -> usize {
+    group.len() + topic.len() + metadata.len() + RECORD_OVERHEAD_BYTES
 }
 
 /// Estimates how many bytes a call requests to store; 0 for reads, deletions and heartbeats that report no
@@ -95,7 +44,7 @@ fn estimate_bytes_to_write(call: &GroupCall) -> usize {
         if epoch == 0 || (epoch > 0 && payload > 0) { record(payload) } else { 0 }
     };
     match call {
-        GroupCall::OffsetCommit(_) | GroupCall::TxnOffsetCommit(_) => {
+        GroupCall::TxnOffsetCommit(_) => {
             sum_over_offsets(call, |topic, _, metadata| offset_bytes(group, topic, metadata))
         }
         GroupCall::Join(join) => record(join.protocols.iter().map(|entry| entry.metadata.len()).sum()),
@@ -118,20 +67,23 @@ fn estimate_bytes_to_write(call: &GroupCall) -> usize {
     }
 }
 
-/// Returns by how many bytes the offsets of a commit are larger than those that they replace.
-fn bytes_added_by_commit(call: &GroupCall, state: &GroupsState) -> usize {
+/// Returns by how many bytes the offsets of a commit are larger than those that they replace, and whether any is new.
+fn growth_of_commit(call: &GroupCall, state: &GroupsState) -> (usize, bool) {
     let name = call.group_id().unwrap_or_default();
-    let group = state.group(name);
-    sum_over_offsets(call, |topic, partition, metadata| {
-        match group.and_then(|group| group.offsets.get(&(topic.into(), partition))) {
+    let (group, mut adds_offsets) = (state.group(name), false);
+    let added = sum_over_offsets(call, |topic, partition, metadata| {
+        let replaced = group.and_then(|group| group.offsets.get(&(topic.into(), partition)));
+        adds_offsets |= replaced.is_none();
+        match replaced {
             Some(replaced) => metadata.len().saturating_sub(replaced.metadata.len()),
             None => offset_bytes(name, topic, metadata),
         }
-    })
+    });
+    (added, adds_offsets)
 }
 
 /// Adds up `bytes(topic, partition, metadata)` over the offsets of a commit.
-fn sum_over_offsets(call: &GroupCall, bytes: impl Fn(&str, i32, &str) -> usize) -> usize {
+fn sum_over_offsets(call: &GroupCall, mut bytes: impl FnMut(&str, i32, &str) -> usize) -> usize {
     let mut sum = 0;
     let mut add = |topic: &str, partition: i32, metadata: &Option<String>| {
         sum += bytes(topic, partition, metadata.as_deref().unwrap_or_default());

@@ -7,9 +7,10 @@ use super::record::{Key, Record, stored_bytes};
 use super::settings::{Config, Mode};
 use super::state::RegistryState;
 use super::{limits, names};
-use crate::capacity::{Growth, StateFull};
+use crate::capacity::{Capacity, Growth, StateLimit};
 use crate::coordinator::{
-    Coordinator, CoordinatorBatch, CoordinatorRecord, Inputs, OpenTransaction, Output, RequestId,
+    Coordinator, CoordinatorBatch, CoordinatorRecord, CoordinatorState, Inputs, OpenTransaction, Output,
+    RequestId,
 };
 
 type Planned = Result<(Vec<Record>, Outcome), RegistryError>;
@@ -37,7 +38,7 @@ impl RegistryConfig {
 pub struct RegistryCoordinator {
     state: RegistryState,
     config: RegistryConfig,
-    state_full: Option<StateFull>,
+    capacity: Capacity,
 }
 
 impl RegistryCoordinator {
@@ -75,14 +76,19 @@ impl RegistryCoordinator {
         let is_replacement =
             matches!(command, Command::SetMode { scope, .. } if self.state.own_mode(scope).is_some());
         let growth = if is_replacement { Growth::Existing } else { Growth::New };
-        growth.check_fits(self.state.size_bytes(), added, self.config.state_bytes_max).map_err(|full| {
-            self.state_full = Some(full);
-            let message = format!(
-                "The registry is full: it holds {} bytes, the request adds {}, and the limit is {}.",
-                full.used, full.added, full.limit
-            );
-            RegistryError::new(code::TOO_LARGE, message).with_advice("Delete unused subjects permanently.")
-        })
+        self.capacity.check(growth, self.state.size_bytes(), added, self.config.state_bytes_max).map_err(
+            |full| {
+                let advice = match full.kind {
+                    StateLimit::Memory => "Delete unused subjects permanently, or raise --memory-limit.",
+                    _ => "Delete unused subjects permanently.",
+                };
+                let message = format!(
+                    "The registry is full: it holds {} bytes, the request adds {}, and the limit is {}.",
+                    full.used, full.added, full.limit
+                );
+                RegistryError::new(code::TOO_LARGE, message).with_advice(advice)
+            },
+        )
     }
 }
 
@@ -93,7 +99,7 @@ impl Coordinator for RegistryCoordinator {
     type Reply = Result<Outcome, RegistryError>;
 
     fn activate(state: RegistryState, config: RegistryConfig, _: Inputs) -> RegistryCoordinator {
-        RegistryCoordinator { state, config, state_full: None }
+        RegistryCoordinator { state, config, capacity: Capacity::default() }
     }
 
     fn handle(&mut self, request_id: RequestId, command: Command, _: Inputs) -> Output<Self::Reply> {
@@ -121,8 +127,12 @@ impl Coordinator for RegistryCoordinator {
         Output::default()
     }
 
-    fn take_state_full_rejection(&mut self) -> Option<StateFull> {
-        self.state_full.take()
+    fn capacity(&mut self) -> &mut Capacity {
+        &mut self.capacity
+    }
+
+    fn memory_bytes(&self) -> usize {
+        self.state.memory_bytes()
     }
 
     fn configure(&mut self, config: RegistryConfig) {

@@ -42,6 +42,10 @@ impl CoordinatorState for RegistryState {
     /// Registry records are never transactional.
     fn apply_marker(&mut self, _transaction: OpenTransaction, _committed: bool) {}
 
+    fn memory_bytes(&self) -> usize {
+        self.usage.memory_bytes()
+    }
+
     fn snapshot(&self) -> Bytes {
         self.encode(KIND_COMPLETE, self.keys())
     }

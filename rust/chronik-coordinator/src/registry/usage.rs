@@ -20,6 +20,12 @@ impl Usage {
         self.total
     }
 
+    pub(super) fn memory_bytes(&self) -> usize {
+        /// The decoded form of a version, its subject and its entries in the indexes.
+        const RECORD_BYTES: usize = 1_200;
+        self.total + self.records.len() * RECORD_BYTES
+    }
+
     pub(super) fn of_record(&self, key: &Key) -> usize {
         self.records.get(key).copied().unwrap_or(0)
     }

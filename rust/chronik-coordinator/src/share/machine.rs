@@ -19,8 +19,10 @@ use super::request::{
     ShareCall, ShareKey, SharePartitionState, ShareReply, ShareRequest, ShareResponse, ShareSummary,
 };
 use super::state::{ShareState, ShareStates, estimate_snapshot_bytes};
-use crate::capacity::{Growth, StateFull};
-use crate::coordinator::{Coordinator, CoordinatorBatch, Inputs, OpenTransaction, Output, RequestId};
+use crate::capacity::{Capacity, Growth, StateLimit};
+use crate::coordinator::{
+    Coordinator, CoordinatorBatch, CoordinatorState, Inputs, OpenTransaction, Output, RequestId,
+};
 use crate::deleted_topics::DeletedTopics;
 use crate::limits::CLEANUP_STEP_ITEMS_MAX;
 
@@ -68,8 +70,7 @@ pub struct ShareCoordinator {
     deleted_topics: DeletedTopics,
     /// The topics whose state is being removed, and the last key that was checked.
     cleanup: Option<(DeletedTopics, Option<ShareKey>)>,
-    /// See [`Coordinator::take_state_full_rejection`].
-    rejection: Option<StateFull>,
+    capacity: Capacity,
 }
 
 type ShareOutput = Output<ShareReply>;
@@ -97,9 +98,13 @@ impl ShareCoordinator {
         let before = self.state.snapshot_bytes_of(key);
         let growth = if before == 0 { Growth::New } else { Growth::Existing };
         let added = estimate_snapshot_bytes(key, batches).saturating_sub(before);
-        self.rejection =
-            growth.check_fits(self.state.snapshot_bytes(), added, self.config.state_bytes_max).err();
-        if self.rejection.is_some() { Err(ErrorCode::INVALID_REQUEST) } else { Ok(()) }
+        let new_entries = usize::from(growth == Growth::New);
+        self.capacity
+            .check_limit(StateLimit::Entries, self.state.len(), new_entries, limits::SHARE_PARTITIONS_MAX)
+            .and_then(|()| {
+                self.capacity.check(growth, self.state.snapshot_bytes(), added, self.config.state_bytes_max)
+            })
+            .map_err(|_| ErrorCode::INVALID_REQUEST)
     }
 
     fn handle_call(
@@ -171,11 +176,7 @@ impl ShareCoordinator {
         if start.0 == -1 && existing.is_some() {
             return Ok(Output::default());
         }
-        if existing.is_none()
-            && (key.group.is_empty()
-                || key.group.len() > limits::GROUP_BYTES_MAX
-                || self.state.len() >= limits::SHARE_PARTITIONS_MAX)
-        {
+        if existing.is_none() && (key.group.is_empty() || key.group.len() > limits::GROUP_BYTES_MAX) {
             return Err(ErrorCode::INVALID_REQUEST);
         }
         let current_epoch = existing.as_ref().map_or(0, |existing| existing.state_epoch);
@@ -278,7 +279,7 @@ impl Coordinator for ShareCoordinator {
             now_ms: inputs.now_ms,
             deleted_topics: DeletedTopics::default(),
             cleanup: None,
-            rejection: None,
+            capacity: Capacity::default(),
         }
     }
 
@@ -319,8 +320,12 @@ impl Coordinator for ShareCoordinator {
         Output::default()
     }
 
-    fn take_state_full_rejection(&mut self) -> Option<StateFull> {
-        self.rejection.take()
+    fn capacity(&mut self) -> &mut Capacity {
+        &mut self.capacity
+    }
+
+    fn memory_bytes(&self) -> usize {
+        self.state.memory_bytes()
     }
 
     fn configure(&mut self, config: ShareConfig) {

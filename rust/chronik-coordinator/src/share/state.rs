@@ -190,6 +190,12 @@ impl CoordinatorState for ShareStates {
     /// Does nothing: this log contains no transactional records.
     fn apply_marker(&mut self, _transaction: OpenTransaction, _committed: bool) {}
 
+    fn memory_bytes(&self) -> usize {
+        const ENTRY_BYTES: usize = 140;
+        // State batches are padded, and their vectors have spare capacity.
+        2 * self.bytes + self.len() * ENTRY_BYTES
+    }
+
     fn snapshot(&self) -> Bytes {
         let mut out = vec![SNAPSHOT_VERSION];
         self.states.put(&mut out);

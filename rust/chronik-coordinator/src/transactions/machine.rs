@@ -26,11 +26,11 @@ use super::request::{TransactionReply, TransactionRequest, end_error_reply, end_
 use super::state::{TransactionsState, estimate_snapshot_bytes};
 use super::timer_queue::TimerQueue;
 use super::transaction::{NO_PRODUCER_ID, Partitions, Transaction, TransactionStatus};
-use super::{query, record};
-use crate::capacity::{Growth, StateFull};
+use super::{limits, query, record};
+use crate::capacity::{Capacity, Growth, StateLimit};
 use crate::coordinator::{
-    Coordinator, CoordinatorBatch, CoordinatorRecord, Inputs, MarkerRequest, OpenTransaction, Output,
-    RequestId,
+    Coordinator, CoordinatorBatch, CoordinatorRecord, CoordinatorState, Inputs, MarkerRequest,
+    OpenTransaction, Output, RequestId,
 };
 
 /// The state machine on the leader of one partition of `__transaction_state`.
@@ -40,8 +40,7 @@ pub struct TransactionCoordinator {
     config: TransactionsConfig,
     timers: TimerQueue,
     markers: PendingMarkers,
-    /// See [`Coordinator::take_state_full_rejection`].
-    rejection: Option<StateFull>,
+    capacity: Capacity,
 }
 
 pub(super) type TransactionOutput = Output<TransactionReply>;
@@ -62,17 +61,14 @@ impl TransactionCoordinator {
         let before = self.state.snapshot_bytes_of(id);
         let growth = if before == 0 { Growth::New } else { Growth::Existing };
         let added = estimate_snapshot_bytes(id, partitions).saturating_sub(before);
-        self.rejection =
-            growth.check_fits(self.state.snapshot_bytes(), added, self.config.state_bytes_max).err();
-        self.rejection.is_none()
+        self.capacity.check(growth, self.state.snapshot_bytes(), added, self.config.state_bytes_max).is_ok()
     }
 
     /// Whether the number of transactional IDs is below its limit. A rejection is stored as in `has_capacity_for`.
     pub(super) fn has_capacity_for_another_id(&mut self) -> bool {
-        let (used, limit) = (self.state.len(), super::limits::TRANSACTIONAL_IDS_MAX);
-        self.rejection =
-            (used >= limit).then_some(StateFull { unit: "transactional ids", used, added: 1, limit });
-        self.rejection.is_none()
+        self.capacity
+            .check_limit(StateLimit::Entries, self.state.len(), 1, limits::TRANSACTIONAL_IDS_MAX)
+            .is_ok()
     }
 
     /// Makes `next` the state of a transactional ID, updates its timer, and returns the record to append.
@@ -199,7 +195,7 @@ impl Coordinator for TransactionCoordinator {
             config,
             timers: TimerQueue::default(),
             markers: PendingMarkers::default(),
-            rejection: None,
+            capacity: Capacity::default(),
         };
         for (id, transaction) in state.iter() {
             match transaction.status {
@@ -300,8 +296,13 @@ impl Coordinator for TransactionCoordinator {
         self.markers.take_requests()
     }
 
-    fn take_state_full_rejection(&mut self) -> Option<StateFull> {
-        self.rejection.take()
+    fn capacity(&mut self) -> &mut Capacity {
+        &mut self.capacity
+    }
+
+    fn memory_bytes(&self) -> usize {
+        const TIMER_BYTES: usize = 100;
+        self.state.memory_bytes() + self.state.len() * TIMER_BYTES
     }
 
     /// Shifts the expiry of idle transactional IDs to match the new configuration. Transaction timeouts that

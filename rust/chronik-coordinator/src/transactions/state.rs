@@ -25,6 +25,8 @@ pub struct TransactionsState {
     transactions: BTreeMap<Arc<str>, Arc<Transaction>>,
     /// The sum of [`estimate_snapshot_bytes`] over all transactional IDs.
     bytes: usize,
+    /// The sum of [`overhead_bytes`] over all transactional IDs.
+    overhead_bytes: usize,
 }
 
 impl TransactionsState {
@@ -60,12 +62,15 @@ impl TransactionsState {
     pub(crate) fn put(&mut self, transactional_id: Arc<str>, transaction: Transaction) {
         self.bytes += estimate_snapshot_bytes(&transactional_id, &transaction.partitions);
         self.bytes -= self.snapshot_bytes_of(&transactional_id);
-        self.transactions.insert(transactional_id, Arc::new(transaction));
+        self.overhead_bytes += overhead_bytes(&transaction);
+        let replaced = self.transactions.insert(transactional_id, Arc::new(transaction));
+        self.overhead_bytes -= replaced.as_deref().map_or(0, overhead_bytes);
     }
 
     pub(crate) fn remove(&mut self, transactional_id: &str) {
         self.bytes -= self.snapshot_bytes_of(transactional_id);
-        self.transactions.remove(transactional_id);
+        self.overhead_bytes -=
+            self.transactions.remove(transactional_id).as_deref().map_or(0, overhead_bytes);
     }
 
     /// Returns the estimated size of a snapshot.
@@ -84,6 +89,15 @@ impl TransactionsState {
 pub(crate) fn estimate_snapshot_bytes(transactional_id: &str, partitions: &Partitions) -> usize {
     const FIXED_BYTES: usize = 64;
     FIXED_BYTES + transactional_id.len() + partitions.iter().map(|(topic, _)| topic.len() + 8).sum::<usize>()
+}
+
+/// Estimates how much more a transactional ID takes in memory than in a snapshot.
+fn overhead_bytes(transaction: &Transaction) -> usize {
+    const ID_BYTES: usize = 130;
+    const SET_BYTES: usize = 250;
+    const PARTITION_BYTES: usize = 64;
+    let partitions = transaction.partitions.len();
+    ID_BYTES + partitions.min(1) * SET_BYTES + partitions * PARTITION_BYTES
 }
 
 impl CoordinatorState for TransactionsState {
@@ -107,6 +121,10 @@ impl CoordinatorState for TransactionsState {
     /// Does nothing: this log contains no transactional records.
     fn apply_marker(&mut self, _transaction: OpenTransaction, _committed: bool) {}
 
+    fn memory_bytes(&self) -> usize {
+        self.bytes + self.overhead_bytes
+    }
+
     fn snapshot(&self) -> Bytes {
         let mut out = vec![SNAPSHOT_VERSION];
         self.transactions.put(&mut out);
@@ -120,7 +138,8 @@ impl CoordinatorState for TransactionsState {
             .iter()
             .map(|(id, transaction)| estimate_snapshot_bytes(id, &transaction.partitions))
             .sum();
-        Ok(TransactionsState { transactions, bytes })
+        let overhead_bytes = transactions.values().map(|transaction| overhead_bytes(transaction)).sum();
+        Ok(TransactionsState { transactions, bytes, overhead_bytes })
     }
 }
 

@@ -107,12 +107,14 @@ impl Coordinators {
         topic: &Topic,
         key: PartitionKey,
     ) -> Option<Box<dyn StateMachine>> {
-        Some(match InternalTopic::of(topic)? {
-            InternalTopic::ConsumerOffsets => self.groups.create_state_machine(key),
-            InternalTopic::TransactionState => self.transactions.create_state_machine(key),
-            InternalTopic::ShareGroupState => self.share_states.create_state_machine(key),
+        let topic = InternalTopic::of(topic)?;
+        let charge = self.config.memory.charge(topic.memory_use(), 0);
+        Some(match topic {
+            InternalTopic::ConsumerOffsets => self.groups.create_state_machine(key, charge),
+            InternalTopic::TransactionState => self.transactions.create_state_machine(key, charge),
+            InternalTopic::ShareGroupState => self.share_states.create_state_machine(key, charge),
             InternalTopic::Schemas => {
-                let state_machine = self.registry.create_state_machine(key);
+                let state_machine = self.registry.create_state_machine(key, charge);
                 self.schemas.set_replica(self.registry.get(key).map(|partition| partition.shared_state()));
                 state_machine
             }

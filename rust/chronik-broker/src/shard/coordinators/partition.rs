@@ -9,7 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use chronik_coordinator::coordinator::{CoordinatorRecord, CoordinatorState, OpenTransaction};
 use chronik_log::Index;
-use chronik_replica::{StateMachine, StateMachineError};
+use chronik_replica::{Charge, StateMachine, StateMachineError};
 use chronik_wire::batch::{BatchView, ControlMarker};
 use chronik_wire::codec::DecodeErrorKind;
 use chronik_wire::types::{LeaderEpoch, Offset, PartitionKey};
@@ -50,10 +50,10 @@ impl<S> Default for CoordinatorPartitions<S> {
 impl<S: CoordinatorState + 'static> CoordinatorPartitions<S> {
     /// Registers a partition with an empty state, and returns the state machine for its replica, which is
     /// about to be opened.
-    pub(crate) fn create_state_machine(&self, key: PartitionKey) -> Box<dyn StateMachine> {
+    pub(crate) fn create_state_machine(&self, key: PartitionKey, charge: Charge) -> Box<dyn StateMachine> {
         let partition = Rc::new(CoordinatorPartition::default());
         self.0.borrow_mut().insert(key, Rc::clone(&partition));
-        Box::new(PartitionStateMachine { key, partition })
+        Box::new(PartitionStateMachine { key, partition, charge: Some(charge) })
     }
 
     pub(super) fn get(&self, key: PartitionKey) -> Option<Rc<CoordinatorPartition<S>>> {
@@ -97,16 +97,24 @@ pub fn offline_coordinator<S: CoordinatorState + 'static>(
 ) -> (Box<dyn StateMachine>, Arc<RwLock<S>>) {
     let partition = Rc::new(CoordinatorPartition::default());
     let state = partition.shared_state();
-    (Box::new(PartitionStateMachine { key, partition }), state)
+    (Box::new(PartitionStateMachine { key, partition, charge: None }), state)
 }
 
 /// The state machine to which the replica of a coordinator partition applies its committed batches.
 struct PartitionStateMachine<S> {
     key: PartitionKey,
     partition: Rc<CoordinatorPartition<S>>,
+    /// The memory of the state; `None` if no node runs the partition.
+    charge: Option<Charge>,
 }
 
 impl<S: CoordinatorState> PartitionStateMachine<S> {
+    fn update_charge(&mut self) {
+        if let Some(charge) = &mut self.charge {
+            charge.set(self.partition.state.read().memory_bytes());
+        }
+    }
+
     fn apply_batch(&self, batch: &Bytes) -> Result<(), String> {
         let view = BatchView::parse(batch.clone()).map_err(|error| error.to_string())?;
         let header = *view.header();
@@ -145,7 +153,9 @@ impl<S: CoordinatorState> StateMachine for PartitionStateMachine<S> {
     fn apply(&mut self, batch: &Bytes, base_offset: Offset, _index: Index) -> Result<(), StateMachineError> {
         self.apply_batch(batch).map_err(|error| {
             StateMachineError(format!("cannot decode the coordinator batch at offset {base_offset}: {error}"))
-        })
+        })?;
+        self.update_charge();
+        Ok(())
     }
 
     fn snapshot(&self) -> Bytes {
@@ -156,6 +166,7 @@ impl<S: CoordinatorState> StateMachine for PartitionStateMachine<S> {
         let restored = S::restore(snapshot)
             .map_err(|error| StateMachineError(format!("cannot decode the coordinator snapshot: {error}")))?;
         *self.partition.state.write() = restored;
+        self.update_charge();
         Ok(())
     }
 }

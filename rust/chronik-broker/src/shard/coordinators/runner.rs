@@ -20,10 +20,12 @@ use chronik_coordinator::groups::Groups;
 use chronik_coordinator::registry::RegistryCoordinator;
 use chronik_coordinator::share::ShareCoordinator;
 use chronik_coordinator::transactions::TransactionCoordinator;
+use chronik_coordinator::{StateFull, StateLimit};
 use chronik_metadata::MetaImage;
 use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::{
-    Acks, AppendError, AppendReceiver, GateError, GateErrorKind, GatePass, Host, LeaderChange,
+    Acks, AppendError, AppendReceiver, Charge, GateError, GateErrorKind, GatePass, Host, LeaderChange,
+    MemoryUse,
 };
 use chronik_wire::batch::{BatchBuilder, BuildError};
 use chronik_wire::types::{LeaderEpoch, PartitionKey};
@@ -164,8 +166,8 @@ struct CoordinatorRunner<K: CoordinatorKind> {
     images: watch::Receiver<Arc<MetaImage>>,
     waiting: BTreeMap<RequestId, oneshot::Sender<K::Reply>>,
     last_request_id: u64,
-    /// The earliest time at which the next warning about the state's size limit may be logged.
-    next_limit_notice_ms: u64,
+    /// The memory of `state_machine`.
+    charge: Charge,
     pending: VecDeque<PendingOutput<K::Reply>>,
     /// A request that waits until the timeouts that expired before it have been handled.
     deferred: Option<QueuedRequest<K>>,
@@ -230,7 +232,7 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
             images,
             waiting: BTreeMap::new(),
             last_request_id: 0,
-            next_limit_notice_ms: 0,
+            charge: shard.config.memory.charge(K::TOPIC.memory_use(), 0),
             pending: VecDeque::new(),
             deferred: None,
             next_cleanup_ms: 0,
@@ -350,6 +352,10 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
         self.last_request_id += 1;
         let request_id = RequestId(self.last_request_id);
         assert!(self.waiting.insert(request_id, reply).is_none(), "{request_id:?} was assigned twice");
+        let (memory, usage) = (&self.shard.config.memory, K::TOPIC.memory_use());
+        // Only the registry's two copies count against new schemas, because the rest of its share is a cache.
+        let used = if usage == MemoryUse::Schemas { 2 * self.charge.bytes() } else { memory.used(usage) };
+        self.state_machine.capacity().set_memory(used, memory.share(usage));
         let output = self.state_machine.handle(request_id, request, inputs);
         self.report_size_limit_rejection();
         self.process_output(output)
@@ -357,32 +363,33 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
 
     /// Counts and logs a request that was rejected because of the size of the state.
     fn report_size_limit_rejection(&mut self) {
-        let Some(rejection) = self.state_machine.take_state_full_rejection() else { return };
+        let Some(StateFull { kind, used, added, limit }) = self.state_machine.take_state_full_rejection()
+        else {
+            return;
+        };
         increment(&self.shard.counters.state_limit_rejections);
-        let now_ms = self.shard.runtime.now_ms();
-        if now_ms >= self.next_limit_notice_ms {
-            self.next_limit_notice_ms = now_ms + chronik_replica::limits::LIMIT_LOG_INTERVAL_MS;
-            tracing::warn!(
-                topic = K::TOPIC.name(),
-                partition = self.key.partition.0,
-                unit = rejection.unit,
-                used = rejection.used,
-                added = rejection.added,
-                limit = rejection.limit,
-                "rejecting a request: the coordinator's state would exceed its size limit; {}",
-                match K::TOPIC {
-                    InternalTopic::Schemas => "delete unused subjects permanently",
-                    InternalTopic::TransactionState =>
-                        "reuse transactional ids, or lower transactional.id.expiration.ms so that idle ones expire sooner",
-                    _ => "delete unused groups and offsets, or shorten their retention",
-                }
-            );
-        }
+        let (name, unit, alternative) = match kind {
+            StateLimit::Memory => ("coordinator_memory", "bytes of memory", ", or raise --memory-limit"),
+            StateLimit::Snapshot => ("coordinator_state", "bytes", ""),
+            StateLimit::Entries => ("coordinator_state", "entries", ""),
+        };
+        let remedy = match K::TOPIC {
+            InternalTopic::Schemas => "delete unused subjects permanently",
+            InternalTopic::TransactionState => {
+                "reuse transactional ids or lower transactional.id.expiration.ms"
+            }
+            _ => "delete unused groups or lower offsets.retention.minutes",
+        };
+        let (topic, partition) = (K::TOPIC.name(), self.key.partition);
+        self.shard.config.reached_limits.record(name, format_args!(
+"rejecting a request to the coordinator of {topic}-{partition}: {used} of {limit} {unit} are in use, \
+                 and it adds {added}; {remedy}{alternative}"));
     }
 
     /// Appends the state machine's batches, and holds back its replies and marker requests until all appends
     /// in flight are committed or, if there are none, the read gate is passed.
     fn process_output(&mut self, output: Output<K::Reply>) -> NextStep {
+        self.charge.set(self.state_machine.memory_bytes());
         let has_appends = !output.batches.is_empty();
         for batch in output.batches {
             assert!(!batch.records.is_empty(), "the coordinator produced an empty batch");

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use chronik_metadata::limits::REPLICAS_MAX;
 use chronik_metadata::{MetaImage, NewTopic, SCHEMAS_TOPIC, Topic};
+use chronik_replica::MemoryUse;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{PartitionIndex, PartitionKey, TopicId};
 
@@ -31,6 +32,11 @@ pub enum InternalTopic {
 }
 
 impl InternalTopic {
+    /// Returns the share of the node's memory that holds the state of the topic's coordinators.
+    pub(crate) fn memory_use(self) -> MemoryUse {
+        if matches!(self, InternalTopic::Schemas) { MemoryUse::Schemas } else { MemoryUse::Coordinators }
+    }
+
     const IDENTIFIED_BY_NAME: [InternalTopic; 3] =
         [InternalTopic::ConsumerOffsets, InternalTopic::TransactionState, InternalTopic::ShareGroupState];
 

@@ -208,6 +208,29 @@ impl ClassicGroup {
         self.state == ClassicState::Empty && self.pending.is_empty()
     }
 
+    /// Estimates the group's memory, including its timers and parked requests.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        const GROUP_BYTES: usize = 550;
+        /// The first nodes of the group's maps.
+        const MAPS_BYTES: usize = 2_200;
+        const MEMBER_BYTES: usize = 700;
+        const PROTOCOL_BYTES: usize = 100;
+        let members = self.members().iter().map(|(id, member)| {
+            let protocols =
+                member.protocols.iter().map(|(name, metadata)| PROTOCOL_BYTES + name.len() + metadata.len());
+            MEMBER_BYTES + id.len() + member.client_id.len() + protocols.sum::<usize>()
+        });
+        let maps = if self.has_no_members_or_pending_ids() { 0 } else { MAPS_BYTES };
+        GROUP_BYTES + maps + self.name.len() + members.sum::<usize>() + self.pending.len() * MEMBER_BYTES
+    }
+
+    /// Frees the first node that an emptied map keeps, because abandoned groups stay for days.
+    pub(crate) fn shrink_if_empty(&mut self) {
+        if self.has_no_members_or_pending_ids() {
+            (self.members, self.pending, self.unsynced) = Default::default();
+        }
+    }
+
     /// Returns the topics that the members subscribe to; `None` if they are not consumers, no protocol is
     /// selected, or a subscription does not decode.
     pub(crate) fn subscribed_topics(&self) -> Option<BTreeSet<String>> {

@@ -72,7 +72,8 @@ impl ClassicGroup {
         let mut assignments: BTreeMap<String, Bytes> =
             request.assignments.into_iter().map(|entry| (entry.member_id, entry.assignment)).collect();
         for (id, member) in self.members.all_mut() {
-            member.assignment = assignments.remove(&**id).unwrap_or_default();
+            // A slice would keep the connection's read buffer alive.
+            member.assignment = Bytes::copy_from_slice(&assignments.remove(&**id).unwrap_or_default());
         }
         let previous = (self.state, self.state_since_ms);
         self.transition_to(ctx, ClassicState::Stable);

@@ -5,12 +5,15 @@
 //! groups (copy-on-write).
 
 mod consumer;
+mod footprint;
+mod membership_size;
 mod offsets;
 mod share;
 mod snapshot;
 mod streams;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::mem::discriminant;
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -23,12 +26,13 @@ use chronik_wire::types::Offset;
 pub(crate) use consumer::{ConsumerGroup, Member, MemberState, ResolvedPattern};
 pub(crate) use offsets::{CommittedOffset, Offsets, TopicPartition};
 
+pub(crate) use footprint::RECORD_OVERHEAD_BYTES;
 pub(crate) use share::{
     NamedPartitions, ShareGroup, ShareMember, named_partitions_from_lists, named_partitions_to_lists,
 };
-pub(crate) use snapshot::{RECORD_OVERHEAD_BYTES, offset_bytes};
 pub(crate) use streams::{StreamsGroup, StreamsMember, target_assignment_value};
 
+use self::footprint::Footprint;
 use super::record::GroupRecord;
 use crate::coordinator::{CoordinatorRecord, CoordinatorState, OpenTransaction};
 
@@ -42,6 +46,8 @@ pub struct GroupsState {
     /// commits for the same partition, regardless of when the marker is applied: see
     /// [`Offsets::end_transaction`].
     position: u64,
+    /// The sum of [`Group::footprint`] over all groups.
+    footprint: Footprint,
 }
 
 /// The members and offsets of one group, of any type.
@@ -49,6 +55,62 @@ pub struct GroupsState {
 pub(crate) struct Group {
     pub(crate) membership: Membership,
     pub(crate) offsets: Offsets,
+    membership_footprint: Footprint,
+}
+
+impl Group {
+    fn is_empty(&self) -> bool {
+        self.membership == Membership::None && self.offsets.is_empty()
+    }
+
+    fn has_member_maps(&self) -> bool {
+        match &self.membership {
+            Membership::None | Membership::Classic(_) => false,
+            Membership::Consumer(group) => group.members.len() + group.targets.len() > 0,
+            Membership::Share(group) => group.members.len() + group.targets.len() > 0,
+            Membership::Streams(group) => group.members.len() + group.targets.len() > 0,
+        }
+    }
+
+    fn footprint(&self, name: &str) -> Footprint {
+        /// The entry in the map of groups, and the headers of its allocations.
+        const ENTRY_BYTES: usize = 100;
+        /// The first nodes of the maps of members and targets.
+        const MAPS_BYTES: usize = 3_500;
+        if self.is_empty() {
+            return Footprint::default();
+        }
+        let parts = self.membership_footprint + self.offsets.footprint();
+        let stored = parts.records * (name.len() + RECORD_OVERHEAD_BYTES);
+        let maps = if self.has_member_maps() { MAPS_BYTES } else { 0 };
+        parts + Footprint { records: 0, stored, memory: maps + ENTRY_BYTES + size_of::<Group>() + name.len() }
+    }
+
+    fn apply_membership_record(&mut self, record: GroupRecord) {
+        let (membership, part) = (&mut self.membership, membership_size::changed_part(&record));
+        let group_type = discriminant(membership);
+        let mut others = self.membership_footprint - membership_size::measure(membership, part.as_deref());
+        match record {
+            GroupRecord::Classic { value: Some(value), .. } => *membership = Membership::Classic(value),
+            GroupRecord::Classic { value: None, .. } => {
+                if matches!(membership, Membership::Classic(_)) {
+                    *membership = Membership::None;
+                }
+            }
+            GroupRecord::Share(record) => membership.apply_share_record(record),
+            GroupRecord::Streams(record) => membership.apply_streams_record(record),
+            consumer_record => membership.apply_consumer_record(consumer_record),
+        }
+        if discriminant(membership) != group_type {
+            // The members of the previous type are gone.
+            others = part.as_ref().map(|_| membership_size::measure(membership, None)).unwrap_or_default();
+        }
+        self.membership_footprint = others + membership_size::measure(membership, part.as_deref());
+        if part.is_some() && !self.has_member_maps() {
+            // An emptied map keeps its first node, but its clone does not. Abandoned groups stay for days.
+            self.membership = self.membership.clone();
+        }
+    }
 }
 
 /// The type of a group, with the membership state of that type.
@@ -111,14 +173,9 @@ impl GroupsState {
         self.groups.len()
     }
 
-    /// Estimates the size of a group in a snapshot, in bytes.
-    pub(crate) fn group_bytes(&self, name: &Arc<str>) -> Option<usize> {
-        self.group(name).map(|group| snapshot::group_bytes(name, group))
-    }
-
-    /// Returns the groups in which a producer has offsets in an open transaction.
-    pub(crate) fn groups_of_producer(&self, producer: i64) -> impl Iterator<Item = &Arc<str>> {
-        self.producers.get(&producer).into_iter().flatten()
+    /// Estimates the size of a snapshot, in bytes.
+    pub(crate) fn snapshot_bytes(&self) -> usize {
+        self.footprint.stored
     }
 
     /// Returns the records that move each committed offset beyond the end of its partition back to that end, each
@@ -161,7 +218,6 @@ impl GroupsState {
             return Err(DecodeError::inconsistent("only committed offsets can be part of a transaction"));
         }
         let name = record.group().clone();
-        let group = Arc::make_mut(self.groups.entry(name.clone()).or_default());
         match record {
             GroupRecord::Offset { topic, partition, value: Some(value), .. } => {
                 self.position += 1;
@@ -169,35 +225,30 @@ impl GroupsState {
                 if let Some(transaction) = transaction {
                     self.producers.entry(transaction.producer).or_default().insert(name.clone());
                 }
-                group.offsets.commit((topic, partition), committed, transaction);
+                self.update_group(&name, |group| {
+                    group.offsets.commit((topic, partition), committed, transaction)
+                });
             }
             GroupRecord::Offset { topic, partition, value: None, .. } => {
-                for producer in group.offsets.delete(&(topic, partition)) {
+                for producer in self.update_group(&name, |group| group.offsets.delete(&(topic, partition))) {
                     remove_producer_group(&mut self.producers, producer, &name);
                 }
             }
-            GroupRecord::Classic { value: Some(value), .. } => {
-                group.membership = Membership::Classic(value);
-            }
-            GroupRecord::Classic { value: None, .. } => {
-                if matches!(group.membership, Membership::Classic(_)) {
-                    group.membership = Membership::None;
-                }
-            }
-            GroupRecord::Share(record) => group.membership.apply_share_record(record),
-            GroupRecord::Streams(record) => group.membership.apply_streams_record(record),
-            consumer_record => group.membership.apply_consumer_record(consumer_record),
+            record => self.update_group(&name, |group| group.apply_membership_record(record)),
         }
-        self.remove_if_empty(&name);
         Ok(())
     }
 
-    /// Removes a group that has neither a membership nor offsets.
-    fn remove_if_empty(&mut self, name: &Arc<str>) {
-        let Some(group) = self.groups.get(name) else { return };
-        if group.membership == Membership::None && group.offsets.is_empty() {
+    /// Changes a group, creating it if necessary, and removes it if it is left without a membership and offsets.
+    fn update_group<R>(&mut self, name: &Arc<str>, change: impl FnOnce(&mut Group) -> R) -> R {
+        let group = Arc::make_mut(self.groups.entry(name.clone()).or_default());
+        let others = self.footprint - group.footprint(name);
+        let result = change(group);
+        self.footprint = others + group.footprint(name);
+        if group.is_empty() {
             self.groups.remove(name);
         }
+        result
     }
 }
 
@@ -230,16 +281,17 @@ impl CoordinatorState for GroupsState {
         let Some(names) = self.producers.remove(&transaction.producer) else { return };
         let mut still_open = BTreeSet::new();
         for name in names {
-            let Some(group) = self.groups.get_mut(&name) else { continue };
-            let group = Arc::make_mut(group);
-            if group.offsets.end_transaction(transaction, committed) {
-                still_open.insert(name.clone());
+            if self.update_group(&name, |group| group.offsets.end_transaction(transaction, committed)) {
+                still_open.insert(name);
             }
-            self.remove_if_empty(&name);
         }
         if !still_open.is_empty() {
             self.producers.insert(transaction.producer, still_open);
         }
+    }
+
+    fn memory_bytes(&self) -> usize {
+        self.footprint.memory
     }
 
     fn snapshot(&self) -> Bytes {

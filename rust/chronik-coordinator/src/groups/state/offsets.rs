@@ -7,6 +7,7 @@ use std::sync::Arc;
 use chronik_wire::messages::group_records::OffsetCommitValue;
 use chronik_wire::types::TopicId;
 
+use super::footprint::Footprint;
 use crate::coordinator::OpenTransaction;
 
 /// A topic name and partition number. Offsets are keyed by name because a commit does not always have a topic
@@ -32,7 +33,8 @@ impl CommittedOffset {
         CommittedOffset {
             offset: value.offset,
             leader_epoch: value.leader_epoch,
-            metadata: value.metadata.into(),
+            // The default needs no allocation.
+            metadata: if value.metadata.is_empty() { Arc::default() } else { value.metadata.into() },
             commit_timestamp_ms: value.commit_timestamp,
             expire_timestamp_ms: (value.expire_timestamp != -1).then_some(value.expire_timestamp),
             topic_id: value.topic_id,
@@ -52,12 +54,55 @@ impl CommittedOffset {
     }
 }
 
+/// The values are boxed, because the nodes of a map are about half empty. The keys of a topic share its name.
+type OffsetMap = BTreeMap<TopicPartition, Box<CommittedOffset>>;
+
+/// The memory of an entry in an [`OffsetMap`], without its strings.
+const OFFSET_BYTES: usize = 160;
+/// The memory of the first node of a map.
+const MAP_BYTES: usize = 350;
+
+fn stored_name<'a>(map: &'a OffsetMap, topic: &Arc<str>) -> Option<&'a Arc<str>> {
+    map.range((topic.clone(), i32::MIN)..).next().map(|((name, _), _)| name).filter(|name| *name == topic)
+}
+
+fn entry_footprint(topic: &str, offset: &CommittedOffset, owns_name: bool) -> Footprint {
+    let texts = [owns_name.then_some(topic), Some(&*offset.metadata).filter(|text| !text.is_empty())];
+    let memory = OFFSET_BYTES + Footprint::texts(texts.into_iter().flatten()).memory;
+    Footprint { records: 1, stored: topic.len() + offset.metadata.len(), memory }
+}
+
+fn insert(
+    map: &mut OffsetMap,
+    total: &mut Footprint,
+    (topic, index): TopicPartition,
+    offset: Box<CommittedOffset>,
+) {
+    let shared = stored_name(map, &topic);
+    *total = *total + entry_footprint(&topic, &offset, shared.is_none());
+    if let Some(replaced) = map.insert((shared.unwrap_or(&topic).clone(), index), offset) {
+        *total = *total - entry_footprint(&topic, &replaced, false);
+    }
+}
+
+fn remove(
+    map: &mut OffsetMap,
+    total: &mut Footprint,
+    partition: &TopicPartition,
+) -> Option<Box<CommittedOffset>> {
+    let (topic, removed) = (&partition.0, map.remove(partition)?);
+    *total = *total - entry_footprint(topic, &removed, stored_name(map, topic).is_none());
+    Some(removed)
+}
+
 /// The offsets of one group.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Offsets {
-    committed: BTreeMap<TopicPartition, CommittedOffset>,
+    committed: OffsetMap,
     /// Offsets of open transactions, by producer id and epoch.
-    open: BTreeMap<(i64, i16), BTreeMap<TopicPartition, CommittedOffset>>,
+    open: BTreeMap<(i64, i16), OffsetMap>,
+    /// The footprint of the entries of all maps.
+    entries: Footprint,
 }
 
 impl Offsets {
@@ -68,7 +113,12 @@ impl Offsets {
 
     /// Returns the number of offsets, including those of open transactions.
     pub(crate) fn len(&self) -> usize {
-        self.committed.len() + self.open.values().map(BTreeMap::len).sum::<usize>()
+        self.entries.records
+    }
+
+    pub(super) fn footprint(&self) -> Footprint {
+        // An open transaction also has entries in `open` and in the index of producers.
+        self.entries + Footprint::memory(MAP_BYTES * (1 + 3 * self.open.len()))
     }
 
     /// Returns the number of open transactions that have offsets in this group.
@@ -90,19 +140,21 @@ impl Offsets {
 
     /// Returns the committed offset of a partition, ignoring open transactions.
     pub(crate) fn get(&self, partition: &TopicPartition) -> Option<&CommittedOffset> {
-        self.committed.get(partition)
+        self.committed.get(partition).map(Box::as_ref)
     }
 
     /// Iterates over the committed offsets.
     pub(crate) fn committed(&self) -> impl Iterator<Item = (&TopicPartition, &CommittedOffset)> {
-        self.committed.iter()
+        self.committed.iter().map(|(partition, offset)| (partition, &**offset))
     }
 
     pub(crate) fn committed_after(
         &self,
         after: Option<TopicPartition>,
     ) -> impl Iterator<Item = (&TopicPartition, &CommittedOffset)> {
-        self.committed.range((after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded))
+        self.committed
+            .range((after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded))
+            .map(|(partition, offset)| (partition, &**offset))
     }
 
     /// Iterates over the offsets of open transactions.
@@ -112,7 +164,7 @@ impl Offsets {
         self.open.iter().flat_map(|(&(producer, epoch), offsets)| {
             offsets
                 .iter()
-                .map(move |(partition, offset)| (OpenTransaction { producer, epoch }, partition, offset))
+                .map(move |(partition, offset)| (OpenTransaction { producer, epoch }, partition, &**offset))
         })
     }
 
@@ -128,21 +180,20 @@ impl Offsets {
         offset: CommittedOffset,
         transaction: Option<OpenTransaction>,
     ) {
-        match transaction {
-            None => self.committed.insert(partition, offset),
-            Some(OpenTransaction { producer, epoch }) => {
-                self.open.entry((producer, epoch)).or_default().insert(partition, offset)
-            }
+        let map = match transaction {
+            None => &mut self.committed,
+            Some(OpenTransaction { producer, epoch }) => self.open.entry((producer, epoch)).or_default(),
         };
+        insert(map, &mut self.entries, partition, Box::new(offset));
     }
 
     /// Deletes a partition's offset, including its offsets in open transactions, which precede the deletion
     /// in the log. Returns the producers that no longer have an open transaction in this group as a result.
     pub(crate) fn delete(&mut self, partition: &TopicPartition) -> Vec<i64> {
-        self.committed.remove(partition);
+        remove(&mut self.committed, &mut self.entries, partition);
         let mut emptied = Vec::new();
         self.open.retain(|(producer, _), offsets| {
-            offsets.remove(partition);
+            remove(offsets, &mut self.entries, partition);
             if offsets.is_empty() {
                 emptied.push(*producer);
             }
@@ -167,28 +218,17 @@ impl Offsets {
         let producer_range = (ended.producer, i16::MIN)..=(ended.producer, ended.epoch);
         let keys: Vec<_> = self.open.range(producer_range).map(|(key, _)| *key).collect();
         for key in keys {
-            let offsets = self.open.remove(&key).unwrap_or_default();
-            if !committed {
-                continue;
-            }
-            for (partition, offset) in offsets {
+            let mut offsets = self.open.remove(&key).unwrap_or_default();
+            while let Some(partition) = offsets.keys().next().cloned()
+                && let Some(offset) = remove(&mut offsets, &mut self.entries, &partition)
+            {
                 let is_superseded =
                     self.committed.get(&partition).is_some_and(|known| known.position > offset.position);
-                if !is_superseded {
-                    self.committed.insert(partition, offset);
+                if committed && !is_superseded {
+                    insert(&mut self.committed, &mut self.entries, partition, offset);
                 }
             }
         }
         self.has_open_transaction(ended.producer)
-    }
-
-    /// Restores an offset from a snapshot.
-    pub(super) fn restore(
-        &mut self,
-        partition: TopicPartition,
-        offset: CommittedOffset,
-        transaction: Option<OpenTransaction>,
-    ) {
-        self.commit(partition, offset, transaction);
     }
 }

@@ -55,28 +55,6 @@ pub(super) fn write(state: &GroupsState) -> Bytes {
     out.into()
 }
 
-/// An upper bound on the bytes that a record takes in a snapshot in addition to its key and value or, for an
-/// offset, in addition to its three strings.
-pub(crate) const RECORD_OVERHEAD_BYTES: usize = 80;
-
-/// Estimates the size of an offset in a snapshot, in bytes.
-pub(crate) fn offset_bytes(group: &str, topic: &str, metadata: &str) -> usize {
-    group.len() + topic.len() + metadata.len() + RECORD_OVERHEAD_BYTES
-}
-
-/// Estimates the size of a group in a snapshot, in bytes.
-pub(super) fn group_bytes(name: &Arc<str>, group: &Group) -> usize {
-    let mut records = Vec::new();
-    write_membership(name, group, &mut records);
-    let membership =
-        records.iter().map(|record| record.key.len() + record.value.len() + RECORD_OVERHEAD_BYTES);
-    let offsets = group
-        .offsets
-        .committed()
-        .chain(group.offsets.in_open_transactions().map(|(_, partition, offset)| (partition, offset)));
-    membership.chain(offsets.map(|((topic, _), offset)| offset_bytes(name, topic, &offset.metadata))).sum()
-}
-
 fn write_membership(name: &Arc<str>, group: &Group, out: &mut Vec<StoredRecord>) {
     match &group.membership {
         Membership::None => {}
@@ -181,8 +159,9 @@ pub(super) fn read(bytes: &Bytes) -> Result<GroupsState, DecodeError> {
                 if let Some(open) = transaction {
                     state.producers.entry(open.producer).or_default().insert(group.clone());
                 }
-                let group = Arc::make_mut(state.groups.entry(group).or_default());
-                group.offsets.restore((topic, partition), offset, transaction);
+                state.update_group(&group, |group| {
+                    group.offsets.commit((topic, partition), offset, transaction)
+                });
             }
             other => state.apply_record(other, transaction)?,
         }
