@@ -9,6 +9,8 @@ import pytest
 
 import chronik
 from chronik.testing import Connection, wait_for
+from tests.support.group_requests import find_coordinator, join
+from tests.support.web import WebClient
 
 INVALID_COMMIT_OFFSET_SIZE = 28
 POLICY_VIOLATION = 44
@@ -36,6 +38,23 @@ def test_a_string_that_no_node_could_decode_is_rejected():
         topic = {"name": "x" * 40_000, "num_partitions": 1, "replication_factor": 1}
         assert connection.ask("CreateTopics", 5, topics=[topic])["topics"][0]["error_code"] == POLICY_VIOLATION
         cluster.create_topic("orders")
+
+
+def test_reached_limits_are_counted_and_logged():
+    with chronik.Cluster(1, http=True, config={"group.max.size": 1}) as cluster:
+        with Connection(find_coordinator(cluster, "g").bootstrap_servers) as connection:
+            join(connection, "classic", "g", "t")
+            for _ in range(3):
+                connection.ask("JoinGroup", 3, group_id="g", session_timeout_ms=45_000)
+            connection.ask(
+                "CreateTopics", 5, topics=[{"name": "x" * 40_000, "num_partitions": 1, "replication_factor": 1}]
+            )
+            with pytest.raises(chronik.ChronikError):
+                connection.ask("DescribeGroups", 1, groups=[str(number) for number in range(10_001)])
+        found = WebClient(cluster.http_url).scrape()
+        for limit, count in {"groups": 3, "metadata": 1, "request_items": 1}.items():
+            assert found.values("chronik_limit_reached_total", limit=limit) == [count]
+            assert f"limit={limit}" in str(cluster.node(1).logs())
 
 
 def test_a_follower_gets_a_snapshot_in_chunks_over_tcp():

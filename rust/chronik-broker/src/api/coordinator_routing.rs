@@ -191,7 +191,7 @@ impl Context {
     /// Rejects a request that names more than [`limits::REQUEST_GROUPS_MAX`] groups.
     pub(crate) fn check_group_count(&self, count: usize) -> Result<(), CloseReason> {
         if count > limits::REQUEST_GROUPS_MAX {
-            return Err(CloseReason::CannotRespond("too many groups in one request"));
+            return Err(CloseReason::TooManyItems("too many groups in one request"));
         }
         Ok(())
     }

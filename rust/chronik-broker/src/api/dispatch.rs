@@ -15,6 +15,7 @@ use crate::api::execution::{EncodedResponse, UNENCODABLE, report_malformed, run,
 use crate::api::handlers;
 use crate::api::holding::Hold;
 use crate::api::interception::check_reachable;
+use crate::api::limit_errors;
 use crate::api::parts::BrokerParts;
 use crate::api::permissions::Permissions;
 use crate::api::request::{Context, DispatchResult};
@@ -195,7 +196,9 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
     }
     let end_us = broker.runtime.now_us();
     if connection.is_client() {
-        let error = encoded.as_ref().map(|(_, error)| *error).unwrap_or_default();
+        let result = encoded.as_ref().map(|(_, error)| *error);
+        limit_errors::record(&broker.node.config.reached_limits, connection, api.key, result);
+        let error = result.unwrap_or_default();
         broker.node.counters.request_timings.record_request(
             api.key,
             end_us.saturating_sub(arrived_us),

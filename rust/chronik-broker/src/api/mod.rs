@@ -17,6 +17,7 @@ pub mod health;
 pub(crate) mod holding;
 pub mod inspection;
 mod interception;
+mod limit_errors;
 mod metadata_view;
 pub(crate) mod parts;
 pub(crate) mod peer_messages;

@@ -202,6 +202,9 @@ pub enum CloseReason {
     /// The request failed in a way that its response has no error code for.
     #[error("{0}")]
     CannotRespond(&'static str),
+    /// The request names more partitions, topics or groups than the limit.
+    #[error("{0}; split the request")]
+    TooManyItems(&'static str),
 }
 
 /// How a request is ordered relative to the other requests of its connection.

@@ -13,6 +13,7 @@
 use std::collections::BTreeMap;
 
 use chronik_metadata::{MetaImage, QuotaEntity, QuotaEntityKind};
+use chronik_replica::ReachedLimits;
 use parking_lot::Mutex;
 
 use crate::limits;
@@ -80,9 +81,24 @@ pub(crate) struct ClientQuotas(Mutex<Buckets>);
 
 impl ClientQuotas {
     /// Charges `count` bytes or partitions to a quota, and returns the throttle time in milliseconds.
-    pub(crate) fn charge(&self, quota: &Quota, count: usize, runtime: &dyn Runtime) -> u64 {
+    pub(crate) fn charge(
+        &self,
+        quota: &Quota,
+        count: usize,
+        runtime: &dyn Runtime,
+        reached: &ReachedLimits,
+    ) -> u64 {
         // The clock is read under the lock, so that concurrent shards refill a bucket in time order.
         let mut buckets = self.0.lock();
+        if buckets.is_full_for(quota) {
+            reached.record(
+                "quota_buckets",
+                format_args!(
+                    "forgetting the quota usage of one of {} clients; reuse client ids",
+                    limits::QUOTA_BUCKETS_MAX
+                ),
+            );
+        }
         buckets.charge(quota, count, runtime.wall_ms())
     }
 
@@ -145,10 +161,14 @@ fn quota_entity(user: Option<Option<&str>>, client: Option<Option<&str>>) -> Quo
 }
 
 impl Buckets {
+    fn is_full_for(&self, quota: &Quota) -> bool {
+        self.0.len() >= limits::QUOTA_BUCKETS_MAX && !self.0.contains_key(&quota.key)
+    }
+
     /// Takes `count` bytes or partitions from the bucket, and returns the time in milliseconds until its
     /// balance is no longer negative, at most `QUOTA_THROTTLE_MS_MAX`.
     fn charge(&mut self, quota: &Quota, count: usize, now_ms: i64) -> u64 {
-        if self.0.len() >= limits::QUOTA_BUCKETS_MAX && !self.0.contains_key(&quota.key) {
+        if self.is_full_for(quota) {
             self.evict_least_recently_used();
         }
         let full = Bucket { tokens: quota.capacity, refilled_at_ms: now_ms };

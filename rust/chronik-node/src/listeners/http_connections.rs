@@ -47,8 +47,10 @@ impl HttpConnections {
         })
     }
 
-    /// Waits until there is capacity for another connection, and then calls `spawn` to start its task.
-    pub(super) async fn admit(self: &Rc<Self>, spawn: impl FnOnce(ConnectionSlot) -> AbortHandle) {
+    /// Waits until there is capacity for another connection, and then calls `spawn` to start its task. Returns
+    /// whether the limit was reached.
+    pub(super) async fn admit(self: &Rc<Self>, spawn: impl FnOnce(ConnectionSlot) -> AbortHandle) -> bool {
+        let was_full = self.open.borrow().len() >= self.max;
         while let Err(retry_at) = self.make_space() {
             let _ = timeout_at(retry_at, self.closed.notified()).await;
         }
@@ -56,6 +58,7 @@ impl HttpConnections {
         let task = spawn(ConnectionSlot { connections: Rc::clone(self), id, activity: Rc::clone(&activity) });
         let protected_until = Instant::now() + limits::HTTP_CONNECTION_TIME_MIN;
         self.open.borrow_mut().insert(id, OpenConnection { protected_until, activity, task });
+        was_full
     }
 
     /// At the limit, evicts the connection that has been idle for the longest time, or the oldest one if none

@@ -142,8 +142,8 @@ impl PortTask {
     async fn run(self, connections: Rc<HttpConnections>) {
         let PortTask { listeners, site, mut freezes, done } = self;
         let SiteConfig { endpoints, hosts, security, nodes, memory, log } = site;
-        let site = Site::new(endpoints, hosts, security.sasl.clone(), nodes, &memory);
-        let port = Rc::new(Port { site, security, connections, scope: TaskScope::new(log) });
+        let site = Site::new(endpoints, hosts, security.sasl.clone(), Arc::clone(&nodes), &memory);
+        let port = Rc::new(Port { site, nodes, security, connections, scope: TaskScope::new(log) });
         for listener in listeners {
             port.scope.spawn(Rc::clone(&port).run_accept_loop(listener));
         }
@@ -158,6 +158,7 @@ impl PortTask {
 /// The state that the tasks of one port share.
 struct Port {
     site: Site,
+    nodes: LocalNodes,
     security: Arc<ListenerSecurity>,
     connections: Rc<HttpConnections>,
     scope: Rc<TaskScope>,
@@ -176,7 +177,12 @@ impl Port {
                     port.serve_connection(stream, client, slot.activity()).await;
                 })
             };
-            self.connections.admit(spawn).await;
+            if self.connections.admit(spawn).await
+                && let Some(node) = (self.nodes)().first()
+            {
+                let message = format!("too many HTTP connections; closing another one to admit {client}");
+                node.state().config.reached_limits.record("http_connections", message);
+            }
         }
     }
 

@@ -23,7 +23,8 @@ pub(crate) fn find_quota(context: &Context, quota_type: QuotaType) -> Option<Quo
 /// mutes the connection for that long.
 pub(crate) fn charge_and_throttle(context: &Context, quota: &Quota, count: usize) -> i32 {
     let runtime = &*context.broker.runtime;
-    let wait_ms = context.broker.node.quotas.charge(quota, count, runtime);
+    let wait_ms =
+        context.broker.node.quotas.charge(quota, count, runtime, &context.broker.node.config.reached_limits);
     if wait_ms > 0 {
         context.connection.mute_until(runtime.now_ms() + wait_ms);
     }
@@ -70,7 +71,12 @@ impl<'a> MutationQuota<'a> {
                 return Err(ItemError { code: ErrorCode::THROTTLING_QUOTA_EXCEEDED, message });
             }
             let broker = &self.context.broker;
-            broker.node.quotas.charge(quota, partitions, &*broker.runtime);
+            broker.node.quotas.charge(
+                quota,
+                partitions,
+                &*broker.runtime,
+                &broker.node.config.reached_limits,
+            );
         } else {
             self.throttle_time_ms = charge_and_throttle(self.context, quota, partitions);
         }

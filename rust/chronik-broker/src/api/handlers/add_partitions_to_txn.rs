@@ -65,7 +65,7 @@ async fn add_partitions(
         })
         .collect();
     if requested.len() > limits::REQUEST_PARTITIONS_MAX {
-        return Err(CloseReason::CannotRespond("too many partitions in AddPartitionsToTxn request"));
+        return Err(CloseReason::TooManyItems("too many partitions in AddPartitionsToTxn request"));
     }
     let found =
         context.broker.lookup.resolve_partitions(context.gate_deadline_ms(), &requested, |_, _, _| ()).await;

@@ -33,7 +33,7 @@ pub(crate) async fn handle(
 ) -> HandlerResult<AlterShareGroupOffsetsResponse> {
     let count: usize = request.topics.iter().map(|topic| topic.partitions.len()).sum();
     if count > limits::REQUEST_PARTITIONS_MAX {
-        return Err(CloseReason::CannotRespond("too many partitions in AlterShareGroupOffsets request"));
+        return Err(CloseReason::TooManyItems("too many partitions in AlterShareGroupOffsets request"));
     }
     if let Some(response) = context.forward_if_pinned::<Groups, _>(&request.group_id, &request).await {
         return Ok(Some(response));

@@ -50,7 +50,7 @@ pub(crate) async fn handle(
 ) -> HandlerResult<DeleteRecordsResponse> {
     let count: usize = request.topics.iter().map(|topic| topic.partitions.len()).sum();
     if count > limits::REQUEST_PARTITIONS_MAX {
-        return Err(CloseReason::CannotRespond("too many partitions in DeleteRecords request"));
+        return Err(CloseReason::TooManyItems("too many partitions in DeleteRecords request"));
     }
     context.broker.node.backup_pause.wait_until_over().await;
     // The wait for a backup does not count toward the request's timeouts.

@@ -25,7 +25,7 @@ pub(crate) async fn handle(
     request: DeleteShareGroupOffsetsRequest,
 ) -> HandlerResult<DeleteShareGroupOffsetsResponse> {
     if request.topics.len() > limits::METADATA_TOPICS_MAX {
-        return Err(CloseReason::CannotRespond("too many topics in one request"));
+        return Err(CloseReason::TooManyItems("too many topics in one request"));
     }
     if let Some(response) = context.forward_if_pinned::<Groups, _>(&request.group_id, &request).await {
         return Ok(Some(response));

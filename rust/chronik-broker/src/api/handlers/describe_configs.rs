@@ -38,7 +38,7 @@ pub(crate) async fn handle(
     request: DescribeConfigsRequest,
 ) -> HandlerResult<DescribeConfigsResponse> {
     if request.resources.len() > limits::METADATA_TOPICS_MAX {
-        return Err(CloseReason::CannotRespond("too many resources in one request"));
+        return Err(CloseReason::TooManyItems("too many resources in one request"));
     }
     let metadata = MetadataView::for_request(&context).await;
     let static_configs = effective_static_configs(&context.broker.node.config);

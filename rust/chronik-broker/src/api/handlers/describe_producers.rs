@@ -31,7 +31,7 @@ pub(crate) async fn handle(
 ) -> HandlerResult<DescribeProducersResponse> {
     let count: usize = request.topics.iter().map(|topic| topic.partition_indexes.len()).sum();
     if count > limits::REQUEST_PARTITIONS_MAX {
-        return Err(CloseReason::CannotRespond("too many partitions in DescribeProducers request"));
+        return Err(CloseReason::TooManyItems("too many partitions in DescribeProducers request"));
     }
     context.serve_or_forward(request, serve).await
 }

@@ -46,7 +46,7 @@ pub(crate) async fn handle(
     context.check_group_count(request.groups.len())?;
     let topics = request.groups.iter().flat_map(|group| group.topics.iter().flatten());
     if topics.map(|topic| topic.partitions.len()).sum::<usize>() > limits::REQUEST_PARTITIONS_MAX {
-        return Err(CloseReason::CannotRespond("too many partitions in one request"));
+        return Err(CloseReason::TooManyItems("too many partitions in one request"));
     }
     let mut groups = Vec::with_capacity(request.groups.len());
     for group in request.groups {

@@ -33,7 +33,7 @@ pub(crate) async fn handle(
     request: DescribeTopicPartitionsRequest,
 ) -> HandlerResult<DescribeTopicPartitionsResponse> {
     if request.topics.len() > limits::METADATA_TOPICS_MAX {
-        return Err(CloseReason::CannotRespond("too many topics in one request"));
+        return Err(CloseReason::TooManyItems("too many topics in one request"));
     }
     if request.cursor.as_ref().is_some_and(|cursor| cursor.partition_index < 0) {
         return Ok(Some(invalid_cursor_response(request)));

@@ -58,7 +58,7 @@ pub(crate) async fn handle(
     let partition_count: usize =
         request.topic_partitions.iter().flatten().map(|topic| topic.partitions.len()).sum();
     if partition_count > limits::REQUEST_PARTITIONS_MAX {
-        return Err(CloseReason::CannotRespond("too many partitions in ElectLeaders request"));
+        return Err(CloseReason::TooManyItems("too many partitions in ElectLeaders request"));
     }
     let election_type = if context.version < ELECTION_TYPE_FROM { PREFERRED } else { request.election_type };
     if let Some(action) = RepairAction::from_code(election_type) {

@@ -88,7 +88,7 @@ pub(crate) async fn handle(mut context: Context, mut request: FetchRequest) -> H
         Err(code) => return Ok(Some(FetchResponse { error_code: code, ..FetchResponse::default() })),
     };
     if subscription.len() > limits::FETCH_PARTITIONS_MAX {
-        return Err(CloseReason::CannotRespond("too many partitions in Fetch request"));
+        return Err(CloseReason::TooManyItems("too many partitions in Fetch request"));
     }
     let faults =
         intercept(&mut context, ApiKey::Fetch, &|image| interception_subject(image, &subscription)).await;

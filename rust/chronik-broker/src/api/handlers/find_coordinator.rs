@@ -34,7 +34,7 @@ pub(crate) async fn handle(
     mut request: FindCoordinatorRequest,
 ) -> HandlerResult<FindCoordinatorResponse> {
     if request.coordinator_keys.len() > limits::REQUEST_PARTITIONS_MAX {
-        return Err(CloseReason::CannotRespond("too many keys in FindCoordinator request"));
+        return Err(CloseReason::TooManyItems("too many keys in FindCoordinator request"));
     }
     if let Some(mut response) = context.forward_if_stalled(&request).await {
         context.use_client_listener(response.node_id, &mut response.host, &mut response.port);

@@ -61,7 +61,7 @@ pub(crate) async fn handle(
 ) -> HandlerResult<ListOffsetsResponse> {
     let count: usize = request.topics.iter().map(|topic| topic.partitions.len()).sum();
     if count > limits::REQUEST_PARTITIONS_MAX {
-        return Err(CloseReason::CannotRespond("too many partitions in ListOffsets request"));
+        return Err(CloseReason::TooManyItems("too many partitions in ListOffsets request"));
     }
     context.serve_or_forward(request, serve).await
 }

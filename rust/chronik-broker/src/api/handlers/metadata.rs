@@ -81,7 +81,7 @@ pub(crate) async fn handle(
     request: MetadataRequest,
 ) -> HandlerResult<MetadataResponse> {
     if request.topics.as_ref().is_some_and(|topics| topics.len() > limits::METADATA_TOPICS_MAX) {
-        return Err(CloseReason::CannotRespond("too many topics in Metadata request"));
+        return Err(CloseReason::TooManyItems("too many topics in Metadata request"));
     }
     let requested = requested_topics(&request, context.version);
     let faults = intercept(&mut context, ApiKey::Metadata, &|image| {

@@ -36,7 +36,7 @@ pub(crate) async fn handle(
 ) -> HandlerResult<OffsetCommitResponse> {
     let count: usize = request.topics.iter().map(|topic| topic.partitions.len()).sum();
     if count > limits::REQUEST_PARTITIONS_MAX {
-        return Err(CloseReason::CannotRespond("too many partitions in offset commit request"));
+        return Err(CloseReason::TooManyItems("too many partitions in offset commit request"));
     }
     let group = request.group_id.clone();
     if let Some(response) = context.forward_if_pinned::<Groups, _>(&group, &request).await {

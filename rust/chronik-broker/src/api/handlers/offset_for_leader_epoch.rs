@@ -34,7 +34,7 @@ pub(crate) async fn handle(
 ) -> HandlerResult<OffsetForLeaderEpochResponse> {
     let count: usize = request.topics.iter().map(|topic| topic.partitions.len()).sum();
     if count > limits::REQUEST_PARTITIONS_MAX {
-        return Err(CloseReason::CannotRespond("too many partitions in OffsetForLeaderEpoch request"));
+        return Err(CloseReason::TooManyItems("too many partitions in OffsetForLeaderEpoch request"));
     }
     context.serve_or_forward(request, serve).await
 }

@@ -138,7 +138,7 @@ pub(crate) async fn handle(mut context: Context, request: ProduceRequest) -> Han
     };
     let (partitions, mut records) = flatten_partitions(request, version);
     if partitions.len() > limits::REQUEST_PARTITIONS_MAX {
-        return Err(CloseReason::CannotRespond("too many partitions in Produce request"));
+        return Err(CloseReason::TooManyItems("too many partitions in Produce request"));
     }
     let pending = start_appends(&context, &partitions, &mut records, &options).await;
     drop(order_guard);
@@ -446,6 +446,9 @@ async fn finish_append(
         }
         Err(error) => {
             increment(&counters.batches_refused);
+            if matches!(error, AppendError::Overloaded(_)) {
+                context.broker.node.config.reached_limits.record("pending_appends", &error);
+            }
             let mut response = error_result(partition, errors::from_append_error(&error).into());
             if matches!(error, AppendError::Overloaded(_) | AppendError::TooManyProducers(..)) {
                 response.error_message = Some(error.to_string());

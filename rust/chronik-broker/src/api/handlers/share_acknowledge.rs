@@ -39,7 +39,7 @@ pub(crate) async fn handle(
     if request.topics.iter().map(|topic| topic.partitions.len()).sum::<usize>()
         > limits::REQUEST_PARTITIONS_MAX
     {
-        return Err(CloseReason::CannotRespond("too many partitions in ShareAcknowledge request"));
+        return Err(CloseReason::TooManyItems("too many partitions in ShareAcknowledge request"));
     }
     let plan = match context.broker.node.share.begin_acknowledge(&member, request.share_session_epoch) {
         Ok(plan) => plan,

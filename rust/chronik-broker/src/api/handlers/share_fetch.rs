@@ -72,7 +72,7 @@ pub(crate) async fn handle(
     if request.topics.iter().map(|topic| topic.partitions.len()).sum::<usize>()
         > limits::REQUEST_PARTITIONS_MAX
     {
-        return Err(CloseReason::CannotRespond("too many partitions in ShareFetch request"));
+        return Err(CloseReason::TooManyItems("too many partitions in ShareFetch request"));
     }
     let plan = match begin_session(&context, &member, &request) {
         Ok(plan) => plan,

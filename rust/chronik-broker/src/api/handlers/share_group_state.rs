@@ -33,7 +33,7 @@ use crate::state::connection::CloseReason;
 pub(crate) async fn handle<Q: StateRequest>(context: Context, request: Q) -> HandlerResult<Q::Response> {
     let (group, requested) = request.into_partitions();
     if requested.len() > limits::REQUEST_PARTITIONS_MAX {
-        return Err(CloseReason::CannotRespond("too many share partitions in one request"));
+        return Err(CloseReason::TooManyItems("too many share partitions in one request"));
     }
     let requested: Vec<(TopicId, i32, ShareCall)> = requested
         .into_iter()

@@ -31,7 +31,7 @@ pub(crate) async fn handle(
 ) -> HandlerResult<WriteTxnMarkersResponse> {
     let (partitions, markers) = flatten_markers(&context, &request);
     if partitions.len() > limits::REQUEST_PARTITIONS_MAX {
-        return Err(CloseReason::CannotRespond("too many partitions in WriteTxnMarkers request"));
+        return Err(CloseReason::TooManyItems("too many partitions in WriteTxnMarkers request"));
     }
     let broker = &context.broker;
     let deadline_ms = context.arrived_ms + limits::MARKER_WAIT_MS_MAX;

@@ -323,6 +323,10 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
     }
 
     fn handle_request(&mut self, queued: QueuedRequest<K>) -> NextStep {
+        // One slot has just become free, so the inbox was full and has rejected any further request.
+        if self.inbox.capacity() <= 1 {
+            self.report_overload();
+        }
         // The clock is read once, because a test may advance it at any moment.
         let inputs = self.shard.sample_clocks_and_random();
         // A deadline may have passed while this coordinator waited for the request. Without this check, a
@@ -347,6 +351,7 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
         if self.waiting.len() >= limits::COORDINATOR_REQUESTS_WAITING_MAX {
             // Overloaded, so drop the request. The client gets NOT_COORDINATOR, and its coordinator lookup
             // acts as a backoff.
+            self.report_overload();
             return NextStep::Continue;
         }
         self.last_request_id += 1;
@@ -359,6 +364,15 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
         let output = self.state_machine.handle(request_id, request, inputs);
         self.report_size_limit_rejection();
         self.process_output(output)
+    }
+
+    fn report_overload(&self) {
+        let (topic, partition, count) =
+            (K::TOPIC.name(), self.key.partition, self.inbox.len() + self.waiting.len());
+        let message = format!(
+            "{count} requests wait for the coordinator of {topic}-{partition}; further ones must retry"
+        );
+        self.shard.config.reached_limits.record("coordinator_requests", message);
     }
 
     /// Counts and logs a request that was rejected because of the size of the state.

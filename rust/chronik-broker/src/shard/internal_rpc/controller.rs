@@ -222,7 +222,8 @@ impl ControllerClient {
     fn reject_if_metadata_full(&self, command: &Bytes) -> Option<CommandReply> {
         let error = self.metadata.check_size_limit(&Command::decode(command).ok()?.action).err()?;
         increment(&self.counters.state_limit_rejections);
-        tracing::warn!(node = self.config.node.0, reason = error.message, "rejecting a metadata change");
+        let message = format!("rejecting a metadata change: {}", error.message);
+        self.config.reached_limits.record("metadata_size", message);
         Some(CommandReply { offset: self.metadata.image().offset, body: ReplyBody::Rejected(error) })
     }
 

@@ -1,9 +1,11 @@
 //! Tracks the calls to other nodes that are waiting for a response, by call id.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
+use chronik_replica::ReachedLimits;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
@@ -25,13 +27,14 @@ pub(crate) enum CallResponse {
 pub(crate) struct PendingCalls {
     pending: Mutex<HashMap<u64, oneshot::Sender<CallResponse>>>,
     next_id: AtomicU64,
+    reached_limits: Arc<ReachedLimits>,
 }
 
 impl PendingCalls {
     /// Creates an empty table whose call ids begin at `first_id`. Each incarnation passes a random value, so
     /// that a late response to an earlier incarnation does not match a new call.
-    pub(crate) fn new(first_id: u64) -> PendingCalls {
-        PendingCalls { pending: Mutex::default(), next_id: AtomicU64::new(first_id) }
+    pub(crate) fn new(first_id: u64, reached_limits: Arc<ReachedLimits>) -> PendingCalls {
+        PendingCalls { pending: Mutex::default(), next_id: AtomicU64::new(first_id), reached_limits }
     }
 
     /// Registers a call, and returns its id and the receiver for its response. Returns `None` if too many
@@ -46,6 +49,8 @@ impl PendingCalls {
             pending.retain(|_, caller| !caller.is_closed());
         }
         if pending.len() >= limits::PENDING_CALLS_MAX {
+            let message = format!("{} calls to other nodes are in flight; further ones fail", pending.len());
+            self.reached_limits.record("peer_calls", message);
             return None;
         }
         assert!(pending.insert(call_id, sender).is_none(), "duplicate call id {call_id}");

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use chronik_log::StoredLevels;
 use chronik_metadata::CommandId;
+use chronik_replica::ReachedLimits;
 use chronik_wire::types::NodeId;
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -27,6 +28,7 @@ pub struct NodeRpc {
     wake: Arc<dyn Fn() + Send + Sync>,
     pub(crate) calls: PendingCalls,
     next_command: AtomicU64,
+    reached_limits: Arc<ReachedLimits>,
 }
 
 impl NodeRpc {
@@ -44,7 +46,8 @@ impl NodeRpc {
             outbox: Mutex::default(),
             detours: Mutex::default(),
             wake,
-            calls: PendingCalls::new(config.incarnation),
+            calls: PendingCalls::new(config.incarnation, Arc::clone(&config.reached_limits)),
+            reached_limits: Arc::clone(&config.reached_limits),
             next_command: AtomicU64::new(1),
         }
     }
@@ -82,6 +85,11 @@ impl NodeRpc {
         let mut outbox = self.outbox.lock();
         if outbox.len() < limits::NODE_OUTBOX_MAX {
             outbox.push((to, message));
+        } else {
+            self.reached_limits.record(
+                "peer_calls",
+                format_args!("dropping a message to node {to}: {} are queued", outbox.len()),
+            );
         }
         drop(outbox);
         (self.wake)();
