@@ -8,7 +8,7 @@ from __future__ import annotations
 import pytest
 
 import chronik
-from chronik.testing import Connection, wait_for
+from chronik.testing import Connection, encode_batch, wait_for
 from tests.support.group_requests import find_coordinator, join
 from tests.support.web import WebClient
 
@@ -55,6 +55,18 @@ def test_reached_limits_are_counted_and_logged():
         for limit, count in {"groups": 3, "metadata": 1, "request_items": 1}.items():
             assert found.values("chronik_limit_reached_total", limit=limit) == [count]
             assert f"limit={limit}" in str(cluster.node(1).logs())
+
+
+def test_a_rejected_batch_is_not_overtaken_after_thousands_of_other_rejections():
+    first, second = (encode_batch([b"v"], producer_id=7, producer_epoch=0, base_sequence=number) for number in (4, 5))
+    with chronik.Cluster(1) as cluster, Connection(cluster.bootstrap_servers) as connection:
+        others = [{"index": index, "records": first} for index in range(5_000)]
+        connection.ask("Produce", 7, acks=1, topic_data=[{"name": "wide", "partition_data": others}])
+        assert connection.produce("t", batch=first).error_code != 0
+        cluster.create_topic("t")
+        connection.produce("t", [b"earlier"])
+        accepted = [connection.produce("t", batch=batch).error_code == 0 for batch in (second, first, second)]
+        assert accepted == [False, True, True]
 
 
 def test_a_follower_gets_a_snapshot_in_chunks_over_tcp():

@@ -278,7 +278,11 @@ pub const BALANCE_FREE_BYTES_MIN: u64 = chronik_metadata::limits::RECEIVER_FREE_
 pub const THROTTLE_SHARE_INTERVAL_MS: u64 = 100;
 /// Maximum pairs of producer and partition per node for which the retry of a rejected batch is awaited (see
 /// `state/rejected_batches`). Further ones are not tracked.
-pub const REJECTED_BATCHES_MAX: usize = 4_096;
+pub const REJECTED_BATCHES_MAX: usize = chronik_metadata::limits::PARTITIONS_MAX;
+/// Number of those pairs from which the expired ones are removed.
+pub const REJECTED_BATCHES_BEFORE_SWEEP: usize = 4_096;
+/// Minimum interval between those removals, each of which visits all pairs.
+pub const REJECTED_BATCHES_SWEEP_MS: u64 = 1_000;
 /// Maximum interception rules that are active at the same time.
 pub const INTERCEPTIONS_MAX: usize = 1_024;
 /// Maximum holders of requests that are active at the same time.

@@ -118,7 +118,7 @@ impl NodeState {
             backup_pause: BackupPause::default(),
             backups: BackupStatus::default(),
             quotas: ClientQuotas::default(),
-            rejected_batches: Arc::default(),
+            rejected_batches: Arc::new(RejectedBatches::new(Arc::clone(&config.reached_limits))),
             replication_throttle: Arc::default(),
             statuses: StatusBoard::with_peers(
                 config.incarnation,

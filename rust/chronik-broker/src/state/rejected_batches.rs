@@ -11,8 +11,10 @@
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use chronik_replica::ReachedLimits;
 use chronik_replica::limits::EXPECTED_RETRY_TIMEOUT_MS;
 use chronik_wire::batch::BatchHeader;
 use chronik_wire::error_code::ErrorCode;
@@ -82,21 +84,38 @@ pub(crate) struct RejectedBatches {
     awaited: Mutex<BTreeMap<Stream, AwaitedRetry>>,
     /// When the last entry expires. After that, requests read only this value and take no lock.
     until_ms: AtomicU64,
+    /// When the expired entries are removed next.
+    sweep_due_ms: AtomicU64,
+    reached_limits: Arc<ReachedLimits>,
 }
 
 impl RejectedBatches {
+    pub(crate) fn new(reached_limits: Arc<ReachedLimits>) -> RejectedBatches {
+        RejectedBatches { reached_limits, ..RejectedBatches::default() }
+    }
+
     /// Records that a batch was rejected with `code`, if clients retry that error.
     pub(crate) fn remember(&self, batch: BatchPosition, code: ErrorCode, now_ms: u64) {
         if !batch.is_retried_after(code) {
             return;
         }
         let mut awaited = self.awaited.lock();
-        if awaited.len() >= limits::REJECTED_BATCHES_MAX {
+        if awaited.len() >= limits::REJECTED_BATCHES_BEFORE_SWEEP
+            && now_ms >= self.sweep_due_ms.load(Ordering::Relaxed)
+        {
+            self.sweep_due_ms.store(now_ms + limits::REJECTED_BATCHES_SWEEP_MS, Ordering::Relaxed);
             awaited.retain(|_, retry| retry.until_ms > now_ms);
         }
         let should_insert = match awaited.get(&batch.stream) {
             Some(retry) => retry.until_ms <= now_ms || !retry.precedes(batch),
-            None => awaited.len() < limits::REJECTED_BATCHES_MAX,
+            None if awaited.len() < limits::REJECTED_BATCHES_MAX => true,
+            None => {
+                let (count, producer) = (awaited.len(), batch.stream.producer);
+                let message =
+                    format!("{count} batches await a retry, so one of producer {producer} may be overtaken");
+                self.reached_limits.record("awaited_retries", message);
+                false
+            }
         };
         if should_insert {
             let until_ms = now_ms.saturating_add(EXPECTED_RETRY_TIMEOUT_MS);
@@ -192,6 +211,7 @@ mod tests {
             rejected.remember(batch(producer, 0), RETRIABLE, 0);
         }
         assert_eq!(rejected.awaited.lock().len(), limits::REJECTED_BATCHES_MAX);
+        assert_eq!(rejected.reached_limits.counts()["awaited_retries"], 1);
         rejected.remember(batch(-1, 0), RETRIABLE, EXPECTED_RETRY_TIMEOUT_MS);
         assert_eq!(rejected.awaited.lock().len(), 1, "expired entries are evicted");
     }
