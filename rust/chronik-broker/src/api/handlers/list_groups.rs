@@ -35,7 +35,8 @@ pub(crate) async fn handle(
     if listed.error_code != ErrorCode::NONE {
         listed.groups.clear();
     }
-    listed.groups.sort_unstable_by(|first, other| first.group_id.cmp(&other.group_id));
+    // The stable sort only has to merge the coordinators' sorted lists.
+    listed.groups.sort_by(|first, other| first.group_id.cmp(&other.group_id));
     Ok(Some(listed))
 }
 

@@ -43,15 +43,23 @@ coded_struct!(StoredRecord {
     value: Bytes,
 });
 
-/// Serializes the entire state.
+/// Serializes the entire state as a [`StoredSnapshot`]. It encodes one group at a time, because the records of all
+/// groups would take more memory than the state.
 pub(super) fn write(state: &GroupsState) -> Bytes {
-    let mut records = Vec::new();
+    let header = |record_count: usize| {
+        let mut out = vec![VERSION];
+        state.position.put(&mut out);
+        u32::try_from(record_count).expect("the size of the state is limited").put(&mut out);
+        out
+    };
+    let (mut out, mut records, mut count) = (header(0), Vec::new(), 0);
     for (name, group) in &state.groups {
         write_group(name, group, &mut records);
+        count += records.len();
+        records.drain(..).for_each(|record| record.put(&mut out));
     }
-    let stored = StoredSnapshot { position: state.position, records };
-    let mut out = vec![VERSION];
-    stored.put(&mut out);
+    let header = header(count);
+    out[..header.len()].copy_from_slice(&header);
     out.into()
 }
 
