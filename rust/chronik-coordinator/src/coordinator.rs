@@ -155,6 +155,11 @@ pub trait CoordinatorState: Clone + Default {
     /// Serializes the entire state.
     fn snapshot(&self) -> Bytes;
 
+    /// Returns a function that serializes a copy of the state on another thread, if the copy is cheap.
+    fn defer_snapshot(&self) -> Option<Arc<dyn Fn() -> Bytes + Send + Sync>> {
+        None
+    }
+
     /// Rebuilds the state from a snapshot.
     ///
     /// # Errors

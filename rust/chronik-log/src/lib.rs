@@ -137,7 +137,7 @@ pub use set_aside::{
     SetAsideReason, directory_bytes, is_marked_diverged, is_unwritten, mark_diverged, mark_set_aside,
     set_aside_reason, stored_term, unmark_diverged,
 };
-pub use snapshot::Snapshot;
+pub use snapshot::{PendingSnapshot, Snapshot, StateEncoder};
 pub use snapshot_job::{SnapshotJob, SnapshotJobReport};
 pub use state::{HardState, STATE_FILE, lacks_last_segment_record};
 pub use sync::{SyncBatch, SyncDone};

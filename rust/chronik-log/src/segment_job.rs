@@ -13,7 +13,7 @@ use crate::limits::SCAN_WINDOW_BYTES;
 use crate::reader::{ReadFault, SegmentReader};
 use crate::segment;
 use crate::segment_header::{SEGMENT_HEADER_BYTES, SegmentHeader, SegmentId};
-use crate::snapshot::{self, Snapshot, SnapshotMetadata, SnapshotWriter, TEMPORARY_SUFFIX};
+use crate::snapshot::{self, PendingSnapshot, SnapshotMetadata, SnapshotWriter, TEMPORARY_SUFFIX};
 use crate::{CorruptPart, Index};
 
 /// A job that indexes or verifies one file. It may be dropped at any time; recovery then removes its
@@ -27,7 +27,7 @@ pub struct SegmentJob {
     pub(crate) work: SegmentWork,
     pub(crate) indexes_active_segment: bool,
     /// A snapshot of the replica's state, to be stored after the index file.
-    pub(crate) replica_snapshot: Option<Box<Snapshot>>,
+    pub(crate) replica_snapshot: Option<Box<PendingSnapshot>>,
     pub(crate) io_bytes: u64,
 }
 
@@ -99,7 +99,7 @@ impl SegmentJob {
     }
 
     /// Attaches a snapshot of the replica's applied state, which the job stores.
-    pub fn set_snapshot(&mut self, replica_snapshot: Snapshot) {
+    pub fn set_snapshot(&mut self, replica_snapshot: PendingSnapshot) {
         self.replica_snapshot = Some(Box::new(replica_snapshot));
     }
 
@@ -137,7 +137,7 @@ impl SegmentJob {
         let (mut result, mut replica_snapshot) = match stepped {
             Ok((step_bytes, done)) => {
                 self.io_bytes += step_bytes;
-                (Ok(done?), self.replica_snapshot.take())
+                (Ok(done?), self.replica_snapshot.take().map(|pending| pending.complete()))
             }
             Err(error) => (Err(error), None),
         };
@@ -146,7 +146,7 @@ impl SegmentJob {
         {
             (result, replica_snapshot) = (Err(error), None);
         }
-        let replica_snapshot = replica_snapshot.as_deref().map(SnapshotMetadata::from);
+        let replica_snapshot = replica_snapshot.as_ref().map(SnapshotMetadata::from);
         Some(SegmentJobReport { id, truncations: self.truncations, replica_snapshot, result })
     }
 }

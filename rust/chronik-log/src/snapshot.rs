@@ -6,6 +6,8 @@
 //! log's data. The follower receives the compacted prefix as files, and the retained segments as ordinary
 //! Raft entries.
 
+use std::sync::Arc;
+
 use bytes::{BufMut, Bytes};
 use chronik_wire::codec::DecodeError;
 use chronik_wire::types::Offset;
@@ -88,6 +90,38 @@ impl Snapshot {
         let [conf_state, state_machine, prefix] = [part(lengths[0])?, part(lengths[1])?, part(lengths[2])?];
         reader.finish()?;
         Ok(Snapshot { index, term, next_offset, log_start, conf_state, state_machine, prefix })
+    }
+}
+
+/// Encodes a copy of some state, on any thread.
+pub type StateEncoder = Arc<dyn Fn() -> Bytes + Send + Sync>;
+
+/// A snapshot that a background job will store.
+#[derive(Clone)]
+pub struct PendingSnapshot {
+    pub snapshot: Snapshot,
+    /// If set, the job calls it for the snapshot's `state_machine`, which must be [storable](Snapshot::is_storable).
+    pub encode_state: Option<StateEncoder>,
+}
+
+impl PendingSnapshot {
+    pub(crate) fn complete(self) -> Snapshot {
+        match self.encode_state {
+            Some(encode) => Snapshot { state_machine: encode(), ..self.snapshot },
+            None => self.snapshot,
+        }
+    }
+}
+
+impl From<&Snapshot> for PendingSnapshot {
+    fn from(snapshot: &Snapshot) -> Self {
+        PendingSnapshot { snapshot: snapshot.clone(), encode_state: None }
+    }
+}
+
+impl std::fmt::Debug for PendingSnapshot {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "PendingSnapshot({})", self.snapshot.index)
     }
 }
 

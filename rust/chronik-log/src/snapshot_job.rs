@@ -9,7 +9,7 @@ use parking_lot::{RwLock, RwLockReadGuard};
 
 use crate::disk::{Disk, DiskError, DiskFile};
 use crate::error::LogError;
-use crate::snapshot::{self, Snapshot, SnapshotMetadata, SnapshotWriter};
+use crate::snapshot::{self, PendingSnapshot, SnapshotMetadata, SnapshotWriter};
 
 /// A job that removes leftover files and writes snapshots for one log. It may be dropped at any time:
 /// recovery removes the remaining files, and the snapshots are taken again when their entries are replayed.
@@ -22,7 +22,7 @@ pub struct SnapshotJob {
     pub(crate) leftovers: VecDeque<String>,
     /// Removals stop when the log is closed, because a new log may reuse the directory and the file names.
     pub(crate) log_is_open: Arc<RwLock<bool>>,
-    pub(crate) snapshots: VecDeque<Snapshot>,
+    pub(crate) snapshots: VecDeque<PendingSnapshot>,
     pub(crate) synced_prefix: Option<u64>,
     pub(crate) stored: Vec<SnapshotMetadata>,
 }
@@ -73,7 +73,7 @@ impl SnapshotJob {
             if self.remove_file_if_log_open(name)? {
                 self.leftovers.pop_front();
             }
-        } else if let Some(snapshot) = self.snapshots.pop_front() {
+        } else if let Some(snapshot) = self.snapshots.pop_front().map(PendingSnapshot::complete) {
             snapshot::store(&*self.disk, &self.dir, &snapshot, SnapshotWriter::SnapshotJob)?;
             self.stored.push(SnapshotMetadata::from(&snapshot));
         }

@@ -201,6 +201,11 @@ pub trait StateMachine {
     fn apply(&mut self, batch: &Bytes, base_offset: Offset, index: Index) -> Result<(), StateMachineError>;
     /// Serializes the whole state. After `restore` of these bytes, another replica must behave identically.
     fn snapshot(&self) -> Bytes;
+    /// Returns a function that builds the snapshot of the current state later, if copying the state is much cheaper
+    /// than encoding it. That snapshot must be small enough to be stored.
+    fn defer_snapshot(&self) -> Option<chronik_log::StateEncoder> {
+        None
+    }
     /// Replaces the whole state with a snapshot.
     ///
     /// # Errors

@@ -6,8 +6,10 @@
 //! receives the rest as ordinary appends. If the log begins with a compacted prefix, the follower fetches
 //! those files first (see `replica/prefix_transfer`).
 
+use std::sync::Arc;
+
 use bytes::{BufMut, Bytes, BytesMut};
-use chronik_log::{Snapshot, WriteTimes};
+use chronik_log::{Snapshot, StateEncoder, WriteTimes};
 use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::codec::{DecodeError, Reader, put_unsigned_varlong};
 use chronik_wire::types::Offset;
@@ -48,6 +50,20 @@ impl ReplicatedState {
 
     /// Encodes the state, including the log checksum if one is given.
     pub(crate) fn encode(&self, checksum: Option<u64>) -> Bytes {
+        append_state_machine(
+            self.encode_own_part(checksum),
+            self.state_machine.as_ref().map(|machine| machine.snapshot()),
+        )
+    }
+
+    /// Returns a function with the current result of [`encode`](Self::encode), if the state machine can defer its part.
+    pub(crate) fn defer_encoding(&self, checksum: Option<u64>) -> Option<StateEncoder> {
+        let (encode_machine, own_part) =
+            (self.state_machine.as_ref()?.defer_snapshot()?, self.encode_own_part(checksum));
+        Some(Arc::new(move || append_state_machine(own_part.clone(), Some(encode_machine()))))
+    }
+
+    fn encode_own_part(&self, checksum: Option<u64>) -> BytesMut {
         let mut out = BytesMut::new();
         if let marks @ [_, ..] = self.write_times.marks() {
             out.put_u8(VERSION_WITH_WRITE_TIMES);
@@ -71,16 +87,7 @@ impl ReplicatedState {
         }
         self.aborted.encode(&mut out);
         self.compaction.encode(&mut out);
-        match &self.state_machine {
-            Some(state_machine) => {
-                out.put_u8(1);
-                let state = state_machine.snapshot();
-                put_unsigned_varlong(&mut out, state.len() as u64);
-                out.put_slice(&state);
-            }
-            None => out.put_u8(0),
-        }
-        out.freeze()
+        out
     }
 
     /// Replaces the state with a snapshot, and returns the log checksum if the snapshot has one. If the bytes
@@ -97,6 +104,15 @@ impl ReplicatedState {
         self.write_times = write_times;
         Ok(checksum)
     }
+}
+
+fn append_state_machine(mut out: BytesMut, state: Option<Bytes>) -> Bytes {
+    out.put_u8(u8::from(state.is_some()));
+    if let Some(state) = state {
+        put_unsigned_varlong(&mut out, state.len() as u64);
+        out.put_slice(&state);
+    }
+    out.freeze()
 }
 
 /// Whether a snapshot from another node can be decoded. This must be checked first, because Raft cannot

@@ -44,6 +44,10 @@ impl StateMachine for WatchedStateMachine {
         self.state_machine.snapshot()
     }
 
+    fn defer_snapshot(&self) -> Option<chronik_log::StateEncoder> {
+        self.state_machine.defer_snapshot()
+    }
+
     fn restore(&mut self, snapshot: &Bytes) -> Result<(), StateMachineError> {
         self.state_machine.restore(snapshot).inspect_err(|error| self.undecodable.record_first_error(error))
     }

@@ -7,7 +7,7 @@ use crate::Index;
 use crate::error::LogError;
 use crate::limits::{SEGMENT_BYTES_PER_SNAPSHOT_BYTE, SMALL_SNAPSHOT_BYTES_MAX};
 use crate::segment::Segment;
-use crate::snapshot::{Snapshot, SnapshotMetadata};
+use crate::snapshot::{PendingSnapshot, Snapshot, SnapshotMetadata};
 use crate::snapshot_job::{SnapshotJob, SnapshotJobReport, SyncBeforeRemoval};
 
 impl PartitionLog {
@@ -31,14 +31,15 @@ impl PartitionLog {
     ///
     /// # Panics
     /// If the snapshot's term or offset does not match the log, or the snapshot is too large.
-    pub fn queue_snapshot(&mut self, snapshot: &Snapshot) -> Result<(), LogError> {
+    pub fn queue_snapshot(&mut self, pending: impl Into<PendingSnapshot>) -> Result<(), LogError> {
+        let pending = pending.into();
         self.dir.check_writable()?;
-        if self.snapshots.is_stored_or_pending(snapshot.index) {
+        if self.snapshots.is_stored_or_pending(pending.snapshot.index) {
             return Ok(());
         }
-        self.assert_snapshot_matches_log(snapshot)?;
+        self.assert_snapshot_matches_log(&pending.snapshot)?;
         self.ensure_created()?;
-        self.snapshots.add_pending(snapshot.clone());
+        self.snapshots.add_pending(pending);
         Ok(())
     }
 

@@ -5,7 +5,7 @@ use super::dir::LogDir;
 use crate::Index;
 use crate::error::LogError;
 use crate::limits::PENDING_SNAPSHOTS_MAX;
-use crate::snapshot::{self, Snapshot, SnapshotMetadata, SnapshotWriter};
+use crate::snapshot::{self, PendingSnapshot, Snapshot, SnapshotMetadata, SnapshotWriter};
 
 /// The snapshots that are stored on disk, and those that wait for a job to write them.
 #[derive(Debug)]
@@ -13,7 +13,7 @@ pub(super) struct Snapshots {
     /// The stored snapshots, by ascending index.
     stored: Vec<SnapshotMetadata>,
     /// The snapshots that are not written yet, in the order in which they were taken.
-    pending: Vec<Snapshot>,
+    pending: Vec<PendingSnapshot>,
 }
 
 impl Snapshots {
@@ -26,7 +26,7 @@ impl Snapshots {
     }
 
     pub(super) fn is_stored_or_pending(&self, index: Index) -> bool {
-        self.is_stored(index) || self.pending.iter().any(|snapshot| snapshot.index == index)
+        self.is_stored(index) || self.pending.iter().any(|pending| pending.snapshot.index == index)
     }
 
     pub(super) fn stored_indexes(&self) -> impl Iterator<Item = Index> {
@@ -41,20 +41,20 @@ impl Snapshots {
         self.stored.last().map(|metadata| metadata.index)
     }
 
-    pub(super) fn pending(&self) -> &[Snapshot] {
+    pub(super) fn pending(&self) -> &[PendingSnapshot] {
         &self.pending
     }
 
     /// Queues a snapshot for writing. If the queue is full, the snapshot replaces the last queued one, whose
     /// segment is then dropped together with a later segment.
-    pub(super) fn add_pending(&mut self, snapshot: Snapshot) {
+    pub(super) fn add_pending(&mut self, snapshot: PendingSnapshot) {
         self.pending.truncate(PENDING_SNAPSHOTS_MAX - 1);
         self.pending.push(snapshot);
     }
 
     /// Records that a job has stored this snapshot. Returns false if it was already recorded.
     pub(super) fn mark_stored(&mut self, metadata: SnapshotMetadata) -> bool {
-        self.pending.retain(|snapshot| snapshot.index != metadata.index);
+        self.pending.retain(|pending| pending.snapshot.index != metadata.index);
         if self.is_stored(metadata.index) {
             return false;
         }
@@ -71,7 +71,7 @@ impl Snapshots {
 
     /// Removes the snapshots before `index` from the list, and returns their file names for later deletion.
     pub(super) fn remove_before(&mut self, index: Index) -> Vec<String> {
-        self.pending.retain(|snapshot| snapshot.index > index);
+        self.pending.retain(|pending| pending.snapshot.index > index);
         let count = self.stored.partition_point(|metadata| metadata.index < index);
         self.stored.drain(..count).map(|metadata| snapshot::file_name(metadata.index)).collect()
     }

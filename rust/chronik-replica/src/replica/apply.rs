@@ -8,7 +8,7 @@
 //! later and a follower can start from there.
 
 use bytes::Bytes;
-use chronik_log::{EntryKind, Index, LogError, Snapshot, Term};
+use chronik_log::{EntryKind, Index, LogError, PendingSnapshot, Snapshot, Term};
 use chronik_wire::level::Level;
 use chronik_wire::types::Offset;
 use raft::eraftpb::{Entry, Snapshot as RaftSnapshot};
@@ -189,17 +189,20 @@ impl Replica {
     }
 
     /// Returns a snapshot of the state at the applied index.
-    pub(super) fn build_snapshot(&self, level: Level) -> Snapshot {
+    pub(super) fn build_snapshot(&self, level: Level) -> PendingSnapshot {
         let member = &self.member;
-        Snapshot {
+        let checksum = member.checksum.current().filter(|_| level >= Level::V2);
+        let encode_state = self.state.defer_encoding(checksum);
+        let snapshot = Snapshot {
             index: member.applied_index(),
             term: member.applied_term(),
             next_offset: self.high_watermark,
             log_start: member.log().log_start(),
             conf_state: member.members().encode(),
-            state_machine: self.state.encode(member.checksum.current().filter(|_| level >= Level::V2)),
+            state_machine: if encode_state.is_some() { Bytes::new() } else { self.state.encode(checksum) },
             prefix: Bytes::new(),
-        }
+        };
+        PendingSnapshot { snapshot, encode_state }
     }
 
     /// Saves a snapshot if a closed segment ends at the applied index. A full disk or a state that is too
@@ -210,22 +213,22 @@ impl Replica {
         if self.log().next_snapshot_boundary(applied) != Some(applied) {
             return Ok(());
         }
-        let snapshot = self.build_snapshot(env.level);
-        if !snapshot.is_storable() {
+        let pending = self.build_snapshot(env.level);
+        if !pending.snapshot.is_storable() {
             // The replica keeps running, so that deletions can still shrink the state. Until then the log
             // keeps its segments.
             env.counters.snapshots_too_large.increment();
             if env.should_log_limit() {
                 tracing::error!(
                     key = ?self.key(),
-                    bytes = snapshot.state_machine.len(),
+                    bytes = pending.snapshot.state_machine.len(),
                     limit = chronik_log::limits::SNAPSHOT_BYTES_MAX,
                     "partition state is too large for a snapshot, so its log keeps growing; delete unused groups or settings"
                 );
             }
             return Ok(());
         }
-        match self.member.log_mut().queue_snapshot(&snapshot) {
+        match self.member.log_mut().queue_snapshot(pending) {
             Err(error) if !is_disk_full_or_transient(&error) => return Err(error),
             _ => snapshots::schedule_snapshot_job(&mut self.member, env, queues)?,
         }

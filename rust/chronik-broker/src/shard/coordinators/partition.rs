@@ -162,6 +162,10 @@ impl<S: CoordinatorState> StateMachine for PartitionStateMachine<S> {
         self.partition.state.read().snapshot()
     }
 
+    fn defer_snapshot(&self) -> Option<chronik_log::StateEncoder> {
+        self.partition.state.read().defer_snapshot()
+    }
+
     fn restore(&mut self, snapshot: &Bytes) -> Result<(), StateMachineError> {
         let restored = S::restore(snapshot)
             .map_err(|error| StateMachineError(format!("cannot decode the coordinator snapshot: {error}")))?;
