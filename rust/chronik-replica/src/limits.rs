@@ -137,9 +137,6 @@ pub const SNAPSHOT_RETRIES_MAX: u32 = 16;
 /// separately to receiving. One snapshot of any size is always allowed. The others wait for the leader's next
 /// attempt.
 pub const SNAPSHOT_TRANSFER_BYTES_MAX: usize = 2 * MAX_STATE_BYTES;
-/// Minimum time between two log lines of a host or a coordinator about a limit that was reached, in
-/// milliseconds.
-pub const LIMIT_LOG_INTERVAL_MS: u64 = 10_000;
 
 /// Number of entries by which the stored commit index may lag before it is written without waiting for the
 /// next tick.

@@ -218,14 +218,12 @@ impl Replica {
             // The replica keeps running, so that deletions can still shrink the state. Until then the log
             // keeps its segments.
             env.counters.snapshots_too_large.increment();
-            if env.should_log_limit() {
-                tracing::error!(
-                    key = ?self.key(),
-                    bytes = pending.snapshot.state_machine.len(),
-                    limit = chronik_log::limits::SNAPSHOT_BYTES_MAX,
-                    "partition state is too large for a snapshot, so its log keeps growing; delete unused groups or settings"
-                );
-            }
+            tracing::error!(
+                key = ?self.key(),
+                bytes = pending.snapshot.state_machine.len(),
+                limit = chronik_log::limits::SNAPSHOT_BYTES_MAX,
+                "partition state is too large for a snapshot, so its log keeps growing; delete unused groups or settings"
+            );
             return Ok(());
         }
         match self.member.log_mut().queue_snapshot(pending) {

@@ -59,8 +59,6 @@ pub(crate) struct Environment {
     pub(crate) board: Arc<StatusBoard>,
     /// Set by the board when reads of this host may be decided.
     pub(crate) status_signal: Arc<UpdateSignal>,
-    /// The earliest time for the next log line about a limit.
-    next_limit_log_ms: Cell<u64>,
     pub(crate) disk_space: DiskSpaceMonitor,
     pub(crate) disk_monitor: Arc<DiskMonitor>,
     /// The result of the monitor at the last tick or disk check.
@@ -100,7 +98,6 @@ impl Environment {
             snapshots_out: TransferBudget::default(),
             snapshots_in: TransferBudget::default(),
             throttle: Arc::default(),
-            next_limit_log_ms: Cell::new(0),
             disk_space,
             free_space: Cell::default(),
             next_stall_log_ms: 0,
@@ -141,16 +138,6 @@ impl Environment {
         let is_due = self.now_ms >= self.next_stall_log_ms;
         if is_due {
             self.next_stall_log_ms = self.now_ms + limits::STALL_LOG_INTERVAL_MS;
-        }
-        is_due
-    }
-
-    /// Whether to log now that a limit was reached. The message is rate-limited, because clients and Raft
-    /// retry and reach the same limit many times.
-    pub(crate) fn should_log_limit(&self) -> bool {
-        let is_due = self.now_ms >= self.next_limit_log_ms.get();
-        if is_due {
-            self.next_limit_log_ms.set(self.now_ms + limits::LIMIT_LOG_INTERVAL_MS);
         }
         is_due
     }

@@ -58,17 +58,15 @@ impl RaftMember {
 
     fn report_snapshot_too_large(&self, to: NodeId, bytes: usize, env: &Environment) {
         env.counters.snapshots_too_large.increment();
-        if env.should_log_limit() {
-            tracing::error!(
-                key = ?self.key,
-                node = %self.node,
-                follower = %to,
-                bytes,
-                limit = env.config.snapshot_message_bytes_max,
-                "snapshot is too large to send at cluster level 1, so the follower cannot catch up; upgrade all \
-                 nodes and raise the cluster level"
-            );
-        }
+        tracing::error!(
+            key = ?self.key,
+            node = %self.node,
+            follower = %to,
+            bytes,
+            limit = env.config.snapshot_message_bytes_max,
+            "snapshot is too large to send at cluster level 1, so the follower cannot catch up; upgrade all \
+             nodes and raise the cluster level"
+        );
     }
 
     /// Sends a chunk. A request for a snapshot that is no longer on offer is ignored; a new offer will follow.
