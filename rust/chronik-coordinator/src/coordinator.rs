@@ -132,7 +132,7 @@ impl<R> Output<R> {
 
 /// The hard state of one coordinator partition, built by applying its log. Equal logs produce byte-identical
 /// snapshots.
-pub trait CoordinatorState: Clone + Default {
+pub trait CoordinatorState: Clone + Default + Send + Sync + 'static {
     /// Applies one committed record.
     ///
     /// # Errors
@@ -155,9 +155,9 @@ pub trait CoordinatorState: Clone + Default {
     /// Serializes the entire state.
     fn snapshot(&self) -> Bytes;
 
-    /// Returns a function that serializes a copy of the state on another thread, if the copy is cheap.
-    fn defer_snapshot(&self) -> Option<Arc<dyn Fn() -> Bytes + Send + Sync>> {
-        None
+    /// Returns an estimate of the size of a snapshot.
+    fn stored_bytes(&self) -> usize {
+        self.memory_bytes()
     }
 
     /// Rebuilds the state from a snapshot.

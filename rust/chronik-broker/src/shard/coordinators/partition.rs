@@ -47,7 +47,7 @@ impl<S> Default for CoordinatorPartitions<S> {
     }
 }
 
-impl<S: CoordinatorState + 'static> CoordinatorPartitions<S> {
+impl<S: CoordinatorState> CoordinatorPartitions<S> {
     /// Registers a partition with an empty state, and returns the state machine for its replica, which is
     /// about to be opened.
     pub(crate) fn create_state_machine(&self, key: PartitionKey, charge: Charge) -> Box<dyn StateMachine> {
@@ -92,7 +92,7 @@ impl<S: CoordinatorState> CoordinatorPartition<S> {
 }
 
 /// Returns a state machine for a coordinator partition that no broker runs, and the state that it builds.
-pub fn offline_coordinator<S: CoordinatorState + 'static>(
+pub fn offline_coordinator<S: CoordinatorState>(
     key: PartitionKey,
 ) -> (Box<dyn StateMachine>, Arc<RwLock<S>>) {
     let partition = Rc::new(CoordinatorPartition::default());
@@ -163,7 +163,11 @@ impl<S: CoordinatorState> StateMachine for PartitionStateMachine<S> {
     }
 
     fn defer_snapshot(&self) -> Option<chronik_log::StateEncoder> {
-        self.partition.state.read().defer_snapshot()
+        let state = self.partition.state.read();
+        // The copy shares its entries. Only encoding shows whether a larger state can be stored.
+        let copy = (state.stored_bytes() <= chronik_wire::limits::MAX_STORED_STATE_BYTES / 2)
+            .then(|| state.clone())?;
+        Some(Arc::new(move || copy.snapshot()))
     }
 
     fn restore(&mut self, snapshot: &Bytes) -> Result<(), StateMachineError> {

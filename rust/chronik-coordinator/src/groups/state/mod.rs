@@ -298,10 +298,8 @@ impl CoordinatorState for GroupsState {
         snapshot::write(self)
     }
 
-    fn defer_snapshot(&self) -> Option<Arc<dyn Fn() -> Bytes + Send + Sync>> {
-        // The copy shares its groups. The size is an estimate, and only encoding shows whether a larger state can be stored.
-        let copy = (self.snapshot_bytes() <= super::limits::SNAPSHOT_BYTES_MAX / 2).then(|| self.clone())?;
-        Some(Arc::new(move || copy.snapshot()))
+    fn stored_bytes(&self) -> usize {
+        self.snapshot_bytes()
     }
 
     fn restore(snapshot: &Bytes) -> Result<Self, DecodeError> {
