@@ -59,9 +59,9 @@ impl Replica {
             last: aborted.last,
         });
         let env = &shared.env;
-        // The other shards draw from the same share.
+        // A larger map saves passes. Other shards, which rarely compact large logs at the same time, share the rest.
         let memory = &env.config.memory;
-        let map_bytes = (memory.available(MemoryUse::Compaction) / 2)
+        let map_bytes = (memory.available(MemoryUse::Compaction) / 8 * 7)
             .max(memory.share(MemoryUse::Compaction) / limits::COMPACTION_MAP_DIVISOR_MAX);
         let resources = CompactionResources {
             map_bytes,
