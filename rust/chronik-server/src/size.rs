@@ -14,9 +14,9 @@ pub fn parse_size(text: &str) -> Result<u64, SizeError> {
     let (digits, unit) = trimmed.split_at(digits_end);
     let factor = match unit.trim_start().to_ascii_uppercase().as_str() {
         "" | "B" => 1,
-        "K" | "KB" | "KIB" => 1 << 10,
-        "M" | "MB" | "MIB" => 1 << 20,
-        "G" | "GB" | "GIB" => 1 << 30,
+        "K" | "KB" | "KI" | "KIB" => 1 << 10,
+        "M" | "MB" | "MI" | "MIB" => 1 << 20,
+        "G" | "GB" | "GI" | "GIB" => 1 << 30,
         _ => return Err(SizeError(text.to_owned())),
     };
     let number: u64 = digits.parse().map_err(|_| SizeError(text.to_owned()))?;
