@@ -23,8 +23,10 @@ pub(crate) const PATTERN_COMPILED_BYTES_MAX: usize = 2 << 20;
 
 /// The delay before the state of a deleted topic is removed, so that one cleanup covers many deletions.
 pub const DELETED_TOPICS_DELAY_MS: i64 = 1_000;
-/// The number of offsets or share-partitions that one step of a cleanup visits. All coordinators of a shard may run a step
+/// The number of offsets or share-partitions that one step of a cleanup deletes. All coordinators of a shard may run a step
 /// in the same turn.
 pub const CLEANUP_STEP_ITEMS_MAX: usize = 64;
+/// How many offsets a step can check in the time of one deletion.
+pub const CHECKS_PER_DELETION: usize = 32;
 /// The maximum number of deadlines that one call of `on_time` handles. The rest are left for the next call.
 pub const DEADLINES_PER_CALL_MAX: usize = 64;

@@ -14,7 +14,7 @@ use super::state::{CommittedOffset, TopicPartition};
 use super::{offsets, share};
 use crate::coordinator::Inputs;
 use crate::deleted_topics::DeletedTopics;
-use crate::limits::CLEANUP_STEP_ITEMS_MAX;
+use crate::limits::{CHECKS_PER_DELETION, CLEANUP_STEP_ITEMS_MAX};
 
 /// The deadlines of the next sweeps, on the broker clock.
 #[derive(Debug)]
@@ -95,22 +95,27 @@ impl Sweep {
         Some(self)
     }
 
-    /// Visits up to `limit` offsets of the current group, and after its last one the group itself. Returns their number.
+    /// Cleans up the current group with the work of at most `limit` deletions, and returns the work done.
     fn visit_group(&mut self, ctx: &mut Context<'_>, classics: &mut ClassicGroups, limit: usize) -> usize {
         let (name, after) = (self.group.clone(), self.after.take());
         let Some(group) = ctx.state.group(&name) else { return 0 };
         let is_expired = self
             .expired_by_ms
             .map(|by_ms| offsets::expiry_test(ctx.config, group, classics.get(&name), by_ms));
-        let (mut records, mut visited) = (Vec::new(), 0);
-        for (key, offset) in group.offsets.committed_after(after).take(limit) {
+        let (mut records, mut kept, mut work) = (Vec::new(), 0, 0);
+        for (key, offset) in group.offsets.committed_after(after) {
             if self.is_of_deleted_topic(ctx.config, key, offset)
                 || is_expired.as_ref().is_some_and(|test| test(key, offset))
             {
                 records.push(offsets::offset_tombstone(&name, key));
+            } else {
+                kept += 1;
             }
-            visited += 1;
-            self.after = (visited == limit).then(|| key.clone());
+            work = records.len() + kept / CHECKS_PER_DELETION;
+            if work == limit {
+                self.after = Some(key.clone());
+                break;
+            }
         }
         drop(is_expired);
         if let Some(topics) = &self.deleted_topics {
@@ -123,7 +128,7 @@ impl Sweep {
         if ctx.state.group(&name).is_none() {
             forget_group(ctx, classics, &name);
         }
-        visited
+        work
     }
 
     /// Unless the coordinator stores topic ids, an offset belongs to the topic that had its name at the time of the commit.
