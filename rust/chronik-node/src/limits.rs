@@ -335,6 +335,8 @@ pub const LOG_TASK_STEP_BYTES: u64 = 256 << 10;
 /// The maximum rate of reads plus writes for the compactions of one node on one shard. A compaction reads the
 /// log twice and writes the retained records once.
 pub const LOG_TASK_BYTES_PER_SECOND_MAX: u64 = 320 << 20;
+/// The delay that a compaction makes up for with shorter pauses.
+pub const LOG_TASK_LATENESS_MAX: Duration = Duration::from_millis(20);
 /// The shortest time that a compaction runs between two yields.
 pub const YIELD_INTERVAL_MIN: Duration = Duration::from_micros(20);
 /// A compaction stops yielding when it has yielded this much longer than it has run.

@@ -71,6 +71,7 @@ impl LogThread {
 impl Worker {
     /// Runs a task to completion. Returns false if the `LogThread` was dropped in the meantime.
     fn run(&self, mut task: LogTask) -> bool {
+        let mut due_at = Instant::now();
         loop {
             let (started_at, moved_bytes) = (Instant::now(), task.processed_bytes());
             let progress = task.compaction_progress();
@@ -78,11 +79,19 @@ impl Worker {
                 self.background_tasks.set_compaction_progress(task.key(), progress);
             }
             let report = task.step(limits::LOG_TASK_STEP_BYTES);
-            let pause = throttle_pause(
+            let duration = step_duration(
                 task.is_verification(),
                 task.processed_bytes() - moved_bytes,
                 started_at.elapsed(),
             );
+            // On a busy core, steps and pauses end late. A compaction makes up for that, so that it still reaches its rate.
+            let late = if progress.is_some() {
+                (started_at - due_at).min(limits::LOG_TASK_LATENESS_MAX)
+            } else {
+                Duration::ZERO
+            };
+            due_at = started_at - late + duration;
+            let pause = due_at.saturating_duration_since(Instant::now()).min(limits::LOG_TASK_PAUSE_MAX);
             let is_finished = report.is_some();
             if let Some(report) = report {
                 if progress.is_some() {
@@ -101,17 +110,16 @@ impl Worker {
     }
 }
 
-/// Returns how long to pause after a step, to stay within the byte rate limit. Verification is also limited
+/// Returns how long a step and its pause must take, to stay within the byte rate limit. Verification is also limited
 /// to a fraction of the time, which takes effect if the disk or CPU is too slow to reach the rate limit.
-fn throttle_pause(is_verification: bool, moved_bytes: u64, elapsed: Duration) -> Duration {
+fn step_duration(is_verification: bool, moved_bytes: u64, elapsed: Duration) -> Duration {
     let duration_at_rate =
         |bytes_per_second: u64| Duration::from_secs_f64(moved_bytes as f64 / bytes_per_second as f64);
-    let target_duration = if is_verification {
+    if is_verification {
         duration_at_rate(limits::VERIFY_BYTES_PER_SECOND_MAX).max(elapsed * limits::VERIFY_TIME_DIVISOR)
     } else {
         duration_at_rate(limits::LOG_TASK_BYTES_PER_SECOND_MAX)
-    };
-    target_duration.saturating_sub(elapsed).min(limits::LOG_TASK_PAUSE_MAX)
+    }
 }
 
 impl Drop for LogThread {
@@ -132,9 +140,8 @@ mod tests {
     #[test]
     fn verification_is_throttled_by_byte_rate_and_by_time_share() {
         let (bytes, ms) = (limits::VERIFY_BYTES_PER_SECOND_MAX / 8, Duration::from_millis);
-        assert_eq!(throttle_pause(true, bytes, ms(5)), ms(120));
-        assert_eq!(throttle_pause(true, bytes, ms(100)), ms(900));
-        assert_eq!(throttle_pause(true, bytes, ms(60_000)), limits::LOG_TASK_PAUSE_MAX);
-        assert_eq!(throttle_pause(false, bytes, ms(100)), Duration::ZERO);
+        assert_eq!(step_duration(true, bytes, ms(5)), ms(125));
+        assert_eq!(step_duration(true, bytes, ms(100)), ms(1_000));
+        assert!(step_duration(false, bytes, ms(100)) < ms(100));
     }
 }
