@@ -63,6 +63,7 @@ def test_three_kraft_configurations_form_one_cluster_that_reports_replication_fa
             assert server.log_lines("(no effect)")
         create_topic(servers[1].address, "mirrored", 2, **{"message.format.version": "2.8-IV1"})
         create_topic(servers[1].address, "safe", 3)
+        servers[1].wait_for_log("--topic mirrored")
         [warning] = servers[1].log_lines("replication factor 2 tolerates no failure")
         assert "--topic mirrored" in warning
         with urllib.request.urlopen(f"http://127.0.0.1:{metrics}/metrics", timeout=30) as response:

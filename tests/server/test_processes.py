@@ -43,9 +43,9 @@ def produce_and_read_from_followers(processes: ExampleServers) -> None:
         response = fetch_at(processes[id].address, TOPIC)
         assert (response.error_code, response.values, response.high_watermark) == (0, VALUES, 3)
         if id != leader:
-            served = [line for line in processes[id].log().splitlines() if "chronik_server::fetch_handler" in line]
-            assert any("Follower" in line for line in served)
-            assert any("chronik_raft::read_index" in line for line in processes[id].log().splitlines())
+            server = processes[id]
+            wait_for(lambda server=server: "Follower" in "".join(server.log_lines("chronik_server::fetch_handler")), 30)
+            server.wait_for_log("chronik_raft::read_index")
             for read, rack in (
                 (read_with_kafka_python, "client_rack"),
                 (read_with_aiokafka, "client_rack"),
