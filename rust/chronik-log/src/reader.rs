@@ -36,6 +36,7 @@ pub(crate) struct SegmentReader {
     id: SegmentId,
     end: u64,
     window_bytes: usize,
+    read_ahead_end: u64,
     buffer: Bytes,
     buffer_start: u64,
     io_bytes: u64,
@@ -49,12 +50,26 @@ impl SegmentReader {
         end: u64,
         window_bytes: usize,
     ) -> SegmentReader {
-        SegmentReader { file, id, end, window_bytes, buffer: Bytes::new(), buffer_start: 0, io_bytes: 0 }
+        SegmentReader {
+            file,
+            id,
+            end,
+            window_bytes,
+            read_ahead_end: 0,
+            buffer: Bytes::new(),
+            buffer_start: 0,
+            io_bytes: 0,
+        }
     }
 
     /// Continues with another handle of the file, and discards the bytes that were read ahead.
     pub(crate) fn replace_file(&mut self, file: Arc<dyn DiskFile>) {
         (self.file, self.buffer) = (file, Bytes::new());
+    }
+
+    /// Extends the next read from the file to `end`, because the caller expects to need those bytes.
+    pub(crate) fn read_ahead_to(&mut self, end: u64) {
+        self.read_ahead_end = end;
     }
 
     /// Returns the number of bytes read from the file so far, including read-ahead.
@@ -102,8 +117,8 @@ impl SegmentReader {
         {
             return Ok(self.buffer.slice(from..to));
         }
-        let rest = usize::try_from(self.end - position).unwrap_or(usize::MAX);
-        let read = self.file.read_at(position, length, self.window_bytes.clamp(length, rest.max(length)))?;
+        let end = self.read_ahead_end.max(position + self.window_bytes as u64).min(self.end);
+        let read = self.file.read_at(position, length, length.max((end - position) as usize))?;
         self.io_bytes += read.len() as u64;
         self.buffer = read;
         self.buffer_start = position;

@@ -200,6 +200,11 @@ impl Segment {
         self.find_last_point_position(|point| u64::from(point.offset_delta) <= delta)
     }
 
+    /// Returns the position of an entry that begins at or before `position`.
+    pub(crate) fn entry_start_before(&self, position: u64) -> u64 {
+        self.find_last_point_position(|point| u64::from(point.position) <= position)
+    }
+
     /// Returns a byte position before which no batch has a timestamp of `timestamp` or later.
     pub(crate) fn position_before_timestamp(&self, timestamp: i64) -> u64 {
         self.find_last_point_position(|point| point.max_timestamp_before < timestamp)

@@ -276,14 +276,13 @@ impl OsFile {
         if !non_blocking::is_enabled() || remaining < at_least {
             return None;
         }
-        let mut buffer = vec![0; at_most.max(at_least).min(remaining)];
+        let mut buffer = Vec::with_capacity(at_most.max(at_least).min(remaining));
         let read = platform::read_from_page_cache(file, &mut buffer, position)?;
         if read >= at_least {
-            buffer.truncate(read);
             return Some(Ok(Bytes::from(buffer)));
         }
         let file = Arc::new(OsFile::new(self.descriptor.clone(), self.len()));
-        let bytes = ColdBytes { file, position, length: buffer.len() };
+        let bytes = ColdBytes { file, position, length: buffer.capacity() };
         Some(Err(non_blocking::record_miss(&self.descriptor.path().display().to_string(), bytes)))
     }
 

@@ -10,7 +10,7 @@ use super::walk::{EntryFiles, VisitedEntry};
 use crate::Term;
 use crate::entry::{EntryHeader, EntryKind, NO_TIMESTAMP};
 use crate::error::LogError;
-use crate::limits::{LOOKUP_WINDOW_BYTES, SCAN_WINDOW_BYTES};
+use crate::limits::LOOKUP_WINDOW_BYTES;
 use crate::reader::ReadFault;
 use crate::segment::Segment;
 
@@ -76,8 +76,13 @@ pub(super) fn read_batches(
 ) -> Result<bool, LogError> {
     let ordinal = files.ordinal_of_offset(from);
     let Some(segment) = files.segment(ordinal) else { return Ok(true) };
-    let window = collector.max_bytes.clamp(LOOKUP_WINDOW_BYTES, SCAN_WINDOW_BYTES);
-    let more = files.walk(ordinal, segment.position_before_offset(from), window, dir, |entry| {
+    let (position, stop) = (segment.position_before_offset(from), up_to.min(end));
+    let mut expected_bytes = collector.max_bytes.saturating_sub(collector.found.bytes);
+    if stop < segment.end_offset {
+        expected_bytes =
+            expected_bytes.min(segment.position_before_offset(stop).saturating_sub(position) as usize);
+    }
+    let more = files.walk(ordinal, position, expected_bytes, dir, |entry| {
         if entry.header.base_offset >= end {
             return Ok(ControlFlow::Break(true));
         }

@@ -8,7 +8,6 @@ use super::walk::EntryFiles;
 use crate::Index;
 use crate::entry::Entry;
 use crate::error::LogError;
-use crate::limits::{LOOKUP_WINDOW_BYTES, SCAN_WINDOW_BYTES};
 
 /// The number of bytes that a read may still return. The first entry is accepted regardless of its size.
 pub(super) struct ByteBudget {
@@ -41,9 +40,13 @@ pub(super) fn read_entries(
 ) -> Result<bool, LogError> {
     let ordinal = segments.ordinal_of_index(low);
     let Some(segment) = segments.segment(ordinal) else { return Ok(true) };
-    let window = usize::try_from(budget.remaining_bytes).unwrap_or(usize::MAX);
-    let window = window.clamp(LOOKUP_WINDOW_BYTES, SCAN_WINDOW_BYTES);
-    let is_exhausted = segments.walk(ordinal, segment.position_before_index(low), window, dir, |entry| {
+    let position = segment.position_before_index(low);
+    let mut expected_bytes = usize::try_from(budget.remaining_bytes).unwrap_or(usize::MAX);
+    if high < segment.next_index {
+        expected_bytes =
+            expected_bytes.min(segment.position_before_index(high).saturating_sub(position) as usize);
+    }
+    let is_exhausted = segments.walk(ordinal, position, expected_bytes, dir, |entry| {
         if entry.header.index >= high {
             return Ok(ControlFlow::Break(false));
         }

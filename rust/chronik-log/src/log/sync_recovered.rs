@@ -18,7 +18,6 @@ use super::walk::EntryFiles;
 use crate::Index;
 use crate::entry::ENTRY_HEADER_BYTES;
 use crate::error::LogError;
-use crate::limits::SCAN_WINDOW_BYTES;
 use crate::segment_header::SegmentHeader;
 use crate::state::LogState;
 use crate::terms::TermTable;
@@ -80,7 +79,7 @@ fn rewrite_entries(
     }
     let mut encoded = BytesMut::with_capacity(ENTRY_HEADER_BYTES);
     let position = segment.position_before_index(from);
-    segments.walk(ordinal, position, SCAN_WINDOW_BYTES, dir, |entry| {
+    segments.walk(ordinal, position, usize::MAX, dir, |entry| {
         if entry.header.index >= segment.next_index {
             return Ok(ControlFlow::Break(()));
         }

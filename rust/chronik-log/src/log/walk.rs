@@ -11,6 +11,7 @@ use super::dir::LogDir;
 use crate::disk::DiskFile;
 use crate::entry::{ENTRY_HEADER_BYTES, EntryHeader};
 use crate::error::LogError;
+use crate::limits::{LOOKUP_WINDOW_BYTES, SCAN_WINDOW_BYTES};
 use crate::reader::{ReadFault, SegmentReader};
 use crate::segment::Segment;
 use crate::segment_header::{SEGMENT_HEADER_BYTES, SegmentId};
@@ -74,12 +75,12 @@ pub(super) trait EntryFiles {
 
     /// Calls `visit` for each entry, starting at `position` of the file at `ordinal` and continuing with the
     /// later files, until `visit` breaks. Returns the break value, if any. `position` must be the start of an
-    /// entry.
+    /// entry. `expected_bytes` is the size of the payloads that `visit` will probably need, which are read ahead.
     fn walk<B>(
         &self,
         ordinal: usize,
         position: u64,
-        window_bytes: usize,
+        mut expected_bytes: usize,
         dir: &LogDir,
         mut visit: impl FnMut(&mut VisitedEntry<'_>) -> Result<ControlFlow<B>, ReadFault>,
     ) -> Result<Option<B>, LogError> {
@@ -87,8 +88,8 @@ pub(super) trait EntryFiles {
         for (ordinal, segment) in self.segments_from(ordinal) {
             let end = segment.size_bytes;
             let mut reader =
-                SegmentReader::new(self.open(ordinal, dir)?, self.id(ordinal), end, window_bytes);
-            let walked = walk_file(&mut reader, position, end, &mut visit)
+                SegmentReader::new(self.open(ordinal, dir)?, self.id(ordinal), end, LOOKUP_WINDOW_BYTES);
+            let walked = walk_file(&mut reader, position, segment, &mut expected_bytes, &mut visit)
                 .map_err(|(position, fault)| self.read_error(ordinal, position, fault, dir))?;
             if walked.is_some() {
                 return Ok(walked);
@@ -104,10 +105,21 @@ pub(super) trait EntryFiles {
 fn walk_file<B>(
     reader: &mut SegmentReader,
     mut position: u64,
-    end: u64,
+    segment: &Segment,
+    expected_bytes: &mut usize,
     visit: &mut impl FnMut(&mut VisitedEntry<'_>) -> Result<ControlFlow<B>, ReadFault>,
 ) -> Result<Option<B>, (u64, ReadFault)> {
-    while position < end {
+    let mut window_end = position;
+    while position < segment.size_bytes {
+        if position >= window_end && *expected_bytes > LOOKUP_WINDOW_BYTES {
+            // A window ends with the header of an entry, because a partial payload would be read again.
+            window_end = position + SCAN_WINDOW_BYTES.min(*expected_bytes) as u64;
+            if window_end < segment.size_bytes {
+                window_end =
+                    segment.entry_start_before(window_end).max(position + LOOKUP_WINDOW_BYTES as u64);
+            }
+            reader.read_ahead_to(window_end + ENTRY_HEADER_BYTES as u64);
+        }
         let fault = |fault| (position, fault);
         let Some(header) = reader.read_header(position).map_err(fault)? else { break };
         let mut entry = VisitedEntry { header, position, reader };
@@ -115,6 +127,7 @@ fn walk_file<B>(
             return Ok(Some(value));
         }
         position += header.stored_bytes();
+        *expected_bytes = expected_bytes.saturating_sub(header.data_length as usize);
     }
     Ok(None)
 }

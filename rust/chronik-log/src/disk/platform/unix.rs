@@ -117,20 +117,34 @@ pub(crate) fn read_into_spare_capacity(
     Ok(rustix::io::pread(file, rustix::buffer::spare_capacity(buffer), position)?)
 }
 
-/// Reads only bytes that are in the page cache and returns their number, or `None` if the non-blocking read
-/// is unsupported or fails.
+/// Like [`read_into_spare_capacity`], but reads only bytes that are in the page cache. Returns `None` if the
+/// non-blocking read is unsupported or fails.
 #[cfg(target_os = "linux")]
-pub(crate) fn read_from_page_cache(file: &File, buffer: &mut [u8], position: u64) -> Option<usize> {
-    let mut slices = [io::IoSliceMut::new(buffer)];
-    match rustix::io::preadv2(file, &mut slices, position, rustix::io::ReadWriteFlags::NOWAIT) {
-        Ok(read) => Some(read),
-        Err(rustix::io::Errno::AGAIN) => Some(0),
-        Err(_) => None,
-    }
+#[expect(unsafe_code, reason = "rustix's preadv2 needs initialized memory")]
+pub(crate) fn read_from_page_cache(file: &File, buffer: &mut Vec<u8>, position: u64) -> Option<usize> {
+    use std::ffi::c_long;
+    use std::os::fd::AsRawFd;
+
+    let spare = buffer.spare_capacity_mut();
+    let slices = [libc::iovec { iov_base: spare.as_mut_ptr().cast(), iov_len: spare.len() }];
+    let (descriptor, flags) =
+        (c_long::from(file.as_raw_fd()), rustix::io::ReadWriteFlags::NOWAIT.bits() as c_long);
+    let (low, high) = (position as c_long, (position >> 32) as c_long);
+    // SAFETY: `file` keeps the descriptor open, and the kernel writes only to the spare capacity. The wrapper function
+    // would need glibc 2.26.
+    let result = unsafe {
+        libc::syscall(libc::SYS_preadv2, descriptor, slices.as_ptr(), slices.len(), low, high, flags)
+    };
+    let Ok(read) = usize::try_from(result) else {
+        return (io::Error::last_os_error().kind() == ErrorKind::WouldBlock).then_some(0);
+    };
+    // SAFETY: the kernel has initialized that many bytes of the spare capacity.
+    unsafe { buffer.set_len(buffer.len() + read) };
+    Some(read)
 }
 
 #[cfg(not(target_os = "linux"))]
-pub(crate) fn read_from_page_cache(_: &File, _: &mut [u8], _: u64) -> Option<usize> {
+pub(crate) fn read_from_page_cache(_: &File, _: &mut Vec<u8>, _: u64) -> Option<usize> {
     None
 }
 

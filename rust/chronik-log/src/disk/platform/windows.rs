@@ -230,7 +230,7 @@ pub(crate) fn read_into_spare_capacity(
     read
 }
 
-pub(crate) fn read_from_page_cache(_: &File, _: &mut [u8], _: u64) -> Option<usize> {
+pub(crate) fn read_from_page_cache(_: &File, _: &mut Vec<u8>, _: u64) -> Option<usize> {
     None
 }
 
