@@ -13,6 +13,8 @@ use crate::{Entry, Index};
 
 /// The estimated memory use of a cached entry in addition to its payload.
 const ENTRY_OVERHEAD_BYTES: usize = 128;
+/// With the default budget, this covers the 64 MiB that a leader may have in flight.
+const UNAPPLIED_BUDGET_FACTOR: usize = 16;
 
 #[derive(Debug, Default)]
 pub(crate) struct TailCache {
@@ -22,6 +24,8 @@ pub(crate) struct TailCache {
     last_at_release: Index,
     /// The first entry that a consumer has read since the previous release.
     first_read: Cell<Option<Index>>,
+    /// The first entry that the replica has yet to apply, if it has reported one.
+    unapplied_from: Option<Index>,
 }
 
 impl TailCache {
@@ -40,13 +44,24 @@ impl TailCache {
         self.shrink(budget_bytes);
     }
 
-    /// Evicts the oldest entries until the cache fits the budget, but always keeps the newest.
+    /// Evicts the oldest entries until the cache fits the budget, but always keeps the newest. Unapplied entries have a
+    /// larger budget, because they are certain to be read again.
     pub(crate) fn shrink(&mut self, budget_bytes: usize) {
-        while self.bytes > budget_bytes && self.entries.len() > 1 {
-            if let Some(entry) = self.entries.pop_front() {
-                self.bytes -= cached_bytes(&entry);
+        while self.entries.len() > 1
+            && let Some(oldest) = self.entries.front()
+        {
+            let is_unapplied = self.unapplied_from.is_some_and(|from| oldest.index >= from);
+            if self.bytes
+                <= budget_bytes.saturating_mul(if is_unapplied { UNAPPLIED_BUDGET_FACTOR } else { 1 })
+            {
+                return;
             }
+            self.drop_before(oldest.index.next());
         }
+    }
+
+    pub(crate) fn set_applied(&mut self, index: Index) {
+        self.unapplied_from = Some(index.next());
     }
 
     /// Evicts all entries and frees the buffer.

@@ -224,6 +224,11 @@ impl PartitionLog {
         self.tail.clear();
     }
 
+    /// Lets the cache of recent entries grow to keep those after `index`.
+    pub fn set_applied(&mut self, index: Index) {
+        self.tail.set_applied(index);
+    }
+
     /// Removes the entries before `needed_from` from the cache, except those that were appended or fetched since
     /// the previous call.
     pub fn release_unused_tail(&mut self, needed_from: Index) {

@@ -200,6 +200,8 @@ pub(super) fn write_entries_and_state(
         let entries: Vec<_> = ready.entries().iter().map(entry::to_log_entry).collect();
         let truncates = entries.first().is_some_and(|first| first.index <= member.log().last_index());
         debug_assert!(entries[0].index > member.applied_index(), "an applied entry must not be replaced");
+        let applied = member.applied_index();
+        member.log_mut().set_applied(applied);
         member.log_mut().append(&entries)?;
         env.counters.log_truncations.add(u64::from(truncates));
         member.disk_budget.record_entries_written(env);
