@@ -30,6 +30,8 @@ pub const FETCH_MEMORY_DIVISOR: usize = 16;
 pub const RESPONSE_MEMORY_FACTOR: usize = 2;
 /// Maximum size of a buffer into which a log reads several batches.
 pub const LOG_READ_BUFFER_BYTES: usize = 1 << 20;
+/// Record bytes after which a fetch lets its shard do other work.
+pub const FETCH_BYTES_PER_TURN: usize = 256 << 10;
 /// Time for which a fetch may wait for the memory of its first batch, even if its `max_wait_ms` is shorter.
 pub const FETCH_MEMORY_WAIT_MS: u64 = 5_000;
 /// The same for a forwarded fetch, whose response must arrive before the other node's deadline.

@@ -3,6 +3,8 @@
 //! One task per shard would not know how much the partitions on other shards use, and one task per partition would
 //! cross threads for each. A task therefore reads ahead on its shard until it has its share of the remaining bytes,
 //! and each result is cut to its exact limit when its partition's turn comes.
+//!
+//! A read continues after the records that the request already has, so waiting for `min_bytes` reads no byte twice.
 
 use std::collections::VecDeque;
 
@@ -36,10 +38,11 @@ impl ActiveFetch {
         for part in &self.partitions {
             match readable(part) {
                 Some(permit) => {
-                    let spec = FetchSpec::new(permit.target, &part.request, &self.options);
+                    let spec =
+                        FetchSpec::new(permit.target, &part.request, &self.options).after(&part.result);
                     shards[broker.hosts.shard(permit.target.key)].unread.push_back((spec, permit));
                 }
-                // A read replaces the result of an earlier one, so only the other partitions count.
+                // A readable partition counts when its turn comes.
                 None if part.received().is_none() => used_bytes += part.record_bytes(),
                 None => {}
             }
@@ -48,6 +51,7 @@ impl ActiveFetch {
         let may_use_reserve = admission.is_some() || self.subscription.has_consumed();
         let max_bytes = self.max_bytes.min(response_memory::allowance(memory));
         let shard_count = shards.iter().filter(|shard| !shard.unread.is_empty()).count();
+        let mut bytes_since_yield = 0;
         for part in &mut self.partitions {
             if let Some(data) = part.received() {
                 let limit = ReadLimit::new(&part.request, max_bytes, used_bytes, may_use_reserve);
@@ -68,27 +72,54 @@ impl ActiveFetch {
             if shard.ahead.is_empty() {
                 let unread = std::mem::take(&mut shard.unread);
                 let share = max_bytes.saturating_sub(used_bytes) / shard_count;
+                yield_if_due(&mut bytes_since_yield).await;
                 let read = move |host: &mut Host| {
-                    read_ahead(host, unread, (max_bytes, used_bytes), share, may_use_reserve)
+                    read_ahead(
+                        host,
+                        unread,
+                        (max_bytes, used_bytes),
+                        share.min(limits::FETCH_BYTES_PER_TURN),
+                        may_use_reserve,
+                    )
                 };
                 *shard = broker.hosts.run_on_host(key, read).await.unwrap_or_default();
             }
             let limit = ReadLimit::new(&part.request, max_bytes, used_bytes, may_use_reserve);
-            let result = match shard.ahead.pop_front() {
-                None => Err(ShardGone),
-                Some(Ok(result)) => Ok(result.cut_to(limit)),
-                Some(Err(cold_range)) => {
-                    broker.logs.prefetch(cold_range, limits::COLD_READ_BYTES).await;
-                    let spec = FetchSpec::new(permit.target, &part.request, &self.options);
-                    broker.logs.read(key, move |host| read_partition(host, &spec, permit, limit)).await
+            let mut ahead = shard.ahead.pop_front();
+            while readable(part).is_some() {
+                let result = match ahead.take() {
+                    Some(Ok(result)) => Ok(result),
+                    missing => {
+                        match missing.and_then(Result::err) {
+                            Some(cold_range) => {
+                                broker.logs.prefetch(cold_range, limits::COLD_READ_BYTES).await
+                            }
+                            None => yield_if_due(&mut bytes_since_yield).await,
+                        }
+                        let spec =
+                            FetchSpec::new(permit.target, &part.request, &self.options).after(&part.result);
+                        broker.logs.read(key, move |host| read_partition(host, &spec, permit, limit)).await
+                    }
+                };
+                match result {
+                    Ok(result) => {
+                        bytes_since_yield += result.data.records.len();
+                        let earlier = std::mem::take(&mut part.result);
+                        part.on_read(permit, result.complete(earlier, limit, memory));
+                    }
+                    Err(ShardGone) => part.fail(ErrorCode::NOT_LEADER_OR_FOLLOWER),
                 }
-            };
-            match result {
-                Ok(result) => part.on_read(permit, result),
-                Err(_) => part.fail(ErrorCode::NOT_LEADER_OR_FOLLOWER),
             }
             used_bytes += part.record_bytes();
         }
+    }
+}
+
+/// Lets the shard serve writes between the reads of a large response.
+async fn yield_if_due(bytes_since_yield: &mut usize) {
+    if *bytes_since_yield >= limits::FETCH_BYTES_PER_TURN {
+        *bytes_since_yield = 0;
+        tokio::task::yield_now().await;
     }
 }
 

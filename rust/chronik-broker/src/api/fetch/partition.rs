@@ -89,6 +89,8 @@ pub(crate) struct FetchSpec {
     target: FetchTarget,
     request: FetchPartition,
     options: ReadOptions,
+    /// The end offset and the size of the records that the request has already read.
+    held: Option<(Offset, usize)>,
 }
 
 impl FetchSpec {
@@ -99,7 +101,15 @@ impl FetchSpec {
         if options.pinned && target.consistency != ReadConsistency::Linearizable {
             request.current_leader_epoch = LeaderEpoch::NONE.0;
         }
-        FetchSpec { target, request, options: options.clone() }
+        FetchSpec { target, request, options: options.clone(), held: None }
+    }
+
+    /// Makes the read continue after the records of an earlier one. They are committed, so they cannot have changed.
+    pub(crate) fn after(self, earlier: &PartitionData) -> FetchSpec {
+        FetchSpec {
+            held: end_offset_of(earlier.records.chunks()).map(|end| (end, earlier.records.len())),
+            ..self
+        }
     }
 
     pub(crate) fn request(&self) -> &FetchPartition {
@@ -131,6 +141,15 @@ impl ReadLimit {
             max_bytes: partition_max_bytes.min(response_max_bytes.saturating_sub(used_bytes)),
             at_least_one: used_bytes == 0,
             may_use_reserve,
+        }
+    }
+
+    /// Returns the limit for the records that follow `held_bytes` of the same partition.
+    fn after(self, held_bytes: usize) -> ReadLimit {
+        ReadLimit {
+            max_bytes: self.max_bytes.saturating_sub(held_bytes),
+            at_least_one: self.at_least_one && held_bytes == 0,
+            ..self
         }
     }
 
@@ -190,14 +209,37 @@ pub(crate) struct PartitionReadResult {
     /// Whether the first batch was omitted for lack of memory.
     pub(crate) lacks_memory: bool,
     pub(crate) memory: Option<Charge>,
+    /// Whether the read has stopped below its limit to let the shard do other work.
+    pub(crate) is_partial: bool,
+    /// Set if the records follow those of an earlier read, which end at this offset.
+    continues_at: Option<Offset>,
 }
 
 impl PartitionReadResult {
-    /// Drops the batches that exceed a limit which is lower than the one of the read.
-    pub(crate) fn cut_to(mut self, limit: ReadLimit) -> PartitionReadResult {
+    /// Puts the records of the earlier read in front, and drops the batches that exceed `limit`.
+    pub(crate) fn complete(
+        mut self,
+        mut earlier: PartitionData,
+        limit: ReadLimit,
+        memory: &Arc<MemoryBudget>,
+    ) -> PartitionReadResult {
+        if let Some(offset) = self.continues_at {
+            self.data.records.chunks().iter().for_each(|batch| earlier.records.push(batch.clone()));
+            if let (Some(all), Some(new)) =
+                (&mut earlier.aborted_transactions, self.data.aborted_transactions)
+            {
+                // A transaction that spans both reads is already listed.
+                all.extend(new.into_iter().filter(|aborted| aborted.first_offset >= offset.0));
+            }
+            (self.data.records, self.data.aborted_transactions) =
+                (earlier.records, earlier.aborted_transactions);
+            self.memory = response_memory::charge(memory, self.data.records.len());
+        }
         let read_bytes = self.data.records.len();
         self.data = limit.cut(self.data);
-        self.reaches_end &= self.data.records.len() == read_bytes;
+        if self.data.records.len() < read_bytes {
+            (self.reaches_end, self.is_partial) = (false, false);
+        }
         self
     }
 }
@@ -376,44 +418,50 @@ pub(crate) fn read_partition(
         "visible end offset {end} exceeds the high watermark {}",
         view.high_watermark
     );
-    let mut data = data_with_watermarks(spec, &view);
-    let mut lacks_memory = false;
+    read_records(host, spec, &view, limit).unwrap_or_else(|error| {
+        final_result(error_with_leader_hint(spec, errors::from_read_error(&error), Some(&view)))
+    })
+}
+
+/// Reads the next records of a valid fetch, about one buffer at most.
+fn read_records(
+    host: &mut Host,
+    spec: &FetchSpec,
+    view: &ReadView,
+    limit: ReadLimit,
+) -> Result<PartitionReadResult, ReadError> {
+    let (fetch_offset, end) = (Offset(spec.request.fetch_offset), visible_end_offset(spec, view));
+    let held = spec.held.filter(|(held_end, _)| *held_end <= end);
+    let (from, held_bytes) = held.unwrap_or((fetch_offset, 0));
+    let limit = limit.after(held_bytes);
+    let allowed = limit.within(&host.config().memory);
+    let step_bytes = allowed.max_bytes.min(crate::limits::LOG_READ_BUFFER_BYTES);
+    let has_more_steps = step_bytes < allowed.max_bytes;
+    let mut data = data_with_watermarks(spec, view);
     if from < end {
-        let allowed = limit.within(&host.config().memory);
-        match host.read(spec.target.key, from, end, allowed.max_bytes, allowed.at_least_one) {
-            Ok(mut batches) => {
-                assert_batches_in_range(&batches, from, end);
-                lacks_memory = batches.is_empty() && limit.at_least_one && !allowed.at_least_one;
-                // At the end of the log, the read buffer ends with the batches.
-                if end_offset_of(&batches) < Some(view.high_watermark) {
-                    response_memory::detach(&mut batches, allowed.max_bytes);
-                }
-                if spec.options.committed_only {
-                    match aborted_transactions_in(host, spec.target.key, from, &batches) {
-                        Ok(aborted) => data.aborted_transactions = Some(aborted),
-                        Err(error) => {
-                            return final_result(error_with_leader_hint(
-                                spec,
-                                errors::from_read_error(&error),
-                                Some(&view),
-                            ));
-                        }
-                    }
-                }
-                data.records = batches.into_iter().collect::<Records>();
-            }
-            Err(error) => {
-                return final_result(error_with_leader_hint(
-                    spec,
-                    errors::from_read_error(&error),
-                    Some(&view),
-                ));
-            }
+        let mut batches =
+            host.read(spec.target.key, from, end, step_bytes, allowed.at_least_one || has_more_steps)?;
+        assert_batches_in_range(&batches, from, end);
+        // At the end of the log, the read buffer ends with the batches.
+        if end_offset_of(&batches) < Some(view.high_watermark) {
+            response_memory::detach(&mut batches, step_bytes);
         }
+        if spec.options.committed_only {
+            data.aborted_transactions = Some(aborted_transactions_in(host, spec.target.key, from, &batches)?);
+        }
+        data = allowed.cut(PartitionData { records: batches.into_iter().collect(), ..data });
     }
     let reaches_end = end_offset_of(data.records.chunks()).unwrap_or(from) >= end;
-    let memory = response_memory::charge(&host.config().memory, data.records.len());
-    PartitionReadResult { data, is_final: false, is_at_end: from >= end, reaches_end, lacks_memory, memory }
+    Ok(PartitionReadResult {
+        is_final: false,
+        is_at_end: fetch_offset >= end,
+        reaches_end,
+        lacks_memory: !reaches_end && data.records.is_empty() && limit.at_least_one && !allowed.at_least_one,
+        memory: response_memory::charge(&host.config().memory, data.records.len()),
+        is_partial: has_more_steps && !reaches_end && !data.records.is_empty(),
+        continues_at: held.map(|_| from),
+        data,
+    })
 }
 
 /// Builds an error result. Its watermarks are -1, because clients would treat any other value as the current
@@ -443,6 +491,8 @@ fn final_result(data: PartitionData) -> PartitionReadResult {
         reaches_end: false,
         lacks_memory: false,
         memory: None,
+        is_partial: false,
+        continues_at: None,
     }
 }
 

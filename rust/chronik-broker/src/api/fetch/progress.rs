@@ -41,7 +41,7 @@ pub(crate) enum FetchState {
     GateFailed { permit: ReadPermit, error: GateErrorKind },
     /// The log is to be read, for the first time or because it may have changed.
     Readable(ReadPermit),
-    /// The log has been read. A long poll may read it again and replace the result.
+    /// The log has been read. A long poll may continue the read and extend the result.
     Served(ReadPermit),
     /// Waiting for the result from the node that the read was forwarded to.
     Forwarded(oneshot::Receiver<PartitionData>),
@@ -268,15 +268,21 @@ impl PartitionFetch {
     }
 
     /// Stores the result of a read, and moves from `Readable` to `Served`, or to `Done` if the result is
-    /// final.
+    /// final. After a partial read, the partition stays `Readable`.
     pub(crate) fn on_read(&mut self, permit: ReadPermit, result: PartitionReadResult) {
         self.diagnostics.role = Some(permit.role);
         (self.result, self.is_at_end, self.reaches_end) = (result.data, result.is_at_end, result.reaches_end);
         (self.memory, self.lacks_memory) = (result.memory, result.lacks_memory);
-        self.state = if result.is_final { FetchState::Done } else { FetchState::Served(permit) };
+        self.state = if result.is_final {
+            FetchState::Done
+        } else if result.is_partial {
+            FetchState::Readable(permit)
+        } else {
+            FetchState::Served(permit)
+        };
     }
 
-    /// Moves from `Served` back to `Readable`, so that the log is read again; does nothing in other states.
+    /// Moves from `Served` back to `Readable`, so that newer records are read; does nothing in other states.
     /// The read gate is not passed a second time.
     pub(crate) fn mark_for_reread(&mut self) {
         if let FetchState::Served(permit) = self.state {
