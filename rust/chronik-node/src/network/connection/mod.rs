@@ -149,6 +149,7 @@ where
         write_since: now,
         read_blocked_since: None,
         has_new_response: false,
+        turn_bytes: 0,
     };
     let mut timer = pin!(tokio::time::sleep_until(now + connection_limits.idle_timeout));
     poll_fn(|context| session.poll(context, timer.as_mut())).await
@@ -189,11 +190,13 @@ struct Session<T, S> {
     /// Since when the socket has had nothing to read. `None` while the broker applies backpressure.
     read_blocked_since: Option<Instant>,
     has_new_response: bool,
+    /// The bytes that the current poll has read and written.
+    turn_bytes: usize,
 }
 
 impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
     fn poll(&mut self, context: &mut Context<'_>, mut timer: Pin<&mut Sleep>) -> Poll<DisconnectReason> {
-        self.now = Instant::now();
+        (self.now, self.turn_bytes) = (Instant::now(), 0);
         self.pipeline.poll_running(context);
         loop {
             let mut progress = self.collect_responses();
@@ -207,6 +210,11 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
                 return self.take_disconnect_reason();
             }
             self.update_memory_usage();
+            if self.turn_bytes >= limits::CONNECTION_BYTES_PER_TURN {
+                // This wakes the task after the shard has polled its other sockets.
+                let _ = pin!(tokio::task::yield_now()).poll(context);
+                return Poll::Pending;
+            }
             progress |= self.read(context);
             if !progress {
                 break;
@@ -287,7 +295,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
         progress
     }
 
-    /// Writes as much as the socket accepts. Returns true if any bytes were written.
+    /// Writes as much as the socket accepts, up to the limit per turn. Returns true if any bytes were written.
     fn write(&mut self, context: &mut Context<'_>) -> bool {
         let mut progress = false;
         while self.writable && self.output.pending_bytes() > 0 {
@@ -297,6 +305,10 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
                     self.write_since = self.now;
                     self.is_flushed = false;
                     progress = true;
+                    self.turn_bytes += count;
+                    if self.turn_bytes >= limits::CONNECTION_BYTES_PER_TURN {
+                        break;
+                    }
                 }
                 Poll::Ready(Err(_)) => self.on_socket_error(),
                 Poll::Pending => break,
@@ -338,6 +350,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
             }
             Poll::Ready(Ok(count)) => {
                 self.counters.bytes_in.add(count as u64);
+                self.turn_bytes += count;
                 self.active_at = self.now;
                 self.queue_received_frames();
                 true

@@ -68,10 +68,14 @@ impl FrameWriter {
         } else {
             let mut slices = [IoSlice::new(&[]); limits::WRITE_CHUNKS_MAX];
             let chunks = self.chunks.iter().map(|chunk| &chunk[..]).chain([&self.tail[..]]);
-            let mut count = 0;
+            let (mut count, mut remaining) = (0, limits::CONNECTION_BYTES_PER_TURN);
             for (slice, chunk) in slices.iter_mut().zip(chunks) {
-                *slice = IoSlice::new(chunk);
+                *slice = IoSlice::new(&chunk[..chunk.len().min(remaining)]);
                 count += 1;
+                remaining -= slice.len();
+                if remaining == 0 {
+                    break;
+                }
             }
             ready!(Pin::new(stream).poll_write_vectored(context, &slices[..count]))?
         };
