@@ -157,8 +157,11 @@ pub(crate) const JOURNAL_FREE_SPACE_FACTOR: u64 = 16;
 /// Maximum size of the appends of one log that one sync writes to the journal. Writing more bytes twice would take longer
 /// than syncing the segment.
 pub const JOURNAL_APPEND_BYTES_MAX: usize = 256 << 10;
-/// Maximum number of segments with records in the journal. A checkpoint or a replay syncs each of them.
-pub(crate) const JOURNAL_SEGMENTS_MAX: usize = 2_000;
+/// Maximum number of threads with which a checkpoint or a replay syncs files, and the fewest files for each.
+pub(crate) const FILE_SYNC_THREADS_MAX: usize = 16;
+pub(crate) const FILES_PER_SYNC_THREAD_MIN: usize = 32;
+/// The number of segments that a replay keeps open to sync them together.
+pub(crate) const REPLAY_SYNC_FILES_MAX: usize = 512;
 /// Maximum size of one read or write of the journal.
 pub(crate) const JOURNAL_IO_BYTES_MAX: usize = 1 << 20;
 /// How often a read-only tool compares the journal with the segments before it reports a difference.

@@ -24,8 +24,8 @@ use super::read_only::ReadOnlyDisk;
 use super::reading::{list_directories, list_names, read_file};
 use super::removal::{BackgroundRemover, is_pending_removal};
 use super::reserve::DiskReserve;
-use super::{Disk, DiskError, DiskFile, LinkState, PinnedFile, platform, sharing};
-use crate::limits::LINK_CHECK_INTERVAL_MS;
+use super::{Disk, DiskError, DiskFile, LinkState, PinnedFile, platform, sharing, sync_each};
+use crate::limits::{FILE_SYNC_THREADS_MAX, FILES_PER_SYNC_THREAD_MIN, LINK_CHECK_INTERVAL_MS};
 
 /// A data directory on the file system, with one subdirectory per partition.
 #[derive(Debug)]
@@ -169,6 +169,26 @@ impl Disk for FileDisk {
             unsynced.retain(|dir| !covered.contains(dir));
         }
         Ok(())
+    }
+
+    /// Concurrent syncs share the file system's journal commits and the device's cache flushes.
+    fn sync_files(&self, files: &[Arc<dyn DiskFile>]) -> Result<(), DiskError> {
+        files.iter().for_each(|file| file.start_writeback());
+        let mut parts =
+            files.chunks(files.len().div_ceil(FILE_SYNC_THREADS_MAX).max(FILES_PER_SYNC_THREAD_MIN));
+        let own = parts.next().unwrap_or_default();
+        std::thread::scope(|scope| {
+            let start =
+                |part| (part, std::thread::Builder::new().spawn_scoped(scope, move || sync_each(part)));
+            let helpers: Vec<_> = parts.map(start).collect();
+            let mut result = sync_each(own);
+            for (part, helper) in helpers {
+                // If a thread could not be started, this one does its part.
+                let synced = helper.ok().and_then(|helper| helper.join().ok());
+                result = result.and(synced.unwrap_or_else(|| sync_each(part)));
+            }
+            result
+        })
     }
 
     fn wait_for_removals(&self) {

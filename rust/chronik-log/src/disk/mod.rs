@@ -223,6 +223,11 @@ pub trait Disk: Send + Sync + fmt::Debug {
     /// Makes the directory itself durable, along with all file creations, renames and removals in it.
     fn sync_dir(&self, dir: &str) -> Result<(), DiskError>;
 
+    /// Syncs files of this disk, even if some of them fail.
+    fn sync_files(&self, files: &[Arc<dyn DiskFile>]) -> Result<(), DiskError> {
+        sync_each(files)
+    }
+
     /// Waits until the space of all removed files is freed, which may happen in the background.
     fn wait_for_removals(&self) {}
 
@@ -253,6 +258,10 @@ pub trait Disk: Send + Sync + fmt::Debug {
     fn volume_bytes(&self) -> Result<Option<u64>, DiskError> {
         Ok(None)
     }
+}
+
+fn sync_each(files: &[Arc<dyn DiskFile>]) -> Result<(), DiskError> {
+    files.iter().map(|file| file.sync()).reduce(Result::and).unwrap_or(Ok(()))
 }
 
 /// Durably copies a file into an empty one. The unreadable parts become zeros.

@@ -95,6 +95,10 @@ impl Disk for JournaledDisk {
         self.inner.sync_dir(dir)
     }
 
+    fn sync_files(&self, files: &[Arc<dyn DiskFile>]) -> Result<(), DiskError> {
+        self.inner.sync_files(files)
+    }
+
     fn wait_for_removals(&self) {
         self.inner.wait_for_removals();
     }

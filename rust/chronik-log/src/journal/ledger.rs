@@ -9,7 +9,6 @@ use bytes::Bytes;
 
 use super::format::{self, Checkpoint};
 use crate::disk::DiskFile;
-use crate::limits::JOURNAL_SEGMENTS_MAX;
 
 /// Appends leave this fraction of the ring free for revocations.
 const RESERVED_FRACTION: u64 = 8;
@@ -28,6 +27,7 @@ pub(super) struct Ledger {
     next_commit: u64,
     queued: Vec<Bytes>,
     queued_bytes: usize,
+    /// Each entry has a record in the ring, which bounds their number.
     by_path: BTreeMap<String, JournaledSegment>,
     is_closed: bool,
 }
@@ -66,8 +66,7 @@ impl Ledger {
         position: u64,
         chunks: Vec<Bytes>,
     ) -> Option<u64> {
-        if self.is_closed || (self.by_path.len() >= JOURNAL_SEGMENTS_MAX && !self.by_path.contains_key(&path))
-        {
+        if self.is_closed {
             return None;
         }
         let header = format::encode_append(&path, position, total_bytes(&chunks));

@@ -172,8 +172,9 @@ impl Journal {
         // An earlier release would ignore the journal, and lose the records in it.
         let is_allowed = read_levels(&*self.disk)?.is_some_and(|levels| levels.active >= Level::V5);
         if is_allowed && self.has_free_space(JOURNAL_FREE_SPACE_FACTOR)? {
-            let created =
-                self.reserve_for_replay().and_then(|()| Writer::create(&*self.disk, self.config.bytes));
+            let created = self
+                .reserve_for_replay()
+                .and_then(|()| Writer::create(Arc::clone(&self.disk), self.config.bytes));
             let writer = created.inspect_err(|_| self.release_replay_reserve())?;
             *self.writer.lock() = Some(Arc::new(writer));
         }

@@ -1,6 +1,7 @@
 //! Crash recovery: writes the journal's records to their segments.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use chronik_wire::codec::Reader;
@@ -9,7 +10,9 @@ use super::files;
 use super::format::{self, Record};
 use crate::disk::{Disk, DiskError, DiskFile, LinkState};
 use crate::error::LogError;
-use crate::limits::{JOURNAL_APPEND_BYTES_MAX, JOURNAL_CHECK_ATTEMPTS_MAX, SEGMENT_BYTES_MAX};
+use crate::limits::{
+    JOURNAL_APPEND_BYTES_MAX, JOURNAL_CHECK_ATTEMPTS_MAX, REPLAY_SYNC_FILES_MAX, SEGMENT_BYTES_MAX,
+};
 use crate::segment;
 
 /// How far a replay trusts the journal.
@@ -43,27 +46,35 @@ pub(super) enum Difference {
 /// # Errors
 /// The disk fails, or [`LogError::CorruptJournal`], in which case nothing was changed.
 pub fn replay(disk: &dyn Disk, mode: ReplayMode) -> Result<usize, LogError> {
-    let mut restored = 0;
+    let (mut restored, mut written) = (0, Vec::new());
     for_each_segment(disk, mode, |dir, name, appends| {
         match restore_segment(disk, dir, name, appends, mode) {
-            Ok(count) => restored += count,
+            Ok((segment, count)) => {
+                restored += count;
+                written.push(segment);
+            }
             // The recovery of the log decides what remains of such a segment.
             Err(error) if mode == ReplayMode::Salvage && error.is_unreadable() => {}
             Err(error) => return Err(error),
         }
+        if written.len() == REPLAY_SYNC_FILES_MAX {
+            disk.sync_files(&std::mem::take(&mut written))?;
+        }
         Ok(())
     })?;
+    disk.sync_files(&written)?;
     using_reserve(disk, || files::remove(disk))?;
     Ok(restored)
 }
 
+/// Returns the segment, which is not synced yet, and the number of appends that it lacked.
 fn restore_segment(
     disk: &dyn Disk,
     dir: &str,
     name: &str,
     appends: Appends,
     mode: ReplayMode,
-) -> Result<usize, DiskError> {
+) -> Result<(Arc<dyn DiskFile>, usize), DiskError> {
     let segment = disk.open(dir, name)?;
     // After a failed sync, the page cache can hold bytes that no later sync would write, so equal bytes are written
     // too. That would copy all of a segment that is linked into a backup, so the device is read instead.
@@ -82,7 +93,7 @@ fn restore_segment(
             restored += usize::from(difference != Difference::None);
         }
     }
-    segment.sync().map(|()| restored)
+    Ok((segment, restored))
 }
 
 /// Repeats `write` while the disk is full and its reserve can release more space.

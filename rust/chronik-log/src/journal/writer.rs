@@ -1,5 +1,6 @@
 //! Commits, checkpoints and revocations of an existing journal. They may run concurrently on different threads.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use chronik_mutants::{Mutant, is_injected};
@@ -12,6 +13,7 @@ use crate::disk::{Disk, DiskError};
 use crate::limits::{JOURNAL_BYTES_MAX, SECTOR_BYTES};
 
 pub(super) struct Writer {
+    disk: Arc<dyn Disk>,
     /// Never locked during I/O, because shards queue their appends in it.
     ledger: Mutex<Ledger>,
     /// Locked during a commit. `None` once closed, and after a failed commit, because a replay would not get past it.
@@ -23,14 +25,15 @@ pub(super) struct Writer {
 }
 
 impl Writer {
-    pub(super) fn create(disk: &dyn Disk, bytes: u64) -> Result<Writer, DiskError> {
+    pub(super) fn create(disk: Arc<dyn Disk>, bytes: u64) -> Result<Writer, DiskError> {
         let ring_sectors =
             bytes.clamp(1, JOURNAL_BYTES_MAX).div_ceil(SECTOR_BYTES).next_multiple_of(SECTORS_PER_BLOCK);
         let start = Checkpoint { ring_sectors, first_sector: ring_sectors };
         // Files that cannot be removed hold no records, and the next attempt or start removes them.
         let (ring, checkpoint_file) =
-            files::create(disk, start).inspect_err(|_| drop(files::remove(disk)))?;
+            files::create(&*disk, start).inspect_err(|_| drop(files::remove(&*disk)))?;
         Ok(Writer {
+            disk,
             ledger: Mutex::new(Ledger::new(start)),
             ring: Mutex::new(Some(ring)),
             durable_end: AtomicU64::new(start.first_sector),
@@ -115,6 +118,6 @@ impl Writer {
     /// Syncs the segments with records whose path starts with `prefix`, even if some of them fail.
     pub(super) fn sync_segments(&self, prefix: &str) -> Result<(), DiskError> {
         let segments = self.ledger().segments(prefix);
-        segments.iter().map(|segment| segment.sync()).reduce(Result::and).unwrap_or(Ok(()))
+        self.disk.sync_files(&segments)
     }
 }
