@@ -13,6 +13,8 @@ pub const LOG_DESCRIPTORS_DIVISOR: usize = 4;
 /// The number of file descriptors reserved for peers and listeners, which neither client connections nor logs
 /// may use.
 pub const DESCRIPTORS_RESERVED: usize = 64;
+/// The unused descriptors of client connections that log files leave free, for peers and new clients.
+pub(crate) const DESCRIPTORS_NOT_SHARED: usize = 2 * PEER_CONNECTIONS_MAX;
 /// The maximum number of addresses to which a listener binds when its host name resolves to several.
 pub const LISTEN_ADDRESSES_MAX: usize = 8;
 /// The maximum number of attempts to find a system-chosen port that is free on all addresses of a listener.

@@ -29,7 +29,9 @@ static OPEN_FILES: OpenFiles = OpenFiles {
 /// Limits the number of log files that this process keeps open. The limit may be exceeded while files are in
 /// use.
 pub fn limit_open_files(max: usize) {
-    OPEN_FILES.max.store(max, Ordering::Relaxed);
+    if OPEN_FILES.max.swap(max, Ordering::Relaxed) > max {
+        OPEN_FILES.evict_to_below_limit();
+    }
 }
 
 struct OpenFiles {

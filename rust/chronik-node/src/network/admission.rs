@@ -34,9 +34,19 @@ pub(crate) enum ClientLocation {
 #[derive(Debug)]
 pub(crate) struct ConnectionLimiter {
     process_max: usize,
+    /// Set if log files may use the descriptors that connections leave unused.
+    log_descriptors: Option<LogDescriptors>,
     clients: Mutex<HashMap<NodeId, NodeConnectionCounts>>,
     /// Notified when a connection closes.
     freed: Notify,
+}
+
+/// The descriptors for log files. A written file is synced before it is closed, so a node with fewer descriptors than
+/// active partitions gains nothing from its journal.
+#[derive(Debug, Clone, Copy)]
+struct LogDescriptors {
+    reserved: usize,
+    shared_with_connections: usize,
 }
 
 #[derive(Debug, Default)]
@@ -95,11 +105,28 @@ impl ConnectionLimiter {
         let spare =
             descriptors.saturating_sub(log_descriptors + registry_descriptors + limits::DESCRIPTORS_RESERVED);
         let spare = if clients == ClientLocation::ThisProcess { spare / 2 } else { spare };
-        ConnectionLimiter::with_process_max(limits::CONNECTIONS_MAX.min(spare))
+        let shared_with_connections = spare.saturating_sub(limits::DESCRIPTORS_NOT_SHARED);
+        let log_descriptors = (has_log_files && clients == ClientLocation::OtherProcesses)
+            .then_some(LogDescriptors { reserved: log_descriptors, shared_with_connections });
+        let limiter = ConnectionLimiter::with_limits(limits::CONNECTIONS_MAX.min(spare), log_descriptors);
+        limiter.update_log_file_limit();
+        limiter
     }
 
-    fn with_process_max(process_max: usize) -> Arc<ConnectionLimiter> {
-        Arc::new(ConnectionLimiter { process_max, clients: Mutex::default(), freed: Notify::new() })
+    fn with_limits(process_max: usize, log_descriptors: Option<LogDescriptors>) -> Arc<ConnectionLimiter> {
+        Arc::new(ConnectionLimiter {
+            process_max,
+            log_descriptors,
+            clients: Mutex::default(),
+            freed: Notify::new(),
+        })
+    }
+
+    fn update_log_file_limit(&self) {
+        if let Some(LogDescriptors { reserved, shared_with_connections }) = self.log_descriptors {
+            let unused = shared_with_connections.saturating_sub(PROCESS_CONNECTIONS.load(Ordering::Relaxed));
+            chronik_log::disk::limit_open_files(reserved + unused);
+        }
     }
 
     /// Returns a permit for a connection from `address`. While the node is at `max.connections`, waits until
@@ -113,6 +140,7 @@ impl ConnectionLimiter {
         loop {
             let freed = self.freed.notified();
             if let Some(permit) = self.try_admit(node, address, &settings()) {
+                self.update_log_file_limit();
                 return permit;
             }
             let _ = tokio::time::timeout(limits::ADMISSION_RECHECK_INTERVAL, freed).await;
@@ -159,6 +187,7 @@ impl Drop for ConnectionPermit {
                 }
             }
         }
+        self.limiter.update_log_file_limit();
         self.limiter.freed.notify_waiters();
     }
 }
@@ -187,7 +216,7 @@ mod tests {
 
     #[test]
     fn per_ip_limit_applies_per_node_and_is_released_on_drop() {
-        let limiter = ConnectionLimiter::with_process_max(usize::MAX);
+        let limiter = ConnectionLimiter::with_limits(usize::MAX, None);
         let settings = settings(usize::MAX, 3);
         let permits: Vec<ConnectionPermit> =
             (0..3).map(|_| limiter.try_admit(NODE_1, CLIENT_IP, &settings).unwrap().unwrap()).collect();
@@ -208,14 +237,14 @@ mod tests {
 
     #[test]
     fn connection_is_rejected_at_the_process_limit() {
-        let limiter = ConnectionLimiter::with_process_max(0);
+        let limiter = ConnectionLimiter::with_limits(0, None);
         let error = limiter.try_admit(NODE_1, CLIENT_IP, &settings(9, 9)).unwrap().unwrap_err();
         assert_eq!(error, ConnectionLimitError::Process { max: 0 });
     }
 
     #[tokio::test(start_paused = true)]
     async fn full_node_admits_client_after_disconnect_or_limit_increase() {
-        let limiter = ConnectionLimiter::with_process_max(usize::MAX);
+        let limiter = ConnectionLimiter::with_limits(usize::MAX, None);
         let permit = limiter.try_admit(NODE_1, CLIENT_IP, &settings(1, 9)).unwrap().unwrap();
         let full = limiter.admit(NODE_1, CLIENT_IP, || settings(1, 9));
         let waited = tokio::time::timeout(10 * limits::ADMISSION_RECHECK_INTERVAL, full).await;
