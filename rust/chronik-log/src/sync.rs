@@ -16,8 +16,8 @@ use crate::last_segment::LastSegmentUpdate;
 pub struct SyncBatch {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) dir: Box<str>,
-    /// Set if the journal stores the new entries, in which case their segment is not among the files.
-    pub(crate) commit: Option<PendingCommit>,
+    /// The journal's commits of the new vote and the new entries. A file that one of them covers is not among `files`.
+    pub(crate) commits: [Option<PendingCommit>; 2],
     pub(crate) files: Vec<Arc<dyn DiskFile>>,
     pub(crate) with_dir: bool,
     /// Set if the last segment is not yet recorded in the state file.
@@ -47,7 +47,7 @@ impl SyncBatch {
         if self.poisoned {
             return Err(LogError::Poisoned { dir: self.dir.into() });
         }
-        self.commit.map_or(Ok(()), |commit| commit().inspect(|()| on_step()))?;
+        self.commits.into_iter().flatten().try_for_each(|commit| commit().inspect(|()| on_step()))?;
         for file in &self.files {
             file.sync()?;
             on_step();
@@ -62,7 +62,7 @@ impl SyncBatch {
 
     /// Whether the batch needs only a commit of the journal, which it shares with other batches.
     pub fn is_journaled(&self) -> bool {
-        self.files.is_empty() && !self.with_dir
+        self.files.is_empty() && !self.with_dir && self.last_segment.is_none()
     }
 
     /// Starts to write the files to the device without waiting.

@@ -27,6 +27,7 @@ struct Node {
     journal: Arc<Journal>,
     logs: BTreeMap<&'static str, PartitionLog>,
     durable: BTreeMap<&'static str, Vec<Entry>>,
+    votes: BTreeMap<&'static str, (Term, u64)>,
     term: u64,
 }
 
@@ -37,14 +38,15 @@ impl Node {
         let disk = JournaledDisk::new(files, JournalConfig { bytes, create_after_syncs: 3 }, || ());
         let (journal, disk): (_, Arc<dyn Disk>) = (disk.shared_journal(), Arc::new(disk));
         let logs = LOGS.map(|dir| (dir, open_log(Arc::clone(&disk), dir).unwrap())).into();
-        let mut node = Node { disk, journal, logs, durable: BTreeMap::new(), term: 1 };
+        let mut node =
+            Node { disk, journal, logs, durable: BTreeMap::new(), votes: BTreeMap::new(), term: 1 };
         // The first round creates the segments, and the second one makes a journal worthwhile.
         node.write_rounds(2).unwrap();
         node
     }
 
     fn with_journal(files: &MemDisk, bytes: u64) -> Node {
-        let node = Node::new(Arc::new(files.clone()), Level::V5, bytes);
+        let node = Node::new(Arc::new(files.clone()), Level::V7, bytes);
         node.journal.maintain().unwrap();
         node
     }
@@ -56,7 +58,7 @@ impl Node {
     fn append(&mut self, dir: &str, bytes: usize) -> Result<(), LogError> {
         let (term, log) = (self.term, self.log(dir));
         if log.hard_state().term.0 < term {
-            log.set_hard_state(HardState { term: Term(term), ..log.hard_state() }, true)?;
+            log.set_vote(HardState { term: Term(term), vote: term + 10, ..log.hard_state() })?;
         }
         let data = crate::common::batch(log.log_end(), 1, 5, &vec![term as u8; bytes]);
         log.append(&[Entry::new(log.last_index().next(), Term(term), EntryKind::Batch, data)])
@@ -68,6 +70,7 @@ impl Node {
         for ((dir, log), batch) in self.logs.iter_mut().zip(batches) {
             let Some(batch) = batch else { continue };
             log.on_synced(batch.sync()?);
+            self.votes.insert(dir, (log.hard_state().term, log.hard_state().vote));
             self.durable.insert(dir, log.entries(Index(1), log.last_index().next(), u64::MAX)?);
         }
         Ok(())
@@ -107,6 +110,7 @@ impl Node {
         maintain(self);
         self.write_rounds(6)?;
         maintain(self);
+        self.term += 1;
         self.write_rounds(2)?;
         self.recreate_log(LOGS[2])?;
         maintain(self);
@@ -124,6 +128,8 @@ impl Node {
             let log =
                 open_log(Arc::new(files.clone()), dir).unwrap_or_else(|error| panic!("{context}: {error}"));
             assert!(entries_of(&log).starts_with(durable), "{context}: {dir} has lost entries");
+            let HardState { term, vote, .. } = log.hard_state();
+            assert!(Some(&(term, vote)) >= self.votes.get(dir), "{context}: {dir} has lost its vote");
         }
     }
 }
@@ -166,6 +172,48 @@ fn journal_needs_level_5_and_free_space() {
 }
 
 #[test]
+fn votes_share_the_sync_from_level_7() {
+    for (level, syncs) in [(Level::V6, 4), (Level::V7, 1)] {
+        let files = MemDisk::new();
+        let mut node = Node::new(Arc::new(files.clone()), level, SMALL_RING);
+        node.journal.maintain().unwrap();
+        node.term += 1;
+        assert_eq!(syncs_of_one_round(&mut node, &files), syncs);
+        files.crash(UnsyncedPolicy::Drop);
+        node.assert_durable(&files, "");
+    }
+}
+
+#[test]
+fn replay_keeps_a_later_vote_and_reports_an_unreadable_state_file() {
+    let files = MemDisk::new();
+    let mut node = Node::with_journal(&files, SMALL_RING);
+    node.term += 1;
+    node.write_rounds(1).unwrap();
+    node.log(LOGS[0]).set_hard_state(HardState { term: Term(9), vote: 1, commit: Index(1) }, true).unwrap();
+    node.sync().unwrap();
+    files.crash(UnsyncedPolicy::Drop);
+    let scope = FileScope::everywhere().with_suffix("state");
+    files.inject_fault(FaultPlan { fault: DiskFault::Read, scope, skip: 1, times: 1 });
+    assert!(matches!(replay(&files, ReplayMode::Strict), Err(LogError::CorruptJournal { .. })));
+    node.assert_durable(&files, "");
+}
+
+#[test]
+fn thousands_of_logs_share_one_sync() {
+    let files = MemDisk::new();
+    let mut node = Node::with_journal(&files, 4 * LARGE_RING);
+    for partition in 0..2_100 {
+        let dir = &*format!("many-{partition}").leak();
+        node.logs.insert(dir, open_log(Arc::clone(&node.disk), dir).unwrap());
+    }
+    node.write_rounds(1).unwrap();
+    assert_eq!(syncs_of_one_round(&mut node, &files), 1);
+    files.crash(UnsyncedPolicy::Drop);
+    node.assert_durable(&files, "");
+}
+
+#[test]
 fn appends_after_an_unfinished_sync_do_not_use_the_journal() {
     let files = MemDisk::new();
     let mut node = Node::with_journal(&files, LARGE_RING);
@@ -183,7 +231,7 @@ fn power_cut_at_any_point_loses_no_synced_entry() {
         let mut is_complete = false;
         for seed in 0..6 {
             let files = MemDisk::new();
-            let mut node = Node::new(Arc::new(files.clone()), Level::V5, SMALL_RING);
+            let mut node = Node::new(Arc::new(files.clone()), Level::V7, SMALL_RING);
             files.cut_power_after(changes);
             is_complete = node.run_scenario().is_ok();
             assert!(is_complete || files.is_power_cut());
@@ -213,7 +261,7 @@ fn failure_of_any_write_or_sync_loses_no_synced_entry() {
     {
         for skip in 0.. {
             let files = MemDisk::new();
-            let mut node = Node::new(Arc::new(files.clone()), Level::V5, SMALL_RING);
+            let mut node = Node::new(Arc::new(files.clone()), Level::V7, SMALL_RING);
             files.inject_fault(FaultPlan { fault, scope: FileScope::everywhere(), skip, times: 1 });
             let _ = node.run_scenario();
             if files.faults_fired(fault) == 0 {
@@ -362,6 +410,7 @@ fn concurrent_commits_checkpoints_and_revocations_survive_a_power_cut() {
         let files = MemDisk::new();
         let Node { disk, journal, logs, .. } = Node::with_journal(&files, 2 * SMALL_RING);
         let shard = |log| Node {
+            votes: BTreeMap::new(),
             disk: Arc::clone(&disk),
             journal: Arc::clone(&journal),
             logs: [log].into(),
@@ -393,7 +442,7 @@ fn concurrent_commits_checkpoints_and_revocations_survive_a_power_cut() {
 fn real_files_are_restored_after_the_ring_has_wrapped() {
     let root = tempfile::tempdir().unwrap();
     let files: Arc<dyn Disk> = Arc::new(FileDisk::open(root.path()).unwrap());
-    let mut node = Node::new(Arc::clone(&files), Level::V5, SMALL_RING);
+    let mut node = Node::new(Arc::clone(&files), Level::V7, SMALL_RING);
     node.journal.maintain().unwrap();
     node.write_rounds(4).unwrap();
     node.journal.checkpoint().unwrap();
@@ -415,7 +464,7 @@ fn real_files_are_restored_after_the_ring_has_wrapped() {
 fn scenarios_kill_their_mutants() {
     use chronik_mutants::Mutant;
 
-    for mutant in [Mutant::CheckpointWithoutSync, Mutant::JournalNotRevoked] {
+    for mutant in [Mutant::CheckpointWithoutSync, Mutant::JournalNotRevoked, Mutant::VoteNotReplayed] {
         let mutant_guard = chronik_mutants::inject(mutant);
         let outcome = std::panic::catch_unwind(power_cut_at_any_point_loses_no_synced_entry);
         drop(mutant_guard);

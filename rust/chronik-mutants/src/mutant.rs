@@ -159,6 +159,8 @@ mutants! {
     /// A checkpoint frees the journal's records without syncing their segments. Caught by: `lost-write`, or a failed
     /// recovery.
     CheckpointWithoutSync = "checkpoint-without-sync",
+    /// A replay of the journal ignores its votes. Caught by: recovery.
+    VoteNotReplayed = "vote-not-replayed",
     /// A truncated log keeps its records in the journal, so a replay overwrites the entries that replaced them. Caught by:
     /// a directed test, because the replacing entries are usually replayed too.
     JournalNotRevoked = "journal-not-revoked",
@@ -423,6 +425,7 @@ impl Mutant {
                 | Mutant::SessionIgnoresMetadata
                 | Mutant::FailedReadsIgnored
                 | Mutant::JournalNotRevoked
+                | Mutant::VoteNotReplayed
                 | Mutant::PayloadsUnverified
                 | Mutant::ProducesOvertake
                 | Mutant::UnknownCommandSkipped

@@ -124,7 +124,7 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
     fn sync(&self) -> Result<(), DiskError>;
 }
 
-/// Makes appends durable without syncing their files. The `journal` module implements it.
+/// Makes appends and votes durable without syncing their files. The `journal` module implements it.
 pub trait AppendJournal {
     /// Queues a copy of the bytes that were appended at `position` to `file`, whose path is `DIRECTORY/NAME`. The file's
     /// name and all its earlier bytes must be durable. Returns `None` if the caller must sync the file instead.
@@ -134,6 +134,16 @@ pub trait AppendJournal {
         file: &Arc<dyn DiskFile>,
         position: u64,
         chunks: Vec<Bytes>,
+    ) -> Option<PendingCommit>;
+
+    /// Queues the term and the vote that were written to `file`, the state file of `dir`. An earlier state must be durable
+    /// in it. Returns `None` if the caller must sync the file instead.
+    fn queue_vote(
+        &self,
+        dir: &str,
+        file: &Arc<dyn DiskFile>,
+        term: crate::Term,
+        vote: u64,
     ) -> Option<PendingCommit>;
 
     /// Blocks until the files in `dir` are durable without the journal, and no replay can change them. It must be called

@@ -14,8 +14,8 @@ use bytes::{BufMut, Bytes};
 use chronik_wire::codec::{DecodeError, Reader};
 use chronik_wire::crc::crc32c;
 
-use crate::checksummed;
 use crate::limits::{self, DIRECT_IO_ALIGNMENT_BYTES, JOURNAL_BYTES_MAX};
+use crate::{Term, checksummed};
 
 pub(super) const SECTOR_BYTES: usize = limits::SECTOR_BYTES as usize;
 /// A commit fills whole blocks, so that the device never rewrites a part of an earlier commit.
@@ -27,6 +27,7 @@ const RECORD_HEADER_BYTES: usize = 15;
 const CHECKPOINT_MAGIC: [u8; 8] = *b"CHRJRNL1";
 const APPEND: u8 = 1;
 const REVOKE: u8 = 2;
+const VOTE: u8 = 3;
 
 /// Returns the number of sectors in a commit of `payload_bytes`.
 pub(super) fn sectors_for(payload_bytes: usize) -> u64 {
@@ -100,6 +101,12 @@ pub(super) enum Record {
     Revoke {
         dir: String,
     },
+    /// A new term or vote in the state file of a directory.
+    Vote {
+        dir: String,
+        term: Term,
+        vote: u64,
+    },
     Unknown,
 }
 
@@ -110,6 +117,11 @@ pub(super) fn encode_append(path: &str, position: u64, data_bytes: usize) -> Byt
 
 pub(super) fn encode_revoke(dir: &str) -> Bytes {
     encode_record(REVOKE, dir, 0, 0)
+}
+
+/// The term takes the place of the position.
+pub(super) fn encode_vote(dir: &str, term: Term, vote: u64) -> Bytes {
+    [&encode_record(VOTE, dir, term.0, size_of::<u64>())[..], &vote.to_be_bytes()].concat().into()
 }
 
 fn encode_record(kind: u8, path: &str, position: u64, data_bytes: usize) -> Bytes {
@@ -131,6 +143,11 @@ pub(super) fn decode_record(stream: &mut Reader) -> Result<Record, DecodeError> 
     Ok(match kind {
         APPEND => Record::Append { path, position, data },
         REVOKE => Record::Revoke { dir: path },
+        VOTE => Reader::new(data).read_u64().map_or(Record::Unknown, |vote| Record::Vote {
+            dir: path,
+            term: Term(position),
+            vote,
+        }),
         _ => Record::Unknown,
     })
 }

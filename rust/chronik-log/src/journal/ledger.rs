@@ -13,7 +13,7 @@ use crate::disk::DiskFile;
 /// Appends leave this fraction of the ring free for revocations.
 const RESERVED_FRACTION: u64 = 8;
 
-/// A segment for which a replay may find records.
+/// A segment or state file for which a replay may find records.
 struct JournaledSegment {
     /// The first sector of the commit with its newest record.
     last_commit: u64,
@@ -58,18 +58,17 @@ impl Ledger {
         self.is_closed || self.used_sectors(0) >= self.checkpoint.ring_sectors / 2
     }
 
-    /// Queues an append record and returns its commit, or `None` if the journal is closed or full.
-    pub(super) fn queue_append(
+    /// Queues the record of a write to `file` and returns its commit, or `None` if the journal is closed or full.
+    pub(super) fn queue_write(
         &mut self,
         path: String,
         file: &Arc<dyn DiskFile>,
-        position: u64,
+        header: Bytes,
         chunks: Vec<Bytes>,
     ) -> Option<u64> {
         if self.is_closed {
             return None;
         }
-        let header = format::encode_append(&path, position, total_bytes(&chunks));
         let last_commit = self.queue(header, chunks, self.checkpoint.ring_sectors / RESERVED_FRACTION)?;
         self.by_path.insert(path, JournaledSegment { last_commit, file: Some(Arc::clone(file)) });
         Some(last_commit)

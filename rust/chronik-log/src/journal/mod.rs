@@ -4,7 +4,7 @@
 //! is a ring of fixed size that holds copies of recent appends. Logs still write their segments immediately, and only
 //! crash recovery reads the journal.
 //!
-//! 1. A log *queues* its unsynced appends when it takes a sync batch.
+//! 1. A log *queues* its unsynced appends and its new vote when it takes a sync batch.
 //! 2. The first batch that runs *commits* everything that is queued, for all logs and shards.
 //! 3. A background *checkpoint* syncs the segments, which frees their part of the ring.
 //! 4. After a crash, [`replay`] writes the records that follow the checkpoint to the segments, and removes the journal.
@@ -29,17 +29,19 @@ mod writer;
 
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::Bytes;
 use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::level::Level;
 use parking_lot::Mutex;
 
+use crate::Term;
 use crate::disk::{AppendJournal, Disk, DiskError, DiskFile, PendingCommit};
 use crate::error::LogError;
 use crate::identity::read_levels;
 use crate::limits::{JOURNAL_BYTES_MAX, JOURNAL_FREE_SPACE_FACTOR, JOURNAL_SYNCS_MIN};
+use crate::state::STATE_FILE;
 use writer::Writer;
 
 pub use disk::JournaledDisk;
@@ -70,6 +72,8 @@ pub struct Journal {
     writer: Mutex<Option<Arc<Writer>>>,
     /// The number of syncs that tried to use the journal since its last creation or removal.
     syncs: AtomicU64,
+    /// Whether the cluster level allowed vote records at the creation or at a later checkpoint.
+    stores_votes: AtomicBool,
     /// Serializes creation, checkpoints and removal.
     maintenance: Mutex<()>,
     /// The part of the disk reserve that is kept for a replay. It is locked while the reserve changes.
@@ -84,6 +88,7 @@ impl Journal {
             wake,
             writer: Mutex::default(),
             syncs: AtomicU64::new(0),
+            stores_votes: AtomicBool::new(false),
             maintenance: Mutex::default(),
             replay_reserve_bytes: Mutex::default(),
         }
@@ -122,7 +127,12 @@ impl Journal {
             return self.remove();
         }
         let _guard = self.maintenance.lock();
-        self.writer().map_or(Ok(()), |writer| writer.checkpoint())
+        let Some(writer) = self.writer() else { return Ok(()) };
+        if !self.stores_votes.load(Ordering::Relaxed) {
+            // After an error, logs continue to sync their state files.
+            let _ = self.read_level();
+        }
+        writer.checkpoint()
     }
 
     /// Syncs the segments and durably removes the journal's files.
@@ -163,6 +173,12 @@ impl Journal {
         Ok(self.disk.available_bytes()?.is_none_or(|bytes| bytes >= self.config.bytes * factor))
     }
 
+    fn read_level(&self) -> Result<Option<Level>, LogError> {
+        let level = read_levels(&*self.disk)?.map(|levels| levels.active);
+        self.stores_votes.store(level >= Some(Level::V7), Ordering::Relaxed);
+        Ok(level)
+    }
+
     fn create_if_needed(&self) -> Result<(), LogError> {
         let _guard = self.maintenance.lock();
         if self.exists() || !self.is_needed() {
@@ -170,8 +186,7 @@ impl Journal {
         }
         self.syncs.store(0, Ordering::Relaxed);
         // An earlier release would ignore the journal, and lose the records in it.
-        let is_allowed = read_levels(&*self.disk)?.is_some_and(|levels| levels.active >= Level::V5);
-        if is_allowed && self.has_free_space(JOURNAL_FREE_SPACE_FACTOR)? {
+        if self.read_level()? >= Some(Level::V5) && self.has_free_space(JOURNAL_FREE_SPACE_FACTOR)? {
             let created = self
                 .reserve_for_replay()
                 .and_then(|()| Writer::create(Arc::clone(&self.disk), self.config.bytes));
@@ -194,14 +209,12 @@ impl Journal {
         let mut reserved_bytes = self.replay_reserve_bytes.lock();
         self.disk.release_reserved(std::mem::take(&mut *reserved_bytes));
     }
-}
 
-impl AppendJournal for Journal {
-    fn queue(
+    fn queue_write(
         &self,
         path: String,
-        segment: &Arc<dyn DiskFile>,
-        position: u64,
+        file: &Arc<dyn DiskFile>,
+        header: Bytes,
         chunks: Vec<Bytes>,
     ) -> Option<PendingCommit> {
         self.syncs.fetch_add(1, Ordering::Relaxed);
@@ -217,17 +230,48 @@ impl AppendJournal for Journal {
             // A checkpoint may have failed on an earlier segment of this log, whose replica must then stop.
             let prefix =
                 path.split_inclusive('/').next().filter(|prefix| ledger.has_records(prefix))?.to_owned();
-            let (writer, segment) = (Arc::clone(&writer), Arc::clone(segment));
-            return Some(Box::new(move || writer.sync_segments(&prefix).and_then(|()| segment.sync())));
+            let (writer, file) = (Arc::clone(&writer), Arc::clone(file));
+            return Some(Box::new(move || writer.sync_segments(&prefix).and_then(|()| file.sync())));
         }
         let (commit, needs_maintenance) =
-            (ledger.queue_append(path, segment, position, chunks), ledger.needs_maintenance());
+            (ledger.queue_write(path, file, header, chunks), ledger.needs_maintenance());
         drop(ledger);
         if needs_maintenance {
             (self.wake)();
         }
-        let (commit, segment) = (commit?, Arc::clone(segment));
-        Some(Box::new(move || if writer.commit(commit) { Ok(()) } else { segment.sync() }))
+        let (commit, file) = (commit?, Arc::clone(file));
+        Some(Box::new(move || if writer.commit(commit) { Ok(()) } else { file.sync() }))
+    }
+}
+
+impl AppendJournal for Journal {
+    fn queue(
+        &self,
+        path: String,
+        file: &Arc<dyn DiskFile>,
+        position: u64,
+        chunks: Vec<Bytes>,
+    ) -> Option<PendingCommit> {
+        let header = format::encode_append(&path, position, chunks.iter().map(Bytes::len).sum());
+        self.queue_write(path, file, header, chunks)
+    }
+
+    fn queue_vote(
+        &self,
+        dir: &str,
+        file: &Arc<dyn DiskFile>,
+        term: Term,
+        vote: u64,
+    ) -> Option<PendingCommit> {
+        if !self.stores_votes.load(Ordering::Relaxed) {
+            return None;
+        }
+        self.queue_write(
+            format!("{dir}/{STATE_FILE}"),
+            file,
+            format::encode_vote(dir, term, vote),
+            Vec::new(),
+        )
     }
 
     fn revoke(&self, dir: &str) -> Result<(), DiskError> {

@@ -1,9 +1,10 @@
-//! Crash recovery: writes the journal's records to their segments.
+//! Crash recovery: writes the journal's records to their segments and state files.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::codec::Reader;
 
 use super::files;
@@ -13,7 +14,8 @@ use crate::error::LogError;
 use crate::limits::{
     JOURNAL_APPEND_BYTES_MAX, JOURNAL_CHECK_ATTEMPTS_MAX, REPLAY_SYNC_FILES_MAX, SEGMENT_BYTES_MAX,
 };
-use crate::segment;
+use crate::state::{STATE_FILE, StateFile};
+use crate::{Term, segment};
 
 /// How far a replay trusts the journal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,8 +30,16 @@ pub enum ReplayMode {
 /// The positions and bytes of the appends to one segment, oldest first.
 type Appends = Vec<(u64, Bytes)>;
 
-/// The appends that were not revoked, by directory and file name.
-type Records = BTreeMap<String, BTreeMap<String, Appends>>;
+/// The term and the vote, by directory.
+type Votes = BTreeMap<String, (Term, u64)>;
+
+/// The records that were not revoked.
+#[derive(Default)]
+struct Records {
+    /// By directory and file name.
+    appends: BTreeMap<String, BTreeMap<String, Appends>>,
+    votes: Votes,
+}
 
 /// How a segment differs from a record.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -44,27 +54,71 @@ pub(super) enum Difference {
 /// the segments lacked. It must run before any log is opened, and can be repeated after an interruption.
 ///
 /// # Errors
-/// The disk fails, or [`LogError::CorruptJournal`], in which case nothing was changed.
+/// The disk fails, or [`LogError::CorruptJournal`], in which case the journal is kept.
 pub fn replay(disk: &dyn Disk, mode: ReplayMode) -> Result<usize, LogError> {
     let (mut restored, mut written) = (0, Vec::new());
-    for_each_segment(disk, mode, |dir, name, appends| {
+    let mut sync_later = |file| {
+        written.push(file);
+        if written.len() < REPLAY_SYNC_FILES_MAX {
+            Ok(())
+        } else {
+            disk.sync_files(&std::mem::take(&mut written))
+        }
+    };
+    let votes = for_each_segment(disk, mode, |dir, name, appends| {
         match restore_segment(disk, dir, name, appends, mode) {
             Ok((segment, count)) => {
                 restored += count;
-                written.push(segment);
+                sync_later(segment)
             }
             // The recovery of the log decides what remains of such a segment.
-            Err(error) if mode == ReplayMode::Salvage && error.is_unreadable() => {}
-            Err(error) => return Err(error),
+            Err(error) if mode == ReplayMode::Salvage && error.is_unreadable() => Ok(()),
+            Err(error) => Err(error),
         }
-        if written.len() == REPLAY_SYNC_FILES_MAX {
-            disk.sync_files(&std::mem::take(&mut written))?;
-        }
-        Ok(())
     })?;
+    for (dir, vote) in votes {
+        let cause = match restore_vote(disk, &dir, vote) {
+            Ok(file) => {
+                file.map(&mut sync_later).transpose()?;
+                continue;
+            }
+            Err(error @ LogError::Corrupt { .. }) => error.to_string(),
+            Err(LogError::Disk(error)) if error.is_unreadable() => error.to_string(),
+            Err(error) => return Err(error),
+        };
+        // The fault may be transient, in which case the log would open without its vote.
+        if mode == ReplayMode::Strict {
+            return Err(LogError::CorruptJournal {
+                problem: format!("node/journal has a vote that cannot be stored ({cause})"),
+            });
+        }
+    }
     disk.sync_files(&written)?;
     using_reserve(disk, || files::remove(disk))?;
     Ok(restored)
+}
+
+/// Writes a vote to the state file of `dir`, unless that has a later one. Returns the file, which is not synced yet.
+fn restore_vote(
+    disk: &dyn Disk,
+    dir: &str,
+    (term, vote): (Term, u64),
+) -> Result<Option<Arc<dyn DiskFile>>, LogError> {
+    let (mut file, mut state) =
+        StateFile::open(disk, dir, disk.list(dir)?.iter().any(|name| name == STATE_FILE))?;
+    // Either the log was removed and is being created again, or its recovery reports the loss.
+    if file.file().is_none_or(|file| file.is_empty()) {
+        return Ok(None);
+    }
+    if file.is_blank() {
+        return Err(LogError::corrupt(format!("{dir}/{STATE_FILE}"), 0, "the state reads as zeros"));
+    }
+    if (term, vote != 0) > (state.hard.term, state.hard.vote != 0) && !is_injected(Mutant::VoteNotReplayed) {
+        (state.hard.term, state.hard.vote) = (term, vote);
+    }
+    // An unchanged state is written too, because a failed sync may have left it only in the page cache.
+    using_reserve(disk, || file.write(&state))?;
+    Ok(file.prepare_sync())
 }
 
 /// Returns the segment, which is not synced yet, and the number of appends that it lacked.
@@ -97,7 +151,7 @@ fn restore_segment(
 }
 
 /// Repeats `write` while the disk is full and its reserve can release more space.
-fn using_reserve(disk: &dyn Disk, write: impl Fn() -> Result<(), DiskError>) -> Result<(), DiskError> {
+fn using_reserve(disk: &dyn Disk, mut write: impl FnMut() -> Result<(), DiskError>) -> Result<(), DiskError> {
     loop {
         match write() {
             Err(DiskError::Full { .. }) if disk.release_reserved(JOURNAL_APPEND_BYTES_MAX as u64) => {}
@@ -134,30 +188,31 @@ pub fn is_replay_needed(disk: &dyn Disk) -> Result<bool, LogError> {
 }
 
 /// Calls `visit` for each segment that has records. A missing segment is skipped: either it was removed on purpose,
-/// or the recovery of its log reports it.
+/// or the recovery of its log reports it. Returns the votes of the directories that exist.
 pub(super) fn for_each_segment(
     disk: &dyn Disk,
     mode: ReplayMode,
     mut visit: impl FnMut(&str, &str, Appends) -> Result<(), DiskError>,
-) -> Result<(), LogError> {
-    let mut records = read_records(disk, mode)?;
-    if records.is_empty() {
-        return Ok(());
+) -> Result<Votes, LogError> {
+    let (mut records, mut votes) = (read_records(disk, mode)?, Votes::new());
+    if records.appends.is_empty() && records.votes.is_empty() {
+        return Ok(votes);
     }
     // Names come from the listings, so a record cannot refer to a file outside the data directory.
     for dir in disk.list_dirs()? {
-        let Some(mut by_name) = records.remove(&dir) else { continue };
+        votes.extend(records.votes.remove_entry(&dir));
+        let Some(mut by_name) = records.appends.remove(&dir) else { continue };
         for name in disk.list(&dir)? {
             if let Some(appends) = by_name.remove(&name) {
                 visit(&dir, &name, appends)?;
             }
         }
     }
-    Ok(())
+    Ok(votes)
 }
 
 fn read_records(disk: &dyn Disk, mode: ReplayMode) -> Result<Records, LogError> {
-    let (mut stream, mut records) = (Vec::new(), Records::new());
+    let (mut stream, mut records) = (Vec::new(), Records::default());
     let read = files::read_payload(disk, &mut stream);
     match read.and(decode_records(stream.into(), &mut records)) {
         Err(LogError::CorruptJournal { .. }) if mode == ReplayMode::Salvage => Ok(records),
@@ -177,9 +232,16 @@ fn decode_records(stream: Bytes, records: &mut Records) -> Result<(), LogError> 
                         segment::parse_file_name(name).is_some() && position <= SEGMENT_BYTES_MAX
                     })
                     .ok_or_else(files::invalid_record)?;
-                records.entry(dir.into()).or_default().entry(name.into()).or_default().push((position, data));
+                records
+                    .appends
+                    .entry(dir.into())
+                    .or_default()
+                    .entry(name.into())
+                    .or_default()
+                    .push((position, data));
             }
-            Record::Revoke { dir } => drop(records.remove(&dir)),
+            Record::Revoke { dir } => drop((records.appends.remove(&dir), records.votes.remove(&dir))),
+            Record::Vote { dir, term, vote } => drop(records.votes.insert(dir, (term, vote))),
             Record::Unknown => return Err(files::invalid_record()),
         }
     }

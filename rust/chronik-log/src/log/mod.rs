@@ -138,6 +138,19 @@ impl PartitionLog {
         Ok(())
     }
 
+    /// Writes a hard state with a new term or vote. The next sync stores those two, but need not store the commit index.
+    pub fn set_vote(&mut self, hard: HardState) -> Result<(), LogError> {
+        let before = self.state.get();
+        // A replay of the journal can only update a stored state. The first state is synced with the first entry.
+        if !self.config.fsync || before.hard == HardState::default() || before.synced_through == Index::ZERO {
+            return self.set_hard_state(hard, true);
+        }
+        assert!(hard.commit <= self.last_index(), "{hard:?} is past the last index of {}", self.dir_name());
+        self.write_state(LogState { hard, ..before })?;
+        self.state.mark_vote_for_sync();
+        Ok(())
+    }
+
     /// Whether the log must be synced before the replica sends this turn's votes and acknowledgements. Always
     /// false without fsync.
     pub fn needs_sync(&self) -> bool {
@@ -150,14 +163,17 @@ impl PartitionLog {
         if !self.needs_sync() {
             return None;
         }
-        let commit = self.segments.queue_in_journal(self.state.get().synced_through, &self.dir);
+        let commits = [
+            self.state.queue_in_journal(&self.dir),
+            self.segments.queue_in_journal(self.state.get().synced_through, &self.dir),
+        ];
         let mut files = self.segments.take_files_to_sync();
         files.extend(self.state.take_file_to_sync());
         let done = SyncDone { through: self.last_index(), truncations: self.segments.truncation_count() };
         let newest = self.segments.all().last();
         let last_segment =
             newest.and_then(|segment| self.state.prepare_last_segment_update(segment.first_index));
-        Some(SyncBatch { commit, last_segment, ..self.dir.take_sync_batch(files, done) })
+        Some(SyncBatch { commits, last_segment, ..self.dir.take_sync_batch(files, done) })
     }
 
     /// Records a completed sync, unless the log was truncated after the batch was taken. Later writes store

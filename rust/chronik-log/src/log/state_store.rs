@@ -7,7 +7,7 @@ use chronik_mutants::{Mutant, is_injected};
 
 use super::dir::LogDir;
 use crate::Index;
-use crate::disk::DiskFile;
+use crate::disk::{DiskFile, PendingCommit};
 use crate::error::LogError;
 use crate::last_segment::{LastSegment, LastSegmentUpdate};
 use crate::state::{LogState, StateFile};
@@ -18,15 +18,24 @@ pub(super) struct StateStore {
     state: LogState,
     file: StateFile,
     last_segment: LastSegment,
-    /// Whether the next sync must include the file, for example because it holds a new vote.
+    /// Whether the next sync must include the file.
     needs_sync: bool,
+    /// Whether the next sync must store the term and the vote, either in the file or in the disk's journal.
+    has_new_vote: bool,
     /// The commit index at the last [`mark_for_sync`](Self::mark_for_sync) since the log was opened.
     commit_marked_for_sync: Index,
 }
 
 impl StateStore {
     pub(super) fn new(state: LogState, file: StateFile, last_segment: LastSegment) -> StateStore {
-        StateStore { state, file, last_segment, needs_sync: false, commit_marked_for_sync: Index::ZERO }
+        StateStore {
+            state,
+            file,
+            last_segment,
+            needs_sync: false,
+            has_new_vote: false,
+            commit_marked_for_sync: Index::ZERO,
+        }
     }
 
     pub(super) fn get(&self) -> LogState {
@@ -43,9 +52,28 @@ impl StateStore {
         self.file.exists()
     }
 
-    /// Whether the next sync must include the file.
+    /// Whether the next sync must store any of the state.
     pub(super) fn needs_sync(&self) -> bool {
-        self.needs_sync
+        self.needs_sync || self.has_new_vote
+    }
+
+    /// Includes the term and the vote in the next sync.
+    pub(super) fn mark_vote_for_sync(&mut self) {
+        self.has_new_vote = true;
+    }
+
+    /// Queues a new vote in the journal. If that is not possible, the file needs a sync.
+    pub(super) fn queue_in_journal(&mut self, dir: &LogDir) -> Option<PendingCommit> {
+        if !std::mem::take(&mut self.has_new_vote) || self.needs_sync {
+            return None;
+        }
+        let (file, hard) = (self.file.prepare_sync()?, self.state.hard);
+        let commit = dir
+            .disk()
+            .journal()
+            .and_then(|journal| journal.queue_vote(dir.name(), &file, hard.term, hard.vote));
+        self.needs_sync = commit.is_none();
+        commit
     }
 
     /// Includes the file in the next sync.

@@ -248,9 +248,10 @@ fn write_hard_state(log: &mut PartitionLog, mut state: HardState) -> Result<(), 
         state.term > written.term || [raft::INVALID_ID, state.vote].contains(&written.vote),
         "a vote must not change within its term: {written:?} to {state:?}"
     );
-    let must_sync = (state.term, state.vote) != (written.term, written.vote);
-    if must_sync || state.commit.0.saturating_sub(written.commit.0) >= limits::COMMIT_WRITE_LAG {
-        log.set_hard_state(state, must_sync)?;
+    if (state.term, state.vote) != (written.term, written.vote) {
+        log.set_vote(state)?;
+    } else if state.commit.0.saturating_sub(written.commit.0) >= limits::COMMIT_WRITE_LAG {
+        log.set_hard_state(state, false)?;
     }
     Ok(())
 }
