@@ -229,8 +229,11 @@ struct OsFile {
     /// When the file was last found to have no other hard link.
     exclusive_at: Mutex<Option<Instant>>,
     /// Held during an in-place change, so that another thread that copies the file does not miss the change.
-    in_place_change_lock: Mutex<()>,
+    in_place_change_lock: Mutex<DurableDescriptor>,
 }
+
+/// A second descriptor, through which a write needs no sync. The inner `None` means that the file system has rejected it.
+type DurableDescriptor = Option<Option<File>>;
 
 impl OsFile {
     fn new(descriptor: Descriptor, length: u64) -> OsFile {
@@ -244,13 +247,17 @@ impl OsFile {
 
     /// Locks the file for an in-place change. First switches to a private copy if the file has other hard
     /// links or, for a truncation, other readers. The bytes to be truncated are not copied, because they may be unreadable.
-    fn begin_in_place_change(&self, truncate_to: Option<u64>) -> Result<MutexGuard<'_, ()>, DiskError> {
+    fn begin_in_place_change(
+        &self,
+        truncate_to: Option<u64>,
+    ) -> Result<MutexGuard<'_, DurableDescriptor>, DiskError> {
         self.check_writable()?;
-        let guard = self.in_place_change_lock.lock();
+        let mut guard = self.in_place_change_lock.lock();
         let file = self.descriptor.get_or_reopen().map_err(|source| self.io_error("open", source))?;
         if self.has_other_links(&file)?
             || (truncate_to.is_some() && platform::is_open_elsewhere(&file) == Some(true))
         {
+            *guard = None;
             sharing::replace_by_copy(&self.descriptor, &file, truncate_to.unwrap_or(u64::MAX))?;
         }
         Ok(guard)
@@ -348,6 +355,22 @@ impl DiskFile for OsFile {
                 .map_err(|source| self.io_error("write", source))?;
             self.overwrite(file, position + written as u64, &bytes[written..])
         })
+    }
+
+    fn write_durably_at(&self, position: u64, bytes: &[u8]) -> Result<(), DiskError> {
+        let (mut guard, path) = (self.begin_in_place_change(None)?, self.descriptor.path());
+        let durable = guard.get_or_insert_with(|| platform::open_for_durable_writes(path));
+        if let Some(file) = durable {
+            match platform::write_all_at(file, bytes, position) {
+                // The device needs a larger alignment.
+                Err(error) if error.kind() == ErrorKind::InvalidInput => *durable = None,
+                written => {
+                    return written.map_err(|source| DiskError::from_sync_failure("write", path, source));
+                }
+            }
+        }
+        self.modify(|file| self.overwrite(file, position, bytes))?;
+        self.sync()
     }
 
     fn write_best_effort_at(&self, position: u64, bytes: &[u8]) -> Result<bool, DiskError> {

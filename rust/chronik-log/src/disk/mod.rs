@@ -96,6 +96,13 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
         self.write_at(position, bytes)
     }
 
+    /// Works like [`write_uncached_at`](DiskFile::write_uncached_at) within the file, and blocks until those bytes are
+    /// durable. Earlier writes need not become durable.
+    fn write_durably_at(&self, position: u64, bytes: &[u8]) -> Result<(), DiskError> {
+        self.write_uncached_at(position, bytes)?;
+        self.sync()
+    }
+
     /// Reads at least `at_least` bytes, and up to `at_most` if that needs no extra copy or I/O request. Fails
     /// if the file ends before `at_least` bytes.
     fn read_at(&self, position: u64, at_least: usize, at_most: usize) -> Result<Bytes, DiskError>;

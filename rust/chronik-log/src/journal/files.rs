@@ -33,10 +33,15 @@ impl RingFile {
     pub(super) fn write(&mut self, sectors: Range<u64>, payload: &[Bytes]) -> Result<(), DiskError> {
         let mut encoder = SectorEncoder::new(payload);
         let aligned = self.buffer.as_ptr().align_offset(DIRECT_IO_ALIGNMENT_BYTES);
-        for extent in extents(sectors, self.sectors) {
+        let total_bytes = (sectors.end - sectors.start) as usize * SECTOR_BYTES;
+        for extent in extents(sectors.clone(), self.sectors) {
             let buffer = &mut self.buffer[aligned..][..extent.bytes];
             for (number, sector) in (extent.first_sector..).zip(buffer.chunks_mut(SECTOR_BYTES)) {
                 encoder.encode(number, sector);
+            }
+            // The first lap creates the file.
+            if extent.bytes == total_bytes && sectors.start > 0 {
+                return self.file.write_durably_at(extent.position, buffer);
             }
             self.file.write_uncached_at(extent.position, buffer)?;
         }

@@ -192,6 +192,17 @@ pub(crate) fn write_direct(_: &File, _: &[u8], _: u64) -> io::Result<usize> {
     Ok(0)
 }
 
+/// Opens a file for direct writes that return once they are durable. Returns `None` if that is not possible.
+#[cfg(target_os = "linux")]
+pub(crate) fn open_for_durable_writes(path: &Path) -> Option<File> {
+    OpenOptions::new().write(true).custom_flags(libc::O_DIRECT | libc::O_DSYNC).open(path).ok()
+}
+
+#[cfg(not(target_os = "linux"))]
+pub(crate) fn open_for_durable_writes(_: &Path) -> Option<File> {
+    None
+}
+
 /// Grows the file to `bytes` and allocates its blocks.
 #[cfg(target_os = "linux")]
 pub(crate) fn allocate(file: &File, bytes: u64) -> io::Result<()> {

@@ -238,6 +238,10 @@ pub(crate) fn read_direct(_: &Path, _: u64, _: usize) -> io::Result<Bytes> {
     Err(ErrorKind::Unsupported.into())
 }
 
+pub(crate) fn open_for_durable_writes(_: &Path) -> Option<File> {
+    None
+}
+
 /// Files are not sparse by default, so extending one allocates its clusters.
 pub(crate) fn allocate(file: &File, bytes: u64) -> io::Result<()> {
     file.set_len(bytes.max(file.metadata()?.len()))
