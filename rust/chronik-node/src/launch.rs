@@ -181,6 +181,7 @@ impl NodeSetup {
             },
             client_memory: ClientMemory::new(memory),
             heap_peaks: Arc::default(),
+            journal_writer: Arc::default(),
             disk: Arc::clone(&self.disk),
             sync_delay: self.sync_delay.subscribe(),
             counters: self.counters.clone(),

@@ -1,13 +1,16 @@
-//! The thread that syncs a node's logs to disk, so that the shard does not block on `fsync`. It runs one job
-//! at a time, in submission order.
+//! The threads that sync a node's logs to disk, so that no shard blocks on `fsync`.
+//!
+//! Each shard has a thread for jobs that sync files. One more thread runs the jobs of all shards that need only the
+//! journal. Its commit for one job covers all that are queued, so the next ones finish without I/O.
 
-use std::sync::Arc;
 use std::sync::mpsc::{SyncSender, TrySendError, sync_channel};
+use std::sync::{Arc, Weak};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use chronik_replica::{LogSync, LogSyncResult, SyncJob, SyncReport};
 use chronik_wire::types::NodeId;
+use parking_lot::Mutex;
 
 use super::port::{ShardEvent, ShardPort};
 use super::sync_pool::SyncPool;
@@ -17,11 +20,24 @@ use crate::telemetry::stats::IoCounters;
 /// The minimum number of logs per sync thread. Waking a thread for a single sync costs more than it saves.
 const LOGS_PER_THREAD: usize = 2;
 
-/// A handle to a node's disk thread. Dropping it stops and joins the thread.
-pub(crate) struct DiskThread {
-    jobs: Option<SyncSender<SyncJob>>,
-    thread: Option<JoinHandle<()>>,
+/// The disk threads of one shard.
+pub(crate) struct DiskThreads {
+    own: Arc<DiskThread>,
+    journal_writer: Arc<DiskThread>,
     report_sender: ReportSender,
+}
+
+/// Where the shards of a node find their common thread. It stops with the last of them.
+#[derive(Default)]
+pub(crate) struct JournalWriter(Mutex<Weak<DiskThread>>);
+
+/// A job, the time of its submission, and the destination of its report.
+type QueuedJob = (SyncJob, Instant, ReportSender);
+
+/// A thread that runs jobs in submission order. Dropping the handle stops and joins it.
+struct DiskThread {
+    jobs: Option<SyncSender<QueuedJob>>,
+    thread: Option<JoinHandle<()>>,
 }
 
 /// Sends the results of sync jobs back to the shard.
@@ -38,44 +54,57 @@ impl ReportSender {
     }
 }
 
-impl DiskThread {
-    /// Starts the thread. Finished jobs are reported to `port`.
+impl DiskThreads {
+    /// Starts the threads. Finished jobs are reported to `port`. A node with one shard needs no `journal_writer`.
     pub(crate) fn start(
         node: NodeId,
         incarnation: u64,
         port: Arc<ShardPort>,
-        counters: Arc<IoCounters>,
-    ) -> std::io::Result<DiskThread> {
-        let (jobs, queue) = sync_channel::<SyncJob>(limits::SYNC_JOBS_MAX);
-        let report_sender = ReportSender { node, incarnation, port };
-        let thread_report_sender = report_sender.clone();
-        let work = move || {
-            let mut pool = SyncPool::new(LogSync::run);
-            let mut job_time = Duration::ZERO;
-            for job in queue {
-                let started_at = Instant::now();
-                let report = run_sync_job(job, &mut pool, job_time);
-                job_time = started_at.elapsed();
-                counters.sync_timings.add(job_time.as_micros() as u64);
-                counters.disk_syncs.add(1);
-                thread_report_sender.send(report);
+        counters: &Arc<IoCounters>,
+        journal_writer: Option<&JournalWriter>,
+    ) -> std::io::Result<DiskThreads> {
+        let start = || DiskThread::start(node, Arc::clone(counters)).map(Arc::new);
+        let own = start()?;
+        let journal_writer = match journal_writer.map(|shared| shared.0.lock()) {
+            Some(mut shared) => {
+                shared.upgrade().map_or_else(start, Ok).inspect(|thread| *shared = Arc::downgrade(thread))?
             }
+            None => Arc::clone(&own),
         };
-        let thread = thread::Builder::new().name(format!("chronik-disk-{node}")).spawn(work)?;
-        Ok(DiskThread { jobs: Some(jobs), thread: Some(thread), report_sender })
+        Ok(DiskThreads { own, journal_writer, report_sender: ReportSender { node, incarnation, port } })
     }
 
-    /// Submits a job. The host has at most one job in flight, so the queue should never fill. A job that
+    /// Submits a job. A host has at most one job in flight, so the queue should never fill. A job that
     /// cannot be queued is reported as failed, which stops its replicas and moves their leadership to other
     /// nodes.
     pub(crate) fn submit(&self, job: SyncJob) {
-        let Some(jobs) = &self.jobs else { return };
-        let (job, reason) = match jobs.try_send(job) {
+        let thread = if job.is_journaled() { &self.journal_writer } else { &self.own };
+        let Some(jobs) = &thread.jobs else { return };
+        let (job, reason) = match jobs.try_send((job, Instant::now(), self.report_sender.clone())) {
             Ok(()) => return,
-            Err(TrySendError::Full(job)) => (job, "the queue of the disk thread is full"),
-            Err(TrySendError::Disconnected(job)) => (job, "the disk thread has stopped"),
+            Err(TrySendError::Full((job, ..))) => (job, "the queue of the disk thread is full"),
+            Err(TrySendError::Disconnected((job, ..))) => (job, "the disk thread has stopped"),
         };
         self.report_sender.send(job.into_failed_report(reason));
+    }
+}
+
+impl DiskThread {
+    fn start(node: NodeId, counters: Arc<IoCounters>) -> std::io::Result<DiskThread> {
+        let (jobs, queue) = sync_channel::<QueuedJob>(limits::SYNC_JOBS_MAX);
+        let work = move || {
+            let mut pool = SyncPool::new(LogSync::run);
+            let mut job_time = Duration::ZERO;
+            for (job, submitted_at, report_sender) in queue {
+                let report = run_sync_job(job, &mut pool, job_time);
+                job_time = submitted_at.elapsed();
+                counters.sync_timings.add(job_time.as_micros() as u64);
+                counters.disk_syncs.add(1);
+                report_sender.send(report);
+            }
+        };
+        let thread = thread::Builder::new().name(format!("chronik-disk-{node}")).spawn(work)?;
+        Ok(DiskThread { jobs: Some(jobs), thread: Some(thread) })
     }
 }
 

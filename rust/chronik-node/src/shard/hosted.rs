@@ -16,7 +16,7 @@ use chronik_wire::types::NodeId;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use super::disk_thread::DiskThread;
+use super::disk_thread::{DiskThreads, JournalWriter};
 use super::heap::HeapPeaks;
 use super::log_thread::LogThread;
 use super::port::{HostSender, ShardPort};
@@ -46,6 +46,7 @@ pub(crate) struct NodePlan {
     pub(crate) client_memory: ClientMemory,
     pub(crate) heap_peaks: Arc<Mutex<HeapPeaks>>,
     pub(crate) disk: Arc<dyn Disk>,
+    pub(crate) journal_writer: Arc<JournalWriter>,
     pub(crate) sync_delay: watch::Receiver<SyncDelay>,
     pub(crate) counters: NodeCounters,
     /// The destination of the node's log lines.
@@ -91,7 +92,7 @@ pub(crate) struct HostedNode {
     incarnation: u64,
     backlog: RefCell<Backlog>,
     is_draining_backlog: Cell<bool>,
-    disk_thread: Option<Rc<DiskThread>>,
+    disk_thread: Option<Rc<DiskThreads>>,
     sync_delay: watch::Receiver<SyncDelay>,
     compaction_due_ms: Cell<u64>,
     heap_peaks: Arc<Mutex<HeapPeaks>>,
@@ -131,12 +132,13 @@ impl HostedNode {
         let broker = Broker::new(Arc::clone(&plan.node), shard, runtime, hosts)?;
         let disk_thread = match plan.host.sync {
             SyncMode::Deferred => {
-                let io = Arc::clone(&counters.io);
-                Some(Rc::new(DiskThread::start(
+                let journal_writer = (plan.shards.len() > 1).then_some(&*plan.journal_writer);
+                Some(Rc::new(DiskThreads::start(
                     plan.host.node,
                     plan.host.incarnation,
                     Arc::clone(&port),
-                    io,
+                    &counters.io,
+                    journal_writer,
                 )?))
             }
             SyncMode::Inline | SyncMode::Never => None,

@@ -54,6 +54,11 @@ impl SyncJob {
         self.id
     }
 
+    /// Whether the job needs only a commit of the node's journal.
+    pub fn is_journaled(&self) -> bool {
+        self.logs.iter().all(LogSync::is_journaled)
+    }
+
     /// Syncs every log of the job, each file once. Blocks on the disk.
     pub fn run(self) -> SyncReport {
         let logs = self.logs.into_iter().map(LogSync::run).collect();
