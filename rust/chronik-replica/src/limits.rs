@@ -141,6 +141,8 @@ pub const SNAPSHOT_TRANSFER_BYTES_MAX: usize = 2 * MAX_STATE_BYTES;
 /// Number of entries by which the stored commit index may lag before it is written without waiting for the
 /// next tick.
 pub const COMMIT_WRITE_LAG: u64 = 1_024;
+/// Maximum number of topic partitions in use that store a smaller advance of their commit index per tick.
+pub const COMMIT_WRITES_PER_TICK_MAX: usize = 4;
 
 /// Maximum number of members in one group, including those without a vote.
 pub const RAFT_MEMBERS_MAX: usize = 192;

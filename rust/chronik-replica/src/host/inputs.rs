@@ -37,6 +37,14 @@ impl Host {
             self.replicas.with_replica(key, |replica, shared| replica.tick(shared));
         }
         self.replicas.shared.queues.dirty.on_ticked();
+        self.store_commit_indexes(crate::limits::COMMIT_WRITES_PER_TICK_MAX);
+    }
+
+    fn store_commit_indexes(&mut self, count: usize) {
+        for _ in 0..count {
+            let Some(key) = self.replicas.shared.queues.commit_writes.pop_front() else { return };
+            self.replicas.with_replica(key, |replica, shared| replica.store_commit_index(shared));
+        }
     }
 
     /// Measures the free space and the latency of the disk, so that leadership moves away from a full or stalled
@@ -164,6 +172,7 @@ impl Host {
     /// Writes the missing index files of all logs for as long as `should_continue` returns true, so that the
     /// next start has little to scan. Blocks on the disk, and is meant for shutdown.
     pub fn write_index_files(&mut self, should_continue: impl Fn() -> bool) {
+        self.store_commit_indexes(usize::MAX);
         self.log_tasks.write_index_files(&should_continue, &mut self.replicas);
     }
 

@@ -266,6 +266,7 @@ impl Host {
     pub fn needs_ticks(&self) -> bool {
         !self.replicas.shared.queues.awake.is_empty()
             || !self.replicas.shared.queues.reading.is_empty()
+            || !self.replicas.shared.queues.commit_writes.is_empty()
             || !self.early.is_empty()
             || !self.pending_reviews.is_empty()
             || self.replicas.shared.queues.catch_up.has_waiting_followers()

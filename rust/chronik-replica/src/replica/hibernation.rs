@@ -218,7 +218,7 @@ impl Replica {
         self.appends.free_buffers();
         shared.queues.stop_ticking(self.key());
         shared.env.counters.group_sleeps.increment();
-        self.store_commit_index(shared);
+        self.schedule_commit_write(shared);
     }
 
     /// Records that Raft has processed an append or a heartbeat from the leader, which has restarted its timer.

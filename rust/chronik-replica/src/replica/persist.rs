@@ -37,6 +37,8 @@ pub(super) struct PendingReadies {
     syncing: Option<u64>,
     /// The term and vote that were last written, and the number of the `Ready` that changed them.
     vote: ((Term, u64), u64),
+    /// Whether the replica is listed in [`WorkQueues::commit_writes`].
+    pub(super) is_commit_write_queued: bool,
 }
 
 impl PendingReadies {

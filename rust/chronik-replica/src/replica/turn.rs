@@ -76,7 +76,7 @@ impl Replica {
             }
             self.tick_leader(shared);
             self.tick_checksums(shared);
-            self.store_commit_index(shared);
+            self.schedule_commit_write(shared);
         }
         self.prefix_transfer.tick(&self.member, &shared.env, &mut shared.outbox);
         self.incoming_snapshot.tick(&self.member, &shared.env, &mut shared.outbox);
@@ -85,7 +85,27 @@ impl Replica {
         self.tick_hibernation(shared);
     }
 
-    pub(super) fn store_commit_index(&mut self, shared: &mut Shared) {
+    /// Stores the commit index, or waits for the host to do so. Thousands of partitions in use would otherwise write their
+    /// state files as often as their segments.
+    pub(super) fn schedule_commit_write(&mut self, shared: &mut Shared) {
+        if self.readies.is_commit_write_queued
+            || self.member.applied_index() <= self.log().hard_state().commit
+        {
+            return;
+        }
+        if self.member.is_in_use(&shared.env) && self.state.state_machine.is_none() {
+            self.readies.is_commit_write_queued = true;
+            shared.queues.commit_writes.push_back(self.key());
+        } else {
+            self.store_commit_index(shared);
+        }
+    }
+
+    pub(crate) fn store_commit_index(&mut self, shared: &mut Shared) {
+        self.readies.is_commit_write_queued = false;
+        if !self.member.accepts_input() {
+            return;
+        }
         if let Err(error) = write_commit_index(&mut self.member) {
             self.stop_on_log_error("log write failed", &error, shared);
         }

@@ -32,6 +32,8 @@ pub(crate) struct WorkQueues {
     pub(crate) catch_up: CatchUp,
     /// The replicas whose logs have writes that no sync job covers yet.
     pub(crate) unsynced: BTreeSet<PartitionKey>,
+    /// The replicas that wait to store their commit index, in order. Each is listed once.
+    pub(crate) commit_writes: VecDeque<PartitionKey>,
     /// The replicas that have a snapshot to store or old segment files to delete.
     pub(crate) snapshotting: BTreeSet<PartitionKey>,
     /// The replicas that have not executed their current compaction plan.
@@ -49,6 +51,7 @@ impl WorkQueues {
             dirty: DirtyReplicas::new(),
             awake: AwakeReplicas::default(),
             reading: BTreeSet::new(),
+            commit_writes: VecDeque::new(),
             has_status_work: false,
             recent_ticks_ms: VecDeque::new(),
             new_member_slots: NewMemberSlots::default(),
