@@ -194,7 +194,7 @@ const _: () = {
 pub const MESSAGE_CONTEXT_BYTES_MAX: usize = 64;
 
 /// Maximum number of unused groups per shard that wake in one tick because the state of a node or disk has changed.
-pub const IDLE_WAKES_PER_TICK_MAX: usize = 64;
+pub const IDLE_WAKES_PER_TICK_MAX: usize = 256;
 /// How long a group has priority over unused ones after a write or a ReadIndex round, in election timeouts.
 pub const IN_USE_TIMEOUTS: u64 = 10;
 /// Number of times a replica campaigns ahead of its election timeout after the leader's node is known to be
