@@ -43,8 +43,8 @@ pub const LARGE_FRAME_BYTES_INITIAL: usize = 64 << 10;
 /// The factor by which the full buffer of a large frame grows.
 pub const LARGE_FRAME_GROWTH: usize = 16;
 
-/// The maximum number of requests of one connection that execute concurrently. Only Produce requests overlap.
-pub const REQUESTS_EXECUTING_MAX: usize = 64;
+/// The maximum number of requests of one connection that execute concurrently. Produce requests and commits overlap.
+pub const REQUESTS_EXECUTING_MAX: usize = 256;
 /// The maximum number of requests of one connection that are received but not yet started. At this limit, the
 /// socket is not read.
 pub const REQUESTS_WAITING_MAX: usize = 64;

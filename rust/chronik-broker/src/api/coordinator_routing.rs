@@ -131,6 +131,8 @@ impl Context {
         match self.await_local_coordinator::<K>(name).await {
             Ok(key) => {
                 let error_reply = K::error_reply(&request, ErrorCode::NOT_COORDINATOR);
+                // The call below queues the request before it first suspends.
+                drop(self.write_order.as_ref().and_then(|guard| guard.take()));
                 let reply = self.broker.coordinators.call_in_transaction::<K>(key, request, verified);
                 reply.await.unwrap_or(error_reply)
             }

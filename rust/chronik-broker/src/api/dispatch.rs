@@ -137,6 +137,10 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
     if connection.auth.expects_raw_token() {
         return process_raw_token(&broker.node.credentials, &*broker.runtime, connection, frame).await;
     }
+    let write_order = match request_class(&frame) {
+        RequestClass::Commit => Some(Rc::new(Some(connection.lock_write_order().await).into())),
+        RequestClass::Produce | RequestClass::Ordered => None,
+    };
     let frame_bytes = frame.len();
     let arrived_ms = broker.runtime.now_ms();
     let mut reader = Reader::new(frame);
@@ -178,6 +182,7 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
         frame_bytes,
         trace,
         hold: hold.clone(),
+        write_order,
     };
     let mut encoded = match check_reachable(&context, api.key) {
         Ok(()) if is_offered => (api.run)(context, header, reader).await,
@@ -277,8 +282,12 @@ async fn await_security_metadata(broker: &BrokerParts, api: ApiKey) -> Result<()
 /// Returns how the I/O layer must order a request within its connection. A frame without a readable API key
 /// is [`RequestClass::Ordered`].
 pub(crate) fn request_class(frame: &Bytes) -> RequestClass {
-    match frame.first_chunk::<2>() {
-        Some(key) if i16::from_be_bytes(*key) == ApiKey::Produce as i16 => RequestClass::Produce,
+    // EndTxn is not among these, because its markers must follow the records of the earlier requests.
+    const COMMITS: [ApiKey; 4] =
+        [ApiKey::OffsetCommit, ApiKey::TxnOffsetCommit, ApiKey::AddPartitionsToTxn, ApiKey::AddOffsetsToTxn];
+    match frame.first_chunk().copied().map(i16::from_be_bytes) {
+        Some(key) if key == ApiKey::Produce as i16 => RequestClass::Produce,
+        Some(key) if COMMITS.iter().any(|api| key == *api as i16) => RequestClass::Commit,
         _ => RequestClass::Ordered,
     }
 }

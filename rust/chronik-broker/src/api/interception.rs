@@ -32,7 +32,7 @@ pub(crate) fn check_reachable(context: &Context, api: ApiKey) -> Result<(), Clos
 /// caller injects their errors and calls [`finish_interception`].
 ///
 /// The request's timeout starts after the delay. Later requests of the connection wait too, as they would
-/// with a slow broker: only Produce requests overlap, and their handler holds the connection's produce lock.
+/// with a slow broker: a request that may overlap with them holds the connection's write order lock.
 pub(crate) async fn intercept(
     context: &mut Context,
     api: ApiKey,

@@ -1,9 +1,11 @@
 //! The context that accompanies a request through the broker, and the result types of dispatch and handlers.
 
+use std::cell::Cell;
 use std::rc::Rc;
 
 use bytes::Bytes;
 use chronik_replica::GateDeadline;
+use tokio::sync::OwnedMutexGuard;
 
 use crate::api::holding::Hold;
 use crate::api::parts::BrokerParts;
@@ -34,6 +36,8 @@ pub(crate) struct Context {
     pub(crate) trace: Option<RequestTrace>,
     /// Set if a test holds requests of this API.
     pub(crate) hold: Option<Rc<Hold>>,
+    /// Keeps later requests of the connection from overtaking a commit until its coordinator has it.
+    pub(crate) write_order: Option<Rc<Cell<Option<OwnedMutexGuard<()>>>>>,
 }
 
 /// The result of dispatching a frame: the chunks of the response frame, no response (`acks=0`), or a reason

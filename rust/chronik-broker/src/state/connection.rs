@@ -32,9 +32,9 @@ pub struct Connection {
     /// Whether authorization is skipped, because the request comes from the process that runs the node, or
     /// from a node that has already authorized it.
     pub(crate) is_trusted: bool,
-    /// Held by the Produce request that is about to append. The lock is fair, so requests append in arrival
+    /// Held by the Produce request or commit that is about to append. The lock is fair, so requests append in arrival
     /// order.
-    produce_order: Arc<Mutex<()>>,
+    write_order: Arc<Mutex<()>>,
     mute: Arc<MuteState>,
     /// The authentication state, including the client's principal.
     pub(crate) auth: Arc<AuthenticationState>,
@@ -63,7 +63,7 @@ impl Connection {
             listener: None,
             is_forwarded: false,
             is_trusted: false,
-            produce_order: Arc::default(),
+            write_order: Arc::default(),
             mute: Arc::default(),
             auth: Arc::default(),
             share_sessions: Arc::default(),
@@ -131,10 +131,10 @@ impl Connection {
         }
     }
 
-    /// Waits until every earlier Produce request on this connection has appended. Does not yield if they all
+    /// Waits until every earlier Produce request and commit on this connection has appended. Does not yield if they all
     /// have.
-    pub(crate) async fn lock_produce_order(&self) -> OwnedMutexGuard<()> {
-        Arc::clone(&self.produce_order).lock_owned().await
+    pub(crate) async fn lock_write_order(&self) -> OwnedMutexGuard<()> {
+        Arc::clone(&self.write_order).lock_owned().await
     }
 
     /// Records that an interception has released a request of this connection.
@@ -210,9 +210,11 @@ pub enum CloseReason {
 /// How a request is ordered relative to the other requests of its connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RequestClass {
-    /// May start while earlier Produce requests of the connection are still in flight. They append in the
-    /// order in which they started.
+    /// May start while earlier Produce requests and commits of the connection are in flight, so that they share syncs.
+    /// They append in the order in which they started.
     Produce,
+    /// An offset commit or a step of an open transaction, which overlaps in the same way.
+    Commit,
     /// Starts only after the responses to all earlier requests of the connection.
     Ordered,
 }

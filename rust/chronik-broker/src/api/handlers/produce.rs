@@ -110,7 +110,7 @@ pub(crate) async fn handle(mut context: Context, request: ProduceRequest) -> Han
     let order_guard = if is_injected(Mutant::ProducesOvertake) {
         None
     } else {
-        Some(context.connection.lock_produce_order().await)
+        Some(context.connection.lock_write_order().await)
     };
     context.arrived_ms = context.arrived_ms.max(context.connection.delay_ended_ms());
     let faults = intercept(&mut context, ApiKey::Produce, &|image| {

@@ -1,7 +1,7 @@
 //! Verifies and appends the batches of a Produce request that would open a transaction in their partition.
 //! See `verification` for the protocol.
 //!
-//! This runs while the request holds its connection's produce lock, so a later batch of the same producer
+//! This runs while the request holds its connection's write order lock, so a later batch of the same producer
 //! cannot overtake a batch that is waiting for the transaction coordinator.
 
 use std::sync::Arc;

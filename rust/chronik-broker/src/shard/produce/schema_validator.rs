@@ -70,7 +70,7 @@ impl SchemaValidator {
     }
 
     /// Waits until the earlier forwarded batches of a topic are submitted. Each forwarded request has one batch and a
-    /// connection of its own, whose produce lock does not order it after the client's earlier requests.
+    /// connection of its own, whose write order lock does not order it after the client's earlier requests.
     pub(crate) async fn lock_forwarded_order(&self, topic: &str) -> Reservation {
         self.forwarded_order.reserve(topic, 1).await
     }

@@ -1,6 +1,6 @@
 //! Orders the execution of the requests of one connection.
 //!
-//! A Produce request may start while earlier Produce requests are still running, because they append in the
+//! A Produce request or a commit may start while earlier ones are still running, because they append in the
 //! order in which they started. Any other request starts only when all earlier requests have completed, and
 //! blocks the requests after it. Responses are always returned in request order.
 
@@ -65,17 +65,17 @@ impl Pipeline {
     /// Removes and returns the oldest waiting request if the ordering rules allow it to start now.
     pub(crate) fn take_startable(&mut self) -> Option<(RequestClass, Bytes)> {
         let (class, _) = self.waiting.front()?;
-        let can_overlap = *class == RequestClass::Produce
+        let can_overlap = *class != RequestClass::Ordered
             && self.started.len() < limits::REQUESTS_EXECUTING_MAX
-            && self.started.iter().all(|started| started.class == RequestClass::Produce);
+            && self.started.back().is_some_and(|last| last.class != RequestClass::Ordered);
         if !self.started.is_empty() && !can_overlap {
             return None;
         }
         self.waiting.pop_front()
     }
 
-    /// Starts the request that `take_startable` returned last, and polls it once. A Produce request appends
-    /// before it first suspends, so this keeps overlapping Produce requests in order.
+    /// Starts the request that `take_startable` returned last, and polls it once. That poll takes the
+    /// request's position in the connection's write order.
     pub(crate) fn start(
         &mut self,
         context: &mut Context<'_>,
