@@ -111,14 +111,12 @@ async fn try_write_markers(
             image.topic(topic).is_none_or(|topic| partition.0 as usize >= topic.partitions.len())
         }));
     }
-    for (leader, partitions) in by_leader {
+    let deadline_ms = shard.runtime.now_ms() + limits::MARKER_CALL_MS;
+    let calls = by_leader.into_iter().map(|(leader, partitions)| async move {
         let request = build_write_txn_markers_request(epoch, marker_request, &partitions);
-        let deadline_ms = shard.runtime.now_ms() + limits::MARKER_CALL_MS;
-        let Some(response) =
-            shard.peers.call_node(leader, WRITE_TXN_MARKERS_VERSION, &request, deadline_ms).await
-        else {
-            continue;
-        };
+        shard.peers.call_node(leader, WRITE_TXN_MARKERS_VERSION, &request, deadline_ms).await
+    });
+    for response in futures_util::future::join_all(calls).await.into_iter().flatten() {
         let results = response.markers.into_iter().flat_map(|marker| marker.topics);
         for topic in results {
             for partition in topic.partitions {
