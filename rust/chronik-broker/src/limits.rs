@@ -156,6 +156,8 @@ pub const COORDINATOR_SEARCH_MS: u64 = 5_000;
 /// retriable error. No longer than [`PRODUCER_ID_TIMEOUT_MS`], because InitProducerId is one of these
 /// requests.
 pub const COORDINATOR_START_MS: u64 = 2_000;
+/// How long the record that completes a transaction waits to share the sync of another record.
+pub const COORDINATOR_LINGER_MS: u64 = 20;
 /// Capacity of one coordinator's inbox. A request that finds it full fails with a retriable error.
 pub const COORDINATOR_REQUESTS_QUEUED_MAX: usize = 10_000;
 /// Maximum requests that one coordinator has accepted but not replied to, because they wait for other members

@@ -192,6 +192,12 @@ pub trait Coordinator {
         inputs: Inputs,
     ) -> Output<Self::Reply>;
 
+    /// Whether the next leader would derive the records of this request again from the committed log. Its replies then need
+    /// not wait for them.
+    fn is_repeated_after_failover(&self, _request: &Self::Request) -> bool {
+        false
+    }
+
     /// Handles the deadlines that are due. Called when [`Coordinator::next_deadline_ms`] is reached or a test
     /// has advanced the clock.
     fn on_time(&mut self, inputs: Inputs) -> Output<Self::Reply>;

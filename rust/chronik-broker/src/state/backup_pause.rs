@@ -51,6 +51,12 @@ impl BackupPause {
         CommitGuard(Arc::clone(&self.0))
     }
 
+    /// Counts the last step of an admitted commit as in flight, even during a pause.
+    pub(crate) fn extend_commit(&self) -> CommitGuard {
+        self.0.send_modify(|counts| counts.commits_in_flight += 1);
+        CommitGuard(Arc::clone(&self.0))
+    }
+
     /// Waits until the commits that were admitted before a pause are complete.
     pub(crate) async fn wait_for_commits(&self) {
         self.wait_until(|counts| counts.commits_in_flight == 0).await;

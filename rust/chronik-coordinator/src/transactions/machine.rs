@@ -8,7 +8,7 @@
 //!
 //! 1. EndTxn writes a `Prepare` record and requests the markers (`markers`).
 //! 2. The broker writes a marker to every partition of the transaction and reports back.
-//! 3. The last report writes a `Complete` record and releases the EndTxn response.
+//! 3. The last report writes a `Complete` record and releases the EndTxn response, which does not wait for that record.
 //!
 //! Kafka responds after step 1. Responding after step 3 guarantees that an acknowledged commit is visible on
 //! every replica. A new coordinator requests the markers of every prepared transaction again, so a logged
@@ -264,6 +264,13 @@ impl Coordinator for TransactionCoordinator {
                 output
             }
         }
+    }
+
+    /// The exception is a change of the producer ID, because the next leader would reject the new ID until it has written
+    /// the markers again.
+    fn is_repeated_after_failover(&self, request: &TransactionRequest) -> bool {
+        let TransactionRequest::MarkersWritten { transactional_id, .. } = request else { return false };
+        self.state.get(transactional_id).is_some_and(|prepared| prepared.next_producer_id == NO_PRODUCER_ID)
     }
 
     fn on_time(&mut self, inputs: Inputs) -> TransactionOutput {

@@ -9,6 +9,9 @@
 //! - Otherwise the output waits at the read gate, which is entered after the output was produced. Passing the
 //!   gate proves that this node was still the leader at that time, so a deposed coordinator never returns
 //!   stale state.
+//!
+//! The record that completes a transaction *lingers* until the next output, usually the producer's next transaction, so that
+//! both share a sync. The EndTxn response depends only on the decision and the markers, which are already committed.
 
 use std::cell::RefMut;
 use std::collections::{BTreeMap, VecDeque};
@@ -36,6 +39,7 @@ use super::kinds::CoordinatorKind;
 use super::partition::{CoordinatorPartition, MarkerApplied};
 use super::topics::InternalTopic;
 use crate::limits;
+use crate::state::backup_pause::CommitGuard;
 use crate::state::cluster_clock::ClusterClock;
 use crate::state::coordinators::{QueuedRequest, VerifiedTransaction};
 use crate::state::counters::increment;
@@ -127,6 +131,16 @@ struct PendingOutput<R> {
     confirmation: Confirmation,
     replies: Vec<(RequestId, R)>,
     marker_requests: Vec<MarkerRequest>,
+    /// Set for a batch that has lingered.
+    _commit: Option<CommitGuard>,
+}
+
+/// A batch that the state machine has applied, but that is not appended yet.
+struct LingeringBatch {
+    batch: CoordinatorBatch,
+    until_ms: u64,
+    /// A backup waits for the batch, which would otherwise invalidate its cut.
+    commit: CommitGuard,
 }
 
 /// The event that makes it safe to release the state machine's output.
@@ -169,6 +183,8 @@ struct CoordinatorRunner<K: CoordinatorKind> {
     /// The memory of `state_machine`.
     charge: Charge,
     pending: VecDeque<PendingOutput<K::Reply>>,
+    /// At most one batch per transactional id.
+    lingering: Vec<LingeringBatch>,
     /// A request that waits until the timeouts that expired before it have been handled.
     deferred: Option<QueuedRequest<K>>,
     /// The earliest time for the next step of a cleanup, on the coordinator clock.
@@ -234,6 +250,7 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
             last_request_id: 0,
             charge: shard.config.memory.charge(K::TOPIC.memory_use(), 0),
             pending: VecDeque::new(),
+            lingering: Vec::new(),
             deferred: None,
             next_cleanup_ms: 0,
             pending_before_cleanup: 0,
@@ -249,6 +266,7 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
         // Drop the waiting requests, because their replies may depend on uncommitted state. The clients retry
         // at the next coordinator.
         self.waiting.clear();
+        self.lingering.clear();
         self.deferred = None;
         self.inbox.close();
         // Appends in flight may still commit. Wait for them, so that the next coordinator does not start from
@@ -269,6 +287,11 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
             deadline_ms.is_some_and(|deadline_ms| deadline_ms <= shard.runtime.coordinator_clock_ms());
         let may_expire = self.pending.len() < limits::COORDINATOR_PENDING_BEFORE_EXPIRY_MAX;
         let cleanup_ms = self.state_machine.has_unfinished_cleanup().then_some(self.next_cleanup_ms);
+        let linger_end_ms = self.lingering.first().map(|oldest| oldest.until_ms);
+        let linger = async {
+            shard.runtime.sleep_until(linger_end_ms?).await;
+            Some(())
+        };
         tokio::select! {
             biased;
             marker = self.markers.recv() => match marker {
@@ -279,6 +302,7 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
                 None => NextStep::Stop,
             },
             outcome = next_confirmation(&mut self.pending) => self.on_confirmation(outcome),
+            Some(()) = linger => self.process_output(Output::default()),
             // Metadata changes come before requests, because the client may already have seen the newest
             // metadata.
             changed = self.images.changed() => match changed {
@@ -361,9 +385,27 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
         // Only the registry's two copies count against new schemas, because the rest of its share is a cache.
         let used = if usage == MemoryUse::Schemas { 2 * self.charge.bytes() } else { memory.used(usage) };
         self.state_machine.capacity().set_memory(used, memory.share(usage));
+        let may_linger = self.state_machine.is_repeated_after_failover(&request);
         let output = self.state_machine.handle(request_id, request, inputs);
         self.report_size_limit_rejection();
-        self.process_output(output)
+        if !may_linger {
+            return self.process_output(output);
+        }
+        self.record_on_timeline(&output.batches);
+        let until_ms = self.shard.runtime.now_ms() + limits::COORDINATOR_LINGER_MS;
+        for batch in output.batches {
+            let commit = self.shard.evidence.context.node.backup_pause.extend_commit();
+            self.lingering.push(LingeringBatch { batch, until_ms, commit });
+        }
+        self.send_replies(output.replies);
+        NextStep::Continue
+    }
+
+    fn record_on_timeline(&self, batches: &[CoordinatorBatch]) {
+        let Some(timeline) = &self.shard.config.timeline else { return };
+        for change in batches.iter().flat_map(|batch| &batch.records).filter_map(K::TIMELINE_CHANGE) {
+            timeline.record_coordinator_change(self.shard.runtime.now_us(), self.shard.config.node, change);
+        }
     }
 
     fn report_overload(&self) {
@@ -405,7 +447,10 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
     fn process_output(&mut self, output: Output<K::Reply>) -> NextStep {
         self.charge.set(self.state_machine.memory_bytes());
         let has_appends = !output.batches.is_empty();
-        for batch in output.batches {
+        self.record_on_timeline(&output.batches);
+        let lingering =
+            std::mem::take(&mut self.lingering).into_iter().map(|entry| (entry.batch, Some(entry.commit)));
+        for (batch, commit) in lingering.chain(output.batches.into_iter().map(|batch| (batch, None))) {
             assert!(!batch.records.is_empty(), "the coordinator produced an empty batch");
             let Ok(bytes) = encode_batch(&batch, self.shard.runtime.wall_ms()) else {
                 tracing::error!(
@@ -417,12 +462,6 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
                 return NextStep::Stop;
             };
             increment(&self.shard.counters.coordinator_batches);
-            let config = &self.shard.config;
-            if let Some(timeline) = &config.timeline {
-                for change in batch.records.iter().filter_map(K::TIMELINE_CHANGE) {
-                    timeline.record_coordinator_change(self.shard.runtime.now_us(), config.node, change);
-                }
-            }
             // No deadline: after a timeout, the state machine could not know whether its records are in the
             // log.
             let outcome = self.host().append(self.key, bytes, Acks::All, u64::MAX);
@@ -431,6 +470,7 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
                 confirmation,
                 replies: Vec::new(),
                 marker_requests: Vec::new(),
+                _commit: commit,
             });
         }
         let (mut replies, mut marker_requests) = (output.replies, self.state_machine.take_marker_requests());
@@ -453,7 +493,12 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
             _ => {
                 let deadline_ms = self.shard.runtime.now_ms() + self.shard.config.gate_cap_ms;
                 let confirmation = Confirmation::Gate(self.host().enter_gate(self.key, deadline_ms));
-                self.pending.push_back(PendingOutput { confirmation, replies, marker_requests });
+                self.pending.push_back(PendingOutput {
+                    confirmation,
+                    replies,
+                    marker_requests,
+                    _commit: None,
+                });
             }
         }
         NextStep::Continue
