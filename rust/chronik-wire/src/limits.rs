@@ -50,6 +50,9 @@ pub const MAX_STREAMED_BYTES: usize = 512 * 1024 * 1024;
 /// it.
 pub const MAX_SNAPPY_RATIO: usize = 32;
 
+/// Maximum size of a codec's buffer or context that a thread keeps for the next batch. It covers zstd's default level.
+pub const MAX_REUSED_CODEC_BYTES: usize = 4_000_000;
+
 /// Maximum zstd window size, as a power of two: 128 MiB, which the highest compression level uses.
 pub const MAX_ZSTD_WINDOW_LOG: u32 = 27;
 

@@ -1,13 +1,19 @@
 //! The compression codecs of record batches. Records are decompressed either as a stream, or into memory up
 //! to a size limit.
 
+use std::cell::Cell;
 use std::fmt;
-use std::io::{self, Cursor, Read};
+use std::io::{self, Read, Write};
 
 use bytes::Bytes;
+use zstd::zstd_safe::CCtx;
 
 use super::BatchError;
-use crate::limits::{MAX_DECOMPRESSED_BYTES, MAX_SNAPPY_RATIO, MAX_ZSTD_WINDOW_LOG};
+use super::decoders::{Decompressor, GzipDecoder, ZstdDecoder};
+use super::lz4::{self, Lz4Decoder};
+use super::reused::Reused;
+use super::snappy::{self, SnappyDecoder};
+use crate::limits::{MAX_DECOMPRESSED_BYTES, MAX_SNAPPY_RATIO};
 
 /// The compression codec of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
@@ -22,16 +28,9 @@ pub enum Compression {
     Zstd,
 }
 
-/// The magic bytes of the xerial framing. Two 32-bit version numbers follow them.
-const XERIAL_MAGIC: &[u8] = b"\x82SNAPPY\0";
-const XERIAL_HEADER_BYTES: usize = 16;
-/// The uncompressed size of the blocks written in the xerial framing.
-const XERIAL_BLOCK_BYTES: usize = 32 * 1024;
-
-/// The magic number of an LZ4 frame. It is checked because the library also accepts the legacy format, whose
-/// block size is fixed at 8 MiB: four bytes of input would allocate twice that. Java rejects the legacy
-/// format too, and no client writes it.
-const LZ4_MAGIC: &[u8] = &0x184D_2204_u32.to_le_bytes();
+thread_local! {
+    static ZSTD: Cell<Option<CCtx<'static>>> = const { Cell::new(None) };
+}
 
 impl Compression {
     pub const ALL: [Compression; 5] =
@@ -74,7 +73,7 @@ impl Compression {
         let limit = MAX_DECOMPRESSED_BYTES;
         let mut output = Vec::new();
         let read_limit = u64::try_from(limit).unwrap_or(u64::MAX).saturating_add(1);
-        self.decompressing_reader(input)?
+        self.decompressing_reader(input.clone())?
             .take(read_limit)
             .read_to_end(&mut output)
             .map_err(|error| self.decompress_error(error))?;
@@ -85,47 +84,55 @@ impl Compression {
     }
 
     /// Returns a reader that decompresses `input` as a stream.
-    pub(super) fn decompressing_reader<'a>(self, input: &'a [u8]) -> Result<Box<dyn Read + 'a>, BatchError> {
-        Ok(match self {
-            Compression::None => Box::new(input),
-            Compression::Gzip => Box::new(flate2::bufread::MultiGzDecoder::new(input)),
-            Compression::Snappy => {
-                Box::new(SnappyReader::new(input).map_err(|error| self.decompress_error(error))?)
-            }
-            Compression::Lz4 if !input.starts_with(LZ4_MAGIC) => {
-                return Err(self.decompress_error("unsupported frame format"));
-            }
-            Compression::Lz4 => Box::new(lz4_flex::frame::FrameDecoder::new(input)),
-            Compression::Zstd => {
-                let decoder = zstd::stream::read::Decoder::with_buffer(Cursor::new(input));
-                let mut decoder = decoder.map_err(|error| self.decompress_error(error))?;
-                decoder.window_log_max(MAX_ZSTD_WINDOW_LOG).map_err(|error| self.decompress_error(error))?;
-                Box::new(decoder)
-            }
-        })
+    pub(super) fn decompressing_reader(self, input: Bytes) -> Result<Decompressor, BatchError> {
+        let reader = match self {
+            Compression::None => Ok(Decompressor::new(input)),
+            Compression::Gzip => Ok(Decompressor::new(GzipDecoder::new(input))),
+            Compression::Snappy => SnappyDecoder::new(input).map(Decompressor::new),
+            Compression::Lz4 => Lz4Decoder::new(input).map(Decompressor::new),
+            Compression::Zstd => ZstdDecoder::new(input).map(Decompressor::new),
+        };
+        reader.map_err(|error| self.decompress_error(error))
+    }
+
+    /// Estimates the largest block or window that decompressing `input` as a stream holds in memory.
+    pub fn window_bytes(self, input: &[u8]) -> usize {
+        match self {
+            Compression::None | Compression::Gzip => 0,
+            Compression::Snappy => input.len().saturating_mul(MAX_SNAPPY_RATIO),
+            Compression::Lz4 => lz4::BLOCK_BYTES_MAX,
+            Compression::Zstd => ZstdDecoder::window_bytes(input),
+        }
     }
 
     /// Compresses the input with the default settings of the Java client.
     pub(super) fn compress(self, mut uncompressed: impl Read) -> io::Result<Vec<u8>> {
+        let mut output = Vec::new();
+        self.compress_into(&mut uncompressed, &mut output).map(|()| output)
+    }
+
+    pub(super) fn compress_into(self, uncompressed: &mut dyn Read, output: &mut dyn Write) -> io::Result<()> {
         match self {
-            Compression::None => {
-                let mut output = Vec::new();
-                uncompressed.read_to_end(&mut output).map(|_| output)
-            }
+            Compression::None => io::copy(uncompressed, output).map(drop),
             Compression::Gzip => {
-                let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::default());
-                io::copy(&mut uncompressed, &mut encoder)?;
-                encoder.finish()
+                let mut encoder = flate2::write::GzEncoder::new(output, flate2::Compression::default());
+                io::copy(uncompressed, &mut encoder)?;
+                encoder.finish().map(drop)
             }
-            Compression::Snappy => compress_xerial_snappy(uncompressed),
+            Compression::Snappy => snappy::compress(uncompressed, output),
             Compression::Lz4 => {
                 // The Java client can only read independent blocks, which are the library's default.
                 let info = lz4_flex::frame::FrameInfo::new().block_size(lz4_flex::frame::BlockSize::Max64KB);
-                let mut encoder = lz4_flex::frame::FrameEncoder::with_frame_info(info, Vec::new());
-                io::copy(&mut uncompressed, &mut encoder)?;
-                encoder.finish().map_err(io::Error::other)
+                let mut encoder = lz4_flex::frame::FrameEncoder::with_frame_info(info, output);
+                io::copy(uncompressed, &mut encoder)?;
+                encoder.finish().map(drop).map_err(io::Error::other)
             }
-            Compression::Zstd => zstd::stream::encode_all(uncompressed, zstd::DEFAULT_COMPRESSION_LEVEL),
+            Compression::Zstd => {
+                let mut context = Reused::take(&ZSTD, CCtx::sizeof);
+                let mut encoder = zstd::Encoder::with_context(output, context.get());
+                io::copy(uncompressed, &mut encoder)?;
+                encoder.finish().map(drop)
+            }
         }
     }
 
@@ -137,80 +144,5 @@ impl Compression {
 impl fmt::Display for Compression {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name())
-    }
-}
-
-/// Decompresses Snappy data block by block. Raw Snappy is a single block; the xerial framing has any number.
-struct SnappyReader<'a> {
-    rest: &'a [u8],
-    framed: bool,
-    uncompressed: Vec<u8>,
-    read_position: usize,
-}
-
-impl<'a> SnappyReader<'a> {
-    fn new(input: &'a [u8]) -> io::Result<SnappyReader<'a>> {
-        let framed = input.starts_with(XERIAL_MAGIC);
-        let from = if framed { XERIAL_HEADER_BYTES } else { 0 };
-        let rest = input.get(from..).ok_or_else(|| io::Error::other("header is truncated"))?;
-        Ok(SnappyReader { rest, framed, uncompressed: Vec::new(), read_position: 0 })
-    }
-
-    fn next_block(&mut self) -> io::Result<&'a [u8]> {
-        if !self.framed {
-            return Ok(std::mem::take(&mut self.rest));
-        }
-        let (length, after_length) = self
-            .rest
-            .split_first_chunk::<4>()
-            .ok_or_else(|| io::Error::other("block length is truncated"))?;
-        let length = u32::from_be_bytes(*length) as usize;
-        let (block, rest) =
-            after_length.split_at_checked(length).ok_or_else(|| io::Error::other("block is truncated"))?;
-        self.rest = rest;
-        Ok(block)
-    }
-
-    /// Decompresses one block. The uncompressed size that the block declares is validated before memory is
-    /// allocated.
-    fn decompress_block(&mut self, block: &[u8]) -> io::Result<()> {
-        let claimed = snap::raw::decompress_len(block)?;
-        if claimed > block.len().saturating_mul(MAX_SNAPPY_RATIO) {
-            return Err(io::Error::other("a block declares an impossible uncompressed size"));
-        }
-        self.uncompressed.resize(claimed, 0);
-        self.read_position = 0;
-        snap::raw::Decoder::new().decompress(block, &mut self.uncompressed)?;
-        Ok(())
-    }
-}
-
-impl Read for SnappyReader<'_> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        while self.read_position == self.uncompressed.len() && !self.rest.is_empty() {
-            let block = self.next_block()?;
-            self.decompress_block(block)?;
-        }
-        let mut unread = self.uncompressed.get(self.read_position..).unwrap_or_default();
-        let read = unread.read(buffer)?;
-        self.read_position += read;
-        Ok(read)
-    }
-}
-
-fn compress_xerial_snappy(mut uncompressed: impl Read) -> io::Result<Vec<u8>> {
-    let mut output = XERIAL_MAGIC.to_vec();
-    output.extend_from_slice(&1u32.to_be_bytes());
-    output.extend_from_slice(&1u32.to_be_bytes());
-    let mut block = Vec::with_capacity(XERIAL_BLOCK_BYTES);
-    loop {
-        block.clear();
-        uncompressed.by_ref().take(XERIAL_BLOCK_BYTES as u64).read_to_end(&mut block)?;
-        if block.is_empty() {
-            return Ok(output);
-        }
-        let compressed = snap::raw::Encoder::new().compress_vec(&block).map_err(io::Error::other)?;
-        output.extend_from_slice(&(compressed.len() as u32).to_be_bytes());
-        output.extend_from_slice(&compressed);
     }
 }

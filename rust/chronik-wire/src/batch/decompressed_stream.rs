@@ -1,17 +1,17 @@
 //! Decompresses the records of a batch as a stream, so that they can be validated without holding their
 //! values in memory.
 
-use std::io::{BufRead, BufReader, Read};
+use std::io::BufRead;
 
+use super::decoders::Decompressor;
+use super::fast_path::{ScannedRecord, scan_simple_record};
 use super::varint::{ByteSource, RecordParseError};
-use super::{BatchError, BatchView, Compression};
-
-const BUFFER_BYTES: usize = 32 * 1024;
+use super::{BatchError, BatchView, Compression, HEADER_BYTES};
 
 /// A streaming reader over the decompressed records of a batch.
-pub(super) struct DecompressedStream<'a> {
+pub(super) struct DecompressedStream {
     codec: Compression,
-    reader: BufReader<Box<dyn Read + 'a>>,
+    reader: Decompressor,
     position: usize,
     limit: usize,
     /// The position at which reading must stop: the end of the current record, or `limit` between records.
@@ -21,11 +21,11 @@ pub(super) struct DecompressedStream<'a> {
     stream_error: Option<BatchError>,
 }
 
-impl<'a> DecompressedStream<'a> {
+impl DecompressedStream {
     /// Opens the records of `batch`. A record that ends beyond `limit` decompressed bytes is an error.
-    pub(super) fn new(batch: &'a BatchView, limit: usize) -> Result<DecompressedStream<'a>, BatchError> {
+    pub(super) fn new(batch: &BatchView, limit: usize) -> Result<DecompressedStream, BatchError> {
         let codec = batch.header().attributes.compression()?;
-        let reader = BufReader::with_capacity(BUFFER_BYTES, codec.decompressing_reader(batch.payload())?);
+        let reader = codec.decompressing_reader(batch.bytes().slice(HEADER_BYTES..))?;
         Ok(DecompressedStream { codec, reader, position: 0, limit, end: limit, stream_error: None })
     }
 
@@ -41,6 +41,17 @@ impl<'a> DecompressedStream<'a> {
         is_empty.map_err(|error| self.codec.decompress_error(error))
     }
 
+    /// Reads the next record if it is a typical one within the current block.
+    #[inline]
+    pub(super) fn scan_simple_record(&mut self) -> Result<Option<ScannedRecord>, BatchError> {
+        let block = self.reader.fill_buf().map_err(|error| self.codec.decompress_error(error))?;
+        let allowed = &block[..block.len().min(self.limit - self.position)];
+        let Some((record, _)) = scan_simple_record(allowed, 0) else { return Ok(None) };
+        self.reader.consume(record.end);
+        self.position += record.end;
+        Ok(Some(record))
+    }
+
     /// Returns the buffered bytes, decompressing more if needed. The result is never empty.
     fn fill_buffer(&mut self) -> Result<&[u8], RecordParseError> {
         match self.reader.fill_buf() {
@@ -54,7 +65,7 @@ impl<'a> DecompressedStream<'a> {
     }
 }
 
-impl ByteSource for DecompressedStream<'_> {
+impl ByteSource for DecompressedStream {
     fn position(&self) -> usize {
         self.position
     }

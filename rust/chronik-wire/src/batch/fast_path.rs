@@ -1,4 +1,4 @@
-//! A fast path for validating typical records in uncompressed batches, where per-record validation is a large
+//! A fast path for validating typical records, because per-record validation is a large
 //! part of the cost of a produce.
 
 use super::uniform::RecordLayout;

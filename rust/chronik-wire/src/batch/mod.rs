@@ -16,15 +16,19 @@
 
 mod builder;
 mod compression;
+mod decoders;
 mod decompressed_stream;
 mod end_transaction;
 mod error;
 mod fast_path;
 mod header;
+mod lz4;
 mod produced;
 mod record_validation;
 mod records;
+mod reused;
 mod rewrite;
+mod snappy;
 mod stamp;
 mod uniform;
 mod varint;

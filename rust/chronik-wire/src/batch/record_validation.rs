@@ -109,8 +109,11 @@ trait RecordScanner {
     }
 }
 
-impl RecordScanner for DecompressedStream<'_> {
+impl RecordScanner for DecompressedStream {
     fn next_record(&mut self, index: i32) -> Result<ScannedRecord, BatchError> {
+        if let Some(record) = self.scan_simple_record()? {
+            return Ok(record);
+        }
         let record = parse_record(self).map_err(|error| self.take_error(index, error))?;
         Ok(record.to_scanned())
     }

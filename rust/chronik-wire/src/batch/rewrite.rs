@@ -4,7 +4,7 @@
 //! ends a fetch inside it. Retained records are copied byte for byte. This is possible because their offset and timestamp deltas are relative
 //! to the batch's base values, which do not change.
 
-use std::io::Read;
+use std::io::{self, Read, Write};
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -145,15 +145,37 @@ pub fn recompress(batch: &BatchView, codec: Compression, max_bytes: usize) -> Re
     if from == codec {
         return Ok(batch.bytes().clone());
     }
-    let uncompressed = from.decompressing_reader(batch.payload())?;
-    let read_limit = if codec == Compression::None { max_bytes } else { MAX_STREAMED_BYTES };
-    let payload = codec
-        .compress(uncompressed.take(read_limit as u64 + 1))
-        .map_err(|error| compress_error(codec, error))?;
-    if HEADER_BYTES + payload.len() > max_bytes {
-        return Err(BatchError::TooLarge { bytes: HEADER_BYTES + payload.len(), max: max_bytes });
+    let mut uncompressed =
+        from.decompressing_reader(batch.bytes().slice(HEADER_BYTES..))?.take(MAX_STREAMED_BYTES as u64);
+    let mut output = BoundedPayload { payload: Vec::new(), batch_bytes: HEADER_BYTES, max_bytes };
+    let compressed = codec.compress_into(&mut uncompressed, &mut output);
+    if output.batch_bytes > max_bytes {
+        return Err(BatchError::TooLarge { bytes: output.batch_bytes, max: max_bytes });
     }
-    assemble_batch(batch, codec, &payload, header.record_count, header.max_timestamp)
+    compressed.map_err(|error| compress_error(codec, error))?;
+    assemble_batch(batch, codec, &output.payload, header.record_count, header.max_timestamp)
+}
+
+/// Fails as soon as the batch is too large, because a weaker codec can multiply its size.
+struct BoundedPayload {
+    payload: Vec<u8>,
+    batch_bytes: usize,
+    max_bytes: usize,
+}
+
+impl Write for BoundedPayload {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.batch_bytes += bytes.len();
+        if self.batch_bytes > self.max_bytes {
+            Err(io::ErrorKind::FileTooLarge.into())
+        } else {
+            self.payload.write(bytes)
+        }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
 }
 
 /// Builds a batch from the header of `batch` and the uncompressed `records`, which it compresses with
