@@ -185,6 +185,17 @@ pub const SCHEMA_VIEW_AGE_MS_MAX: u64 = 1_000;
 /// Maximum schemas that the validation of one batch holds for its keys, and for its values. Beyond that, it looks them
 /// up again.
 pub const SCHEMAS_CACHED_PER_BATCH_MAX: usize = 32;
+/// The work that a Produce request may do on its shard without a pause, in bytes of uncompressed batches. A batch that
+/// exceeds it goes to a worker thread.
+pub const PRODUCE_COST_PER_TURN: usize = 2 << 20;
+/// The cost of a byte that must be decompressed, relative to one that is only validated.
+pub const DECOMPRESSION_COST: usize = 32;
+/// The same for a byte that must be compressed.
+pub const COMPRESSION_COST: usize = 512;
+/// The compression ratio beyond which a small batch goes to a worker thread too.
+pub const SMALL_BATCH_RATIO_MAX: usize = 128;
+/// Maximum large batches that a node prepares concurrently, for each of its shards. One topic gets half of them.
+pub const BATCH_WORKERS_PER_SHARD: usize = 4;
 /// Maximum batches that a shard validates concurrently with parsed schemas, and separately by ids alone.
 pub const VALIDATIONS_MAX: usize = 6;
 /// The share of one topic in [`VALIDATIONS_MAX`].

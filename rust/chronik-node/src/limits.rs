@@ -235,7 +235,8 @@ pub const SHARD_EVENTS_MAX: usize = 100_000;
 pub const WATCHDOG_INTERVAL: Duration = Duration::from_millis(250);
 /// The maximum number of threads that run blocking work for one shard. Eight remain for disk reads while both queues
 /// of schema validation are full.
-pub const BLOCKING_THREADS_MAX: usize = 8 + 2 * chronik_broker::limits::VALIDATIONS_MAX;
+pub const BLOCKING_THREADS_MAX: usize =
+    8 + chronik_broker::limits::BATCH_WORKERS_PER_SHARD + 2 * chronik_broker::limits::VALIDATIONS_MAX;
 /// The amount of freed memory from which a node returns it to the operating system.
 pub const RETURNED_BYTES_MIN: usize = 4 << 20;
 /// The interval at which a node checks for such memory, and at which a server compares its replicas with its limit.

@@ -20,7 +20,7 @@ pub(crate) struct TopicConfigs {
 #[derive(Default)]
 struct ConfigCache {
     image: Option<Arc<MetaImage>>,
-    configs: HashMap<TopicId, Rc<TopicConfig>>,
+    configs: HashMap<TopicId, Arc<TopicConfig>>,
     broker: Option<Rc<BrokerSettings>>,
 }
 
@@ -40,11 +40,11 @@ impl TopicConfigs {
         image: &Arc<MetaImage>,
         topic: &Topic,
         config: &BrokerConfig,
-    ) -> Rc<TopicConfig> {
+    ) -> Arc<TopicConfig> {
         let mut cached = self.cached.borrow_mut();
         cached.reset_if_image_changed(image);
-        let resolve = || Rc::new(image.effective_topic_config(topic, config.node, &config.broker_config));
-        Rc::clone(cached.configs.entry(topic.id).or_insert_with(resolve))
+        let resolve = || Arc::new(image.effective_topic_config(topic, config.node, &config.broker_config));
+        Arc::clone(cached.configs.entry(topic.id).or_insert_with(resolve))
     }
 
     /// Returns the effective configuration of this broker in `image`.

@@ -6,6 +6,7 @@ pub(crate) mod authorization;
 pub(crate) mod background_tasks;
 pub(crate) mod backup_pause;
 pub(crate) mod backup_status;
+pub(crate) mod batch_workers;
 pub(crate) mod client_api;
 pub(crate) mod cluster;
 pub(crate) mod cluster_clock;

@@ -15,6 +15,7 @@ use crate::state::authorization::access_control::AccessControl;
 use crate::state::background_tasks::BackgroundTasks;
 use crate::state::backup_pause::BackupPause;
 use crate::state::backup_status::BackupStatus;
+use crate::state::batch_workers::BatchWorkers;
 use crate::state::cluster::node_membership::NodeMembership;
 use crate::state::cluster::readiness_state::ReadinessState;
 use crate::state::cluster::shared_view::SharedView;
@@ -79,6 +80,8 @@ pub struct NodeState {
     pub backups: BackupStatus,
     pub(crate) quotas: ClientQuotas,
     pub(crate) rejected_batches: Arc<RejectedBatches>,
+    /// Prepares large produced batches outside the shards.
+    pub(crate) batch_workers: BatchWorkers,
     pub(crate) replication_throttle: Arc<ReplicationThrottle>,
     /// The statuses by which reads are confirmed, and the watches on partitions.
     pub(crate) statuses: Arc<StatusBoard>,
@@ -118,6 +121,7 @@ impl NodeState {
             backup_pause: BackupPause::default(),
             backups: BackupStatus::default(),
             quotas: ClientQuotas::default(),
+            batch_workers: BatchWorkers::new(config.shards, &config.memory),
             rejected_batches: Arc::new(RejectedBatches::new(Arc::clone(&config.reached_limits))),
             replication_throttle: Arc::default(),
             statuses: StatusBoard::with_peers(

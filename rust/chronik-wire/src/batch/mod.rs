@@ -42,6 +42,7 @@ pub use header::{Attributes, BatchHeader, HEADER_BYTES, MAGIC, OVERHEAD_BYTES, a
 pub use produced::{BatchLimits, validate_produced};
 pub use record_validation::{
     RecordRules, RecordViolation, RecordsSummary, find_first_record_since, validate_records,
+    validate_records_up_to,
 };
 pub use records::{Headers, Record, RecordHeader, RecordIter};
 pub use rewrite::{

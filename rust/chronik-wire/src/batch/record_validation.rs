@@ -58,6 +58,15 @@ pub struct RecordsSummary {
 /// match the header, and no bytes may follow the last record. Compressed records are read as a stream, so
 /// values are not held in memory.
 pub fn validate_records(batch: &BatchView, rules: &RecordRules) -> Result<RecordsSummary, BatchError> {
+    validate_records_up_to(batch, rules, usize::MAX)
+}
+
+/// Like [`validate_records`], but fails with [`BatchError::DecompressionBomb`] beyond `decompressed_bytes`.
+pub fn validate_records_up_to(
+    batch: &BatchView,
+    rules: &RecordRules,
+    decompressed_bytes: usize,
+) -> Result<RecordsSummary, BatchError> {
     let header = batch.header();
     if header.attributes.compression()? == Compression::None {
         let mut records = UncompressedScanner { payload: batch.payload(), last: None, next_position: 0 };
@@ -68,7 +77,7 @@ pub fn validate_records(batch: &BatchView, rules: &RecordRules) -> Result<Record
     // Compacted topics get the lower limit on the decompressed size: compaction decompresses a whole batch in
     // memory, and can never remove a batch that it cannot read.
     let limit = if rules.requires_key { MAX_DECOMPRESSED_BYTES } else { MAX_STREAMED_BYTES };
-    let mut stream = DecompressedStream::new(batch, limit)?;
+    let mut stream = DecompressedStream::new(batch, limit.min(decompressed_bytes))?;
     let summary = validate_each_record(batch, rules, &mut stream)?;
     check_no_trailing_bytes(batch, stream.is_at_end()?).map(|()| summary)
 }

@@ -6,7 +6,8 @@
 //! 2. It submits all batches to their replicas before it first suspends, so that the Produce requests of one
 //!    connection can be pipelined and stay in order. If a topic is not yet known on this node, later requests
 //!    of the connection wait until this one has submitted its batches. They also wait while a test delays it, and
-//!    while a batch is validated against the Schema Registry (see `produce/schema_validator`).
+//!    while a large batch is on a worker thread (see `state/batch_workers`) or a batch is validated
+//!    against the Schema Registry (see `produce/schema_validator`).
 //! 3. The first batch of a transaction in a partition is appended only after the transaction coordinator has
 //!    confirmed that the partition belongs to the transaction (KIP-890; see `produce/verification`).
 //! 4. It waits for the acknowledgements that `acks` requires, and responds.
@@ -36,20 +37,18 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use chronik_metadata::{MetaImage, SchemaValidation, TimestampType, TopicConfig};
+use chronik_metadata::{MetaImage, SchemaValidation};
 use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::{Acks, AppendError};
 use chronik_wire::api::ApiKey;
-use chronik_wire::batch::{
-    BatchHeader, BatchLimits, BatchView, Compression, into_mutable, validate_produced,
-};
+use chronik_wire::batch::{BatchHeader, BatchView, into_mutable};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::{ErrorResponse, RequestedTopics, TopicNameOrId};
 use chronik_wire::messages::common::LeaderIdAndEpoch;
 use chronik_wire::messages::produce::{
     PartitionProduceResponse, ProduceRequest, ProduceResponse, TopicProduceResponse,
 };
-use chronik_wire::types::Offset;
+use chronik_wire::types::{NodeId, Offset};
 use smallvec::SmallVec;
 
 use super::{Context, HandlerResult};
@@ -62,7 +61,8 @@ use crate::shard::errors;
 use crate::shard::metadata::lookup::{PartitionLookupError, ResolvedPartition};
 use crate::shard::produce::forwarded::BatchToForward;
 use crate::shard::produce::pending::{AppendStart, PendingBatch, start_transactional_append};
-use crate::shard::produce::record_rules::{BatchRejection, prepare_for_storage};
+use crate::shard::produce::record_rules::{BatchRejection, PrepareResult, ProducedBatch};
+use crate::shard::produce::schema_validator::RequestValidation;
 use crate::shard::produce::verification::ProduceTransaction;
 use crate::state::connection::CloseReason;
 use crate::state::counters::{add, increment};
@@ -70,6 +70,7 @@ use crate::state::interception::faults::Faults;
 use crate::state::interception::subject::{Subject, topic_name};
 use crate::state::quotas::QuotaType;
 use crate::state::rejected_batches::BatchPosition;
+use crate::state::runtime::timeout_at;
 
 const BY_ID_FROM: i16 = 13;
 const LEADER_HINT_FROM: i16 = 10;
@@ -84,22 +85,22 @@ struct AppendOptions {
     faults: Faults,
 }
 
-/// A well-formed batch in the form in which it will be stored.
-struct PreparedBatch {
+/// Where and how a batch is appended.
+struct Destination {
     target: ResolvedPartition,
-    batch: BytesMut,
-    header: BatchHeader,
+    /// Set if the batch must be forwarded to this leader.
+    forward_to: Option<NodeId>,
     /// `None` unless the producer is idempotent.
     position: Option<BatchPosition>,
     append_time_ms: i64,
 }
 
-/// A batch that is submitted only after it has passed schema validation.
+/// A batch that cannot be submitted without waiting.
 struct DeferredBatch {
     /// The batch's position in the request.
     index: usize,
-    prepared: PreparedBatch,
-    settings: SchemaValidation,
+    destination: Destination,
+    batch: ProducedBatch,
 }
 
 pub(crate) async fn handle(mut context: Context, request: ProduceRequest) -> HandlerResult<ProduceResponse> {
@@ -194,8 +195,7 @@ fn flatten_partitions(
     (partitions, records)
 }
 
-/// Submits every batch to its replica. Batches of known topics are submitted before the first suspension, and
-/// the others after the metadata read gate.
+/// Submits every batch to its replica. Small batches of known topics are submitted before the first suspension.
 async fn start_appends(
     context: &Context,
     partitions: &[(TopicNameOrId, i32)],
@@ -205,14 +205,26 @@ async fn start_appends(
     let positions: SmallVec<[Option<BatchPosition>; 4]> = (partitions.iter().zip(&*records))
         .map(|((topic, partition), batch)| BatchPosition::read(topic, *partition, batch.as_deref()?))
         .collect();
-    let mut deferred = Vec::new();
+    let (mut deferred, mut cost) = (Vec::new(), 0);
     let started =
         context.broker.lookup.resolve_partitions(options.deadline_ms, partitions, |index, image, target| {
             let records = records.get_mut(index).and_then(Option::take);
             let position = positions.get(index).copied().flatten();
-            start_append(context, image, target, records, position, options, |prepared, settings| {
-                deferred.push(DeferredBatch { index, prepared, settings });
-            })
+            let (destination, mut batch) = match admit(context, image, target, records, position, options) {
+                Ok(admitted) => admitted,
+                Err(rejection) => return PendingBatch::Rejected(rejection),
+            };
+            cost += batch.cost();
+            let must_wait = context.connection.is_forwarded || batch.settings.schema_validation.is_some();
+            if !must_wait && deferred.is_empty() && cost <= limits::PRODUCE_COST_PER_TURN {
+                match batch.prepare_if_small() {
+                    Ok(prepared) => return route(context, destination, prepared, options),
+                    Err(large) => batch = large,
+                }
+            }
+            deferred.push(DeferredBatch { index, destination, batch });
+            // `submit_deferred` replaces this.
+            PendingBatch::Rejected(ErrorCode::REQUEST_TIMED_OUT.into())
         });
     let reject_absent = |error| match error {
         PartitionLookupError::Unknown(code) => PendingBatch::Rejected(code.into()),
@@ -221,7 +233,7 @@ async fn start_appends(
     let mut pending: Vec<PendingBatch> =
         started.await.into_iter().map(|started| started.unwrap_or_else(reject_absent)).collect();
     if !deferred.is_empty() {
-        Box::pin(validate_schemas_and_submit(context, deferred, &mut pending, options)).await;
+        Box::pin(submit_deferred(context, deferred, &mut pending, options)).await;
     }
     if let Some(transaction) = &options.transaction {
         // Box the future below, because it would otherwise enlarge the future of every Produce request.
@@ -238,110 +250,151 @@ async fn start_appends(
     pending
 }
 
-/// Validates one batch and submits it to the local replica, or forwards it to the leader on the pinned
-/// address. A batch that needs schema validation is passed to `defer`, and counts as rejected until it has passed.
-fn start_append(
+/// Checks that the client may append to the partition, and finds the node that does so.
+fn admit(
     context: &Context,
     image: &Arc<MetaImage>,
     target: ResolvedPartition,
     records: Option<Bytes>,
     position: Option<BatchPosition>,
     options: &AppendOptions,
-    defer: impl FnOnce(PreparedBatch, SchemaValidation),
-) -> PendingBatch {
+) -> Result<(Destination, ProducedBatch), BatchRejection> {
     let (topic, partition) = (&*target.topic.name, Some(target.key.partition.0));
     if let Some(code) =
         options.faults.error_for(topic, partition).filter(|_| options.faults.rejects(topic, partition))
     {
-        return PendingBatch::Rejected(code.into());
+        return Err(code.into());
     }
     if target.topic.is_internal() {
-        let message = format!("Cannot append to internal topic {}", target.topic.name);
-        return PendingBatch::Rejected(BatchRejection {
-            message: Some(message),
-            ..ErrorCode::INVALID_TOPIC_EXCEPTION.into()
-        });
+        let message = Some(format!("Cannot append to internal topic {topic}"));
+        return Err(BatchRejection { message, ..ErrorCode::INVALID_TOPIC_EXCEPTION.into() });
     }
-    let config = &context.broker.node.config;
-    let settings = context.broker.topic_configs.get(image, &target.topic, config);
-    let wall_ms = context.broker.node.clock.now_ms(&*context.broker.runtime);
-    let records = records.map(|records| copy_if_small_part_of_frame(records, context.frame_bytes));
-    let (batch, header) = match validate_and_prepare_batch(records, &settings, context.version, wall_ms) {
-        Ok(validated) => validated,
+    let node = &context.broker.node;
+    let batch = ProducedBatch {
+        records: copy_if_small_part_of_frame(records.ok_or(ErrorCode::INVALID_RECORD)?, context.frame_bytes),
+        settings: context.broker.topic_configs.get(image, &target.topic, &node.config),
+        allows_zstd: context.version >= ZSTD_FROM,
+        wall_ms: node.clock.now_ms(&*context.broker.runtime),
+    };
+    // A forwarded batch takes no detour around a cut link, so the leader must be connected.
+    let remote_leader = || {
+        node.with_cluster_view(|view| {
+            let (leader, _) = view.live_leader(target.key)?;
+            (leader != node.config.node && view.is_alive(leader)).then_some(leader)
+        })
+    };
+    let forward_to = context.connection.pinned.then(remote_leader).flatten();
+    Ok((
+        Destination { target, forward_to, position, append_time_ms: batch.append_time_ms().unwrap_or(-1) },
+        batch,
+    ))
+}
+
+/// Submits a valid batch to the local replica, or forwards it to the leader on the pinned address.
+fn route(
+    context: &Context,
+    destination: Destination,
+    prepared: PrepareResult,
+    options: &AppendOptions,
+) -> PendingBatch {
+    let (batch, header) = match prepared {
+        Ok(prepared) => prepared,
         Err(rejection) => return PendingBatch::Rejected(rejection),
     };
     if header.attributes.is_transactional() && options.transaction.is_none() {
         // A transactional batch requires a transactional id in the request.
         return PendingBatch::Rejected(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED.into());
     }
-    let key = target.key;
-    // A forwarded batch takes no detour around a cut link, so the leader must be connected.
-    let leader = context.broker.node.with_cluster_view(|view| {
-        view.live_leader(key).map(|(leader, _)| leader).filter(|leader| view.is_alive(*leader))
-    });
-    if let (true, Some(leader)) = (context.connection.pinned, leader.filter(|leader| *leader != config.node))
-    {
-        let (now_ms, delay_ms) = (context.broker.runtime.now_ms(), options.faults.total_delay_ms());
-        let rejected = &context.broker.node.rejected_batches;
-        if position.and_then(|position| rejected.find_awaited_retry(position, now_ms, delay_ms)).is_some() {
-            // Only the leader knows whether the retry has arrived by another route, so the error must be retriable.
-            return PendingBatch::Rejected(ErrorCode::NOT_LEADER_OR_FOLLOWER.into());
-        }
-        let forwarded = BatchToForward {
-            key,
-            topic: Arc::clone(&target.topic.name),
-            transaction: options.transaction.clone(),
-            batch: batch.freeze(),
-            acks: options.acks,
-        };
-        return match forwarded.send(&context.broker.peers, leader, now_ms, options.deadline_ms) {
-            Some(forwarded) => PendingBatch::Forwarded(target, forwarded),
-            None => PendingBatch::Rejected(ErrorCode::NOT_LEADER_OR_FOLLOWER.into()),
-        };
+    let Destination { target, position, forward_to: Some(leader), .. } = destination else {
+        return submit(context, destination, batch, header, options);
+    };
+    let (now_ms, delay_ms) = (context.broker.runtime.now_ms(), options.faults.total_delay_ms());
+    let rejected = &context.broker.node.rejected_batches;
+    if position.and_then(|position| rejected.find_awaited_retry(position, now_ms, delay_ms)).is_some() {
+        // Only the leader knows whether the retry has arrived by another route, so the error must be retriable.
+        return PendingBatch::Rejected(ErrorCode::NOT_LEADER_OR_FOLLOWER.into());
     }
-    let append_time_ms = if settings.timestamp_type == TimestampType::LogAppendTime { wall_ms } else { -1 };
-    let prepared = PreparedBatch { target, batch, header, position, append_time_ms };
-    let Some(validation) = settings.schema_validation else { return submit(context, prepared, options) };
-    defer(prepared, validation);
-    PendingBatch::Rejected(ErrorCode::REQUEST_TIMED_OUT.into())
+    let forwarded = BatchToForward {
+        key: target.key,
+        topic: Arc::clone(&target.topic.name),
+        transaction: options.transaction.clone(),
+        batch: batch.freeze(),
+        acks: options.acks,
+    };
+    match forwarded.send(&context.broker.peers, leader, now_ms, options.deadline_ms) {
+        Some(forwarded) => PendingBatch::Forwarded(target, forwarded),
+        None => PendingBatch::Rejected(ErrorCode::NOT_LEADER_OR_FOLLOWER.into()),
+    }
 }
 
-/// Validates the deferred batches in order, and replaces their entries in `pending`.
-async fn validate_schemas_and_submit(
+/// Prepares and submits the deferred batches in order, and replaces their entries in `pending`.
+async fn submit_deferred(
     context: &Context,
     deferred: Vec<DeferredBatch>,
     pending: &mut [PendingBatch],
     options: &AppendOptions,
 ) {
-    context.add_trace_step("is validated against the Schema Registry");
+    if deferred.iter().any(|deferred| schema_validation(&deferred.destination, &deferred.batch).is_some()) {
+        context.add_trace_step("is validated against the Schema Registry");
+    }
     let validator = &context.broker.schema_validator;
-    let mut validation = validator.begin_request(options.deadline_ms);
-    for DeferredBatch { index, prepared, settings } in deferred {
-        let PreparedBatch { target, batch, header, position, append_time_ms } = prepared;
+    let (mut validation, mut cost) = (validator.begin_request(options.deadline_ms), 0);
+    for DeferredBatch { index, destination, batch } in deferred {
         let _order_guard = if context.connection.is_forwarded {
-            Some(validator.lock_forwarded_order(&target.topic.name).await)
+            Some(validator.lock_forwarded_order(&destination.target.topic.name).await)
         } else {
             None
         };
-        let batch = batch.freeze();
-        let outcome = match BatchView::parse(batch.clone()) {
-            Ok(view) => validation.validate(&target.topic.name, settings, &view).await,
-            Err(error) => Err(error.into()),
-        };
-        let Some(batch_state) = pending.get_mut(index) else { continue };
-        *batch_state = outcome.map_or_else(PendingBatch::Rejected, |()| {
-            submit(
-                context,
-                PreparedBatch { target, batch: into_mutable(batch), header, position, append_time_ms },
-                options,
-            )
-        });
+        if cost > limits::PRODUCE_COST_PER_TURN {
+            cost = 0;
+            tokio::task::yield_now().await;
+        }
+        cost += batch.cost();
+        let prepared =
+            prepare_deferred(context, &destination, batch, &mut validation, options.deadline_ms).await;
+        pending[index] = route(context, destination, prepared, options);
     }
 }
 
+/// Only the leader validates schemas.
+fn schema_validation(destination: &Destination, batch: &ProducedBatch) -> Option<SchemaValidation> {
+    batch.settings.schema_validation.filter(|_| destination.forward_to.is_none())
+}
+
+async fn prepare_deferred(
+    context: &Context,
+    destination: &Destination,
+    batch: ProducedBatch,
+    validation: &mut RequestValidation<'_>,
+    deadline_ms: u64,
+) -> PrepareResult {
+    let (topic, schema_settings) = (&destination.target.topic.name, schema_validation(destination, &batch));
+    let (batch, header) = match batch.prepare_if_small() {
+        Ok(prepared) => prepared?,
+        Err(large) => {
+            context.add_trace_step("is validated on a worker thread");
+            let (runtime, workers) = (&*context.broker.runtime, &context.broker.node.batch_workers);
+            let work = workers.run(runtime, topic, large.memory_bytes(), move || large.prepare());
+            let prepared =
+                timeout_at(runtime, deadline_ms, work).await.ok_or(ErrorCode::REQUEST_TIMED_OUT)?;
+            prepared.ok_or(ErrorCode::UNKNOWN_SERVER_ERROR)??
+        }
+    };
+    let Some(settings) = schema_settings else { return Ok((batch, header)) };
+    let view = BatchView::parse(batch.freeze())?;
+    validation.validate(topic, settings, &view).await?;
+    Ok((into_mutable(view.into_bytes()), header))
+}
+
 /// Submits a batch to the local replica.
-fn submit(context: &Context, prepared: PreparedBatch, options: &AppendOptions) -> PendingBatch {
-    let PreparedBatch { target, batch, header, position, append_time_ms } = prepared;
+fn submit(
+    context: &Context,
+    destination: Destination,
+    batch: BytesMut,
+    header: BatchHeader,
+    options: &AppendOptions,
+) -> PendingBatch {
+    let Destination { target, position, append_time_ms, .. } = destination;
     let (key, transactional) = (target.key, header.attributes.is_transactional());
     let (acks, deadline_ms) = (options.acks, options.deadline_ms);
     let needs_verification = options
@@ -373,25 +426,6 @@ fn submit(context: &Context, prepared: PreparedBatch, options: &AppendOptions) -
 /// frame's buffer allocated for as long as it stays in memory.
 fn copy_if_small_part_of_frame(records: Bytes, frame_bytes: usize) -> Bytes {
     if records.len() < frame_bytes / 2 { Bytes::copy_from_slice(&records) } else { records }
-}
-
-/// Validates a partition's batch. Returns it as it will be stored, in an unshared buffer, together with its
-/// original header.
-fn validate_and_prepare_batch(
-    records: Option<Bytes>,
-    settings: &TopicConfig,
-    version: i16,
-    wall_ms: i64,
-) -> Result<(BytesMut, BatchHeader), BatchRejection> {
-    let records = records.ok_or(ErrorCode::INVALID_RECORD)?;
-    let limits = BatchLimits { max_batch_bytes: settings.max_message_bytes.min(limits::BATCH_BYTES_MAX) };
-    let view = validate_produced(&records, &limits)?;
-    let header = *view.header();
-    if header.attributes.compression() == Ok(Compression::Zstd) && version < ZSTD_FROM {
-        return Err(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE.into());
-    }
-    drop(records);
-    Ok((prepare_for_storage(view, settings, wall_ms)?, header))
 }
 
 /// Waits for the outcome of one batch, updates the counters and builds the partition's result.

@@ -1,16 +1,19 @@
 //! Applies a topic's settings to a produced batch: compacted topics require keys, timestamps must be within
 //! the configured bounds, and the batch is recompressed if the topic specifies another codec.
 
-use bytes::BytesMut;
+use std::sync::Arc;
+
+use bytes::{Bytes, BytesMut};
 use chronik_metadata::{TimestampType, TopicConfig};
 use chronik_wire::batch::{
-    BatchError, BatchView, RecordRules, RecordViolation, into_mutable, recompress, stamp_append_time,
-    stamp_create_time, validate_records,
+    BatchError, BatchHeader, BatchLimits, BatchView, Compression, HEADER_BYTES, RecordRules, RecordViolation,
+    RecordsSummary, into_mutable, recompress, stamp_append_time, stamp_create_time, validate_produced,
+    validate_records_up_to,
 };
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::produce::BatchIndexAndErrorMessage;
 
-use crate::limits::RECORD_ERROR_MESSAGES_MAX;
+use crate::limits::{self, RECORD_ERROR_MESSAGES_MAX};
 
 /// The error code and details with which a batch is rejected.
 #[derive(Debug)]
@@ -34,43 +37,116 @@ impl From<BatchError> for BatchRejection {
     }
 }
 
-/// Validates the records of a batch and returns the batch as it will be stored, in an unshared buffer.
-///
-/// The batch is recompressed if the topic specifies another codec. Its maximum timestamp is set to `wall_ms`
-/// for `LogAppendTime`, and is otherwise corrected to match the records.
-pub(crate) fn prepare_for_storage(
-    batch: BatchView,
-    settings: &TopicConfig,
-    wall_ms: i64,
-) -> Result<BytesMut, BatchRejection> {
-    let header = *batch.header();
-    let uses_append_time = settings.timestamp_type == TimestampType::LogAppendTime;
-    let oldest = wall_ms.saturating_sub(settings.timestamp_before_max_ms);
-    let newest = wall_ms.saturating_add(settings.timestamp_after_max_ms);
-    let rules = RecordRules {
-        requires_key: settings.cleanup.compact,
-        allowed_timestamps: (!uses_append_time).then_some(oldest..=newest),
-    };
-    let summary = validate_records(&batch, &rules)?;
-    if !summary.rejected.is_empty() {
-        return Err(reject_records(&summary.rejected, &rules));
+/// A batch as it will be stored, in an unshared buffer, and its original header.
+pub(crate) type PrepareResult = Result<(BytesMut, BatchHeader), BatchRejection>;
+
+/// The records of one partition of a Produce request, with all that is needed to prepare them on any thread.
+pub(crate) struct ProducedBatch {
+    pub(crate) records: Bytes,
+    pub(crate) settings: Arc<TopicConfig>,
+    pub(crate) allows_zstd: bool,
+    pub(crate) wall_ms: i64,
+}
+
+impl ProducedBatch {
+    /// Estimates the CPU time of the preparation, as the size of an uncompressed batch that takes as long.
+    pub(crate) fn cost(&self) -> usize {
+        self.records.len().saturating_mul(match (self.codec(), self.new_codec()) {
+            (_, Some(_)) => limits::COMPRESSION_COST,
+            (Compression::None, None) => 1,
+            (_, None) => limits::DECOMPRESSION_COST,
+        })
     }
-    let codec = header.attributes.compression()?;
-    let stored = match settings.compression.filter(|topic_codec| *topic_codec != codec) {
-        Some(topic_codec) => {
-            recompress(&batch, topic_codec, settings.max_message_bytes.min(crate::limits::BATCH_BYTES_MAX))?
+
+    /// Estimates the memory of the preparation, in addition to the request.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        let window_bytes = self.codec().window_bytes(self.records.get(HEADER_BYTES..).unwrap_or_default());
+        window_bytes + self.new_codec().map_or(0, |_| 2 * self.max_bytes())
+    }
+
+    /// Validates the batch, and recompresses it if the topic specifies another codec. Its maximum timestamp is set to
+    /// `wall_ms` for `LogAppendTime`, and is otherwise corrected to match the records.
+    pub(crate) fn prepare(self) -> PrepareResult {
+        let batch = self.validate_header()?;
+        let summary = validate_records_up_to(&batch, &self.rules(), usize::MAX)?;
+        self.finish(batch, &summary)
+    }
+
+    /// Like [`prepare`](Self::prepare), but returns the batch unchanged if it is too much work for a shard, either by its
+    /// [cost](Self::cost) or once it is decompressed.
+    pub(crate) fn prepare_if_small(self) -> Result<PrepareResult, ProducedBatch> {
+        if self.cost() > limits::PRODUCE_COST_PER_TURN {
+            return Err(self);
         }
-        None => batch.into_bytes(),
-    };
-    // A large batch is by now the only user of its frame's buffer and is not copied. A small batch that still
-    // shares its buffer is cheap to copy.
-    let mut stored = into_mutable(stored);
-    if uses_append_time {
-        stamp_append_time(&mut stored, wall_ms);
-    } else if header.max_timestamp != summary.max_timestamp || header.attributes.is_log_append_time() {
-        stamp_create_time(&mut stored, summary.max_timestamp);
+        let batch = match self.validate_header() {
+            Ok(batch) => batch,
+            Err(rejection) => return Ok(Err(rejection)),
+        };
+        let limit = limits::PRODUCE_COST_PER_TURN / self.new_codec().map_or(1, |_| limits::COMPRESSION_COST);
+        let limit = limit.min(self.records.len() * limits::SMALL_BATCH_RATIO_MAX);
+        match validate_records_up_to(&batch, &self.rules(), limit) {
+            Ok(summary) => Ok(self.finish(batch, &summary)),
+            Err(BatchError::DecompressionBomb { .. }) => Err(self),
+            Err(error) => Ok(Err(error.into())),
+        }
     }
-    Ok(stored)
+
+    /// A malformed batch counts as uncompressed until its validation fails.
+    fn codec(&self) -> Compression {
+        BatchHeader::parse(&self.records)
+            .and_then(|header| header.attributes.compression())
+            .unwrap_or_default()
+    }
+
+    fn new_codec(&self) -> Option<Compression> {
+        self.settings.compression.filter(|codec| *codec != self.codec())
+    }
+
+    fn max_bytes(&self) -> usize {
+        self.settings.max_message_bytes.min(limits::BATCH_BYTES_MAX)
+    }
+
+    pub(crate) fn append_time_ms(&self) -> Option<i64> {
+        (self.settings.timestamp_type == TimestampType::LogAppendTime).then_some(self.wall_ms)
+    }
+
+    fn rules(&self) -> RecordRules {
+        let oldest = self.wall_ms.saturating_sub(self.settings.timestamp_before_max_ms);
+        let newest = self.wall_ms.saturating_add(self.settings.timestamp_after_max_ms);
+        RecordRules {
+            requires_key: self.settings.cleanup.compact,
+            allowed_timestamps: self.append_time_ms().is_none().then_some(oldest..=newest),
+        }
+    }
+
+    fn validate_header(&self) -> Result<BatchView, BatchRejection> {
+        let batch = validate_produced(&self.records, &BatchLimits { max_batch_bytes: self.max_bytes() })?;
+        if !self.allows_zstd && self.codec() == Compression::Zstd {
+            return Err(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE.into());
+        }
+        Ok(batch)
+    }
+
+    fn finish(self, batch: BatchView, summary: &RecordsSummary) -> PrepareResult {
+        if !summary.rejected.is_empty() {
+            return Err(reject_records(&summary.rejected, &self.rules()));
+        }
+        let (header, append_time_ms) = (*batch.header(), self.append_time_ms());
+        let stored = match self.new_codec() {
+            Some(codec) => recompress(&batch, codec, self.max_bytes())?,
+            None => batch.into_bytes(),
+        };
+        // A large batch is then the only user of its frame's buffer and is not copied. A small batch that still shares its
+        // buffer is cheap to copy.
+        drop(self);
+        let mut stored = into_mutable(stored);
+        if let Some(time_ms) = append_time_ms {
+            stamp_append_time(&mut stored, time_ms);
+        } else if header.max_timestamp != summary.max_timestamp || header.attributes.is_log_append_time() {
+            stamp_create_time(&mut stored, summary.max_timestamp);
+        }
+        Ok((stored, header))
+    }
 }
 
 fn reject_records(violations: &[(i32, RecordViolation)], rules: &RecordRules) -> BatchRejection {
