@@ -56,7 +56,7 @@ $(DEMO)/.ready: tests/requirements.txt Makefile
 export STRICT_SKIPS ?=
 
 TEST_STAGES := venv fmt-check lint-python lint-web build develop stubs test-rust test-python
-EXTENDED_STAGES := builds-and-units test-rust-systems
+EXTENDED_STAGES := builds-and-tools
 
 .PHONY: test
 test: check-tools ## run format, lint and type checks, the Rust tests, and the Python tests with Python clients
@@ -67,7 +67,7 @@ test-all: check-tools ## run make test and make test-extended, with all Python t
 	@bash .ci/stages $@ $(TEST_STAGES) $(EXTENDED_STAGES) test-python-all
 
 .PHONY: test-extended
-test-extended: check-tools ## run the long Rust tests, and the extended Python tests against the optimized wheel
+test-extended: check-tools ## test the Rust development tools, and run the extended Python tests against the optimized wheel
 	@bash .ci/stages $@ $(EXTENDED_STAGES) test-python-extended
 
 # These three targets check other platforms on x86-64 Linux. They install their tools, some of them with apt-get.
@@ -273,39 +273,24 @@ develop: venv build ## install the output of make build into .venv; changes to p
 
 .PHONY: test-rust
 test-rust: ## run the quick Rust tests, with a few cases of each property test
-	PROPTEST_CASES="$${PROPTEST_CASES:-16}" $(LINTING_CARGO) test --locked $(FIRST_TIER) -- --quiet $(RUST_TEST_FILTER)
+	PROPTEST_CASES="$${PROPTEST_CASES:-16}" $(LINTING_CARGO) test --locked $(FIRST_TIER) -- --quiet
 
-# These tests only repeat a shorter test many times, which takes minutes.
-REPEATED_TESTS := sharded::wiped_node_recovers_repeatedly many_generated_schemas
-LONG_TESTS := --quiet --include-ignored $(addprefix --skip ,$(REPEATED_TESTS))
-
-# The integration tests include the simulator and the fuzz targets, which gain more from optimization than it costs.
+# The model, the simulator and the random scenarios gain more from optimization than it costs.
 OPTIMIZED_TEST := CARGO_PROFILE_TEST_OPT_LEVEL=1 $(LINTING_CARGO) test --locked
 
-.PHONY: test-rust-long
-test-rust-long: test-rust-units test-rust-systems ## run the Rust tests at full size, with the simulator's regressions, the fuzz targets, the benchmark and a small model
-
-.PHONY: test-rust-units
-test-rust-units: crates
-	$(LINTING_CARGO) test --locked $(WITHOUT_MODEL) --lib --examples -- $(LONG_TESTS)
+.PHONY: test-rust-tools
+test-rust-tools: crates ## run the unit tests with all their cases, and test the benchmark, the fuzz targets and a small model
+	$(LINTING_CARGO) test --locked $(WITHOUT_MODEL) --lib --examples --test targets --test program -- --quiet
 	$(OPTIMIZED_TEST) -p chronik-model -- --quiet
 
-.PHONY: build-rust-systems
-build-rust-systems: test-rust-units
-	$(OPTIMIZED_TEST) $(WITHOUT_MODEL) --test '*' --no-run
-
-.PHONY: test-rust-systems
-test-rust-systems: crates
-	$(OPTIMIZED_TEST) $(WITHOUT_MODEL) --test '*' -- $(LONG_TESTS)
-
-.PHONY: test-repeated
-test-repeated: crates ## run the Rust tests that repeat a shorter test hundreds of times
-	$(OPTIMIZED_TEST) $(WITHOUT_MODEL) --tests -- --quiet --ignored $(REPEATED_TESTS)
+.PHONY: test-rust-long
+test-rust-long: crates ## run all Rust tests at full size, with the simulator's regressions
+	$(OPTIMIZED_TEST) $(WITHOUT_MODEL) -- --quiet --include-ignored
 
 # Alone, each of these leaves cores idle while it downloads, or waits for one large crate or one long test.
-.PHONY: builds-and-units
-builds-and-units:
-	$(MAKE) -j docs install clients build-rust-systems
+.PHONY: builds-and-tools
+builds-and-tools:
+	$(MAKE) -j docs install clients test-rust-tools
 
 .PHONY: clients
 clients: venv ## build the test clients in other languages, for each toolchain that is installed

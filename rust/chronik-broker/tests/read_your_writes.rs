@@ -185,7 +185,7 @@ fn every_replica_returns_the_latest_acknowledged_record() {
 }
 
 #[test]
-#[ignore = "long; `make test-extended` runs it"]
+#[ignore = "long; `make test-rust-long` runs it"]
 fn every_replica_returns_the_latest_acknowledged_record_in_10_000_rounds() {
     assert_served_without_faults(10_000);
 }
@@ -196,7 +196,7 @@ fn under_faults_a_read_is_current_or_fails() {
 }
 
 #[test]
-#[ignore = "long; `make test-extended` runs it"]
+#[ignore = "long; `make test-rust-long` runs it"]
 fn under_faults_a_read_is_current_or_fails_in_10_000_rounds() {
     assert_never_stale_under_faults(8, 1_250);
 }

@@ -272,7 +272,7 @@ fn an_old_majority_that_restarts_apart_from_the_cluster_accepts_no_write() {
 }
 
 #[test]
-#[ignore = "long; `make test-extended` runs it"]
+#[ignore = "long; `make test-rust-long` runs it"]
 fn an_election_completes_after_the_survivor_loses_power_at_any_write() {
     let survivor = NodeId(4);
     for writes in 0.. {

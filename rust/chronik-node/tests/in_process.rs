@@ -39,7 +39,7 @@ fn lagging_follower_serves_stale_reads_only_without_the_read_gate() {
 /// All nodes share one thread, which sends responses before it does the followers' work. That priority must
 /// not starve the followers.
 #[test]
-#[ignore = "long; `make test-extended` runs it"]
+#[ignore = "long; `make test-rust-long` runs it"]
 fn no_follower_falls_behind_under_load() {
     let cluster = crate::support::start_cluster_with_topic(|_| {});
     let leader = cluster.leader("t", 0).unwrap();

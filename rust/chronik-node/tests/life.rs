@@ -44,7 +44,7 @@ fn assert_resource_counts_return_to(expected: (usize, usize)) {
 /// All checks are in one test because they count process-wide resources, which a concurrent test would
 /// distort.
 #[test]
-#[ignore = "long; `make test-extended` runs it"]
+#[ignore = "long; `make test-rust-long` runs it"]
 fn clusters_start_and_stop_without_leaking_resources() {
     let threads = thread_count();
     check_every_node_lists_all_brokers_after_start(Transport::InProcess);

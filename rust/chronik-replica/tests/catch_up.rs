@@ -126,7 +126,7 @@ fn entries_of(envelope: &Envelope) -> &[Entry] {
 }
 
 #[test]
-#[ignore = "long; `make test-extended` runs it"]
+#[ignore = "long; `make test-rust-long` runs it"]
 fn reads_do_not_overrun_the_append_window_and_lost_appends_are_resent() {
     for status in [VoterStatus::Voter, VoterStatus::Learner] {
         for (last_delivered_index, in_flight) in [(1, 1), (4, limits::APPEND_MESSAGES_IN_FLIGHT_MAX)] {

@@ -203,7 +203,7 @@ fn check_logs(world: &mut World, client: &Client, seed: u64) {
 }
 
 #[test]
-#[ignore = "long; `make test-extended` runs it"]
+#[ignore = "long; `make test-rust-long` runs it"]
 fn random_faults_cause_no_loss_duplication_or_stale_read() {
     let (mut passes, mut acked) = (0, 0);
     // Seed 417 covers a crash that loses a move of the log start which a later snapshot already includes.

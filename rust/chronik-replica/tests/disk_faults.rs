@@ -314,7 +314,7 @@ fn run(seed: u64, sync: SyncMode) -> (u64, usize) {
 }
 
 #[test]
-#[ignore = "long; `make test-extended` runs it"]
+#[ignore = "long; `make test-rust-long` runs it"]
 fn disk_faults_on_a_minority_cause_no_data_loss_or_wrong_read() {
     let (mut fired, mut reads) = (0, 0);
     for seed in 1..=SEEDS {

@@ -461,7 +461,7 @@ fn run_with_random_faults(seed: u64, gate: GateMode, level: Level) -> (u64, u64)
 }
 
 #[test]
-#[ignore = "long; `make test-extended` runs it"]
+#[ignore = "long; `make test-rust-long` runs it"]
 fn random_faults_never_release_a_stale_read() {
     for (seed, level) in (1..=24).zip(LEVELS.into_iter().cycle()) {
         let (stale, passes) = run_with_random_faults(seed, GateMode::On, level);

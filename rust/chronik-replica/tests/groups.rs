@@ -43,7 +43,7 @@ fn a_turn_handles_a_bounded_number_of_replicas_and_starves_none() {
 }
 
 #[test]
-#[ignore = "long; `make test-extended` runs it"]
+#[ignore = "long; `make test-rust-long` runs it"]
 fn groups_that_wait_longer_than_an_election_timeout_for_a_turn_elect_once() {
     let mut world = World::with_config(3, |config| HostConfig { election_ticks: 10, ..config });
     let groups = 12 * limits::REPLICAS_PER_TURN_MAX as i32;

@@ -315,7 +315,7 @@ fn run_with_random_crashes(seed: u64, sync: SyncMode) {
 }
 
 #[test]
-#[ignore = "long; `make test-extended` runs it"]
+#[ignore = "long; `make test-rust-long` runs it"]
 fn crashes_with_unsynced_bytes_lose_nothing_acknowledged() {
     for seed in 1..=10 {
         run_with_random_crashes(seed, SyncMode::Inline);

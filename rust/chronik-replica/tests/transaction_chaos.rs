@@ -401,7 +401,7 @@ fn heal_and_check(world: &mut World, workload: &mut Workload, producers: &mut [P
 }
 
 #[test]
-#[ignore = "long; `make test-extended` runs it"]
+#[ignore = "long; `make test-rust-long` runs it"]
 fn transactions_stay_atomic_under_random_faults() {
     let (mut passes, mut ended) = (0, 0);
     for seed in 1..=20 {

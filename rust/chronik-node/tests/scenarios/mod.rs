@@ -54,7 +54,7 @@ macro_rules! scenarios {
         }
 
         #[test]
-        #[ignore = "long; `make test-extended` runs it"]
+        #[ignore = "long; `make test-rust-long` runs it"]
         fn every_replica_serves_many_acknowledged_records() {
             $crate::scenarios::every_replica_serves_acknowledged_records($setup, $records);
         }
@@ -65,7 +65,7 @@ macro_rules! scenarios {
         }
 
         #[test]
-        #[ignore = "long; `make test-extended` runs it"]
+        #[ignore = "long; `make test-rust-long` runs it"]
         fn wiped_node_recovers_repeatedly() {
             $crate::scenarios::wiped_node_recovers_repeatedly($setup, $disks);
         }

@@ -191,7 +191,7 @@ fn single_node_restarted_with_peers_forms_a_three_node_cluster() {
 }
 
 #[test]
-#[ignore = "long; `make test-extended` runs it"]
+#[ignore = "long; `make test-rust-long` runs it"]
 fn cluster_member_started_without_peers_fails_and_lists_the_other_nodes() {
     let mut cluster = Cluster::start(3);
     cluster.wait_for_brokers(3);

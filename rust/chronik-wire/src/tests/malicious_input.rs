@@ -81,7 +81,7 @@ proptest! {
     #![proptest_config(config_with_cases(12))]
 
     #[test]
-    #[ignore = "long; `make test-extended` runs it"]
+    #[ignore = "long; `make test-rust-long` runs it"]
     fn mutated_messages_decode_within_bounded_memory(source in sample_sources()) {
         for_each_message!(check_mutations(&source));
     }

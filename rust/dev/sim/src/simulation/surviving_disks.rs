@@ -99,7 +99,7 @@ fn batches(disk: &MemDisk) -> BTreeMap<PartitionKey, Vec<Bytes>> {
 }
 
 #[test]
-#[ignore = "long; `make test-extended` runs it"]
+#[ignore = "long; `make test-rust-long` runs it"]
 fn a_restore_can_be_repeated_after_a_power_cut_at_any_step() {
     let [stale, recent] = stale_and_recent_disks();
     let best = batches(&recent);
@@ -122,7 +122,7 @@ fn a_restore_can_be_repeated_after_a_power_cut_at_any_step() {
 }
 
 #[test]
-#[ignore = "long; `make test-extended` runs it"]
+#[ignore = "long; `make test-rust-long` runs it"]
 fn a_power_cut_at_any_step_does_not_change_the_result() {
     let [stale, recent] = stale_and_recent_disks();
     let (own, best) = (batches(&stale), batches(&recent));

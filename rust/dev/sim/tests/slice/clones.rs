@@ -8,7 +8,7 @@ fn plan() -> Plan {
 
 /// The saved plan, which runs with the other regressions, has a clone that stops dialing.
 #[test]
-#[ignore = "long; `make test-extended` runs it"]
+#[ignore = "long; `make test-rust-long` runs it"]
 fn clone_that_keeps_dialing_stays_rejected() {
     let mut plan = plan();
     for fault in &mut plan.faults {

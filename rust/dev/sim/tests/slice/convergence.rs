@@ -3,7 +3,7 @@
 use chronik_sim::{Campaign, Plan};
 
 #[test]
-#[ignore = "long; `make test-extended` runs it"]
+#[ignore = "long; `make test-rust-long` runs it"]
 fn nodes_converge_without_client_traffic() {
     let draw = Plan::draw_convergence;
     let totals =

@@ -11,7 +11,7 @@ fn same_seed_produces_same_trace() {
 }
 
 #[test]
-#[ignore = "long; `make test-extended` runs it"]
+#[ignore = "long; `make test-rust-long` runs it"]
 fn same_seed_produces_same_trace_for_20_seeds() {
     // `make sim` compares 100 longer schedules.
     assert_deterministic(20);

@@ -16,13 +16,13 @@ fn recovery_survives_power_cuts_and_regains_the_replication_factor() {
 }
 
 #[test]
-#[ignore = "long; `make test-extended` runs it"]
+#[ignore = "long; `make test-rust-long` runs it"]
 fn backups_under_faults_are_complete_and_keep_exactly_once_copies_exact() {
     assert_scenarios_pass(Disaster::Restore, 1..8);
 }
 
 #[test]
-#[ignore = "long; `make test-extended` runs it"]
+#[ignore = "long; `make test-rust-long` runs it"]
 fn more_recoveries_pass() {
     assert_scenarios_pass(Disaster::Recover, 2..20);
 }

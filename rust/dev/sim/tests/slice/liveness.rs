@@ -10,7 +10,7 @@ fn run_schedules<G>(seeds: u64, duration_ms: u64, init_thread: impl Fn() -> G + 
 }
 
 #[test]
-#[ignore = "long; `make test-extended` runs it"]
+#[ignore = "long; `make test-rust-long` runs it"]
 fn cluster_makes_progress_during_permanent_faults() {
     let totals = run_schedules(8, 25_000, || ());
     let findings: Vec<_> = totals.failures.iter().map(|(seed, outcome)| (seed, &outcome.findings)).collect();

@@ -40,7 +40,7 @@ fn one_schedule_passes() {
 }
 
 #[test]
-#[ignore = "long; `make test-extended` runs it"]
+#[ignore = "long; `make test-rust-long` runs it"]
 fn short_campaign_passes_and_covers_rare_paths() {
     let totals = assert_schedules_pass(24);
     assert!(totals.faults.len() > 8, "too few kinds of faults took effect: {:?}", totals.faults);
@@ -58,7 +58,7 @@ fn short_campaign_passes_and_covers_rare_paths() {
 }
 
 #[test]
-#[ignore = "long; `make test-extended` runs it"]
+#[ignore = "long; `make test-rust-long` runs it"]
 fn partitions_that_lose_their_majority_are_rebuilt() {
     let plans = (1..).map(|seed| Plan::draw(seed, DURATION_MS));
     let mut rebuilt = 0;
@@ -76,7 +76,7 @@ fn partitions_that_lose_their_majority_are_rebuilt() {
 }
 
 #[test]
-#[ignore = "long; `make test-extended` runs it"]
+#[ignore = "long; `make test-rust-long` runs it"]
 fn clusters_balance_themselves_and_repairs_overtake_throttled_moves() {
     let plans = (1..).map(|seed| Plan::draw_without_read_conditions(seed, DURATION_MS));
     let mut paths = std::collections::BTreeSet::new();
@@ -89,7 +89,7 @@ fn clusters_balance_themselves_and_repairs_overtake_throttled_moves() {
 }
 
 #[test]
-#[ignore = "long; `make test-extended` runs it"]
+#[ignore = "long; `make test-rust-long` runs it"]
 fn regression_schedules_pass() {
     let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("regressions");
     let paths: Vec<_> = std::fs::read_dir(folder)
@@ -111,7 +111,7 @@ fn regression_schedules_pass() {
 }
 
 #[test]
-#[ignore = "long; `make test-extended` runs it"]
+#[ignore = "long; `make test-rust-long` runs it"]
 fn checker_finds_stale_reads_when_read_gate_is_disabled() {
     let rules: Vec<String> = (1..=12)
         .filter_map(|seed| {
@@ -128,7 +128,7 @@ fn checker_finds_stale_reads_when_read_gate_is_disabled() {
 }
 
 #[test]
-#[ignore = "long; `make test-extended` runs it"]
+#[ignore = "long; `make test-rust-long` runs it"]
 fn omitted_partitions_are_stale_reads_when_read_gate_is_disabled() {
     let mut plans = (1..100).map(|seed| Plan::draw_without_read_conditions(seed, DURATION_MS));
     let mut plan = plans.find(|plan| plan.cluster.nodes == 3).expect("a plan with three nodes");
@@ -147,7 +147,7 @@ fn omitted_partitions_are_stale_reads_when_read_gate_is_disabled() {
 }
 
 #[test]
-#[ignore = "long; `make test-extended` runs it"]
+#[ignore = "long; `make test-rust-long` runs it"]
 fn registry_clients_miss_acknowledged_schemas_only_when_read_gate_is_disabled() {
     let mut plans = (1..100).map(|seed| Plan::draw_without_read_conditions(seed, DURATION_MS / 2));
     let mut plan = plans
