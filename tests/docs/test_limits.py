@@ -35,6 +35,7 @@ ROWS = {
     "Unsent responses of one client": "http RESPONSES_BYTES_PER_CLIENT_MAX",
     "HTTP body or response that these limits do not count": "http UNCOUNTED_BYTES_MAX",
     "Request before authentication": "wire MAX_SASL_FRAME_BYTES",
+    "Produce requests and commits in flight on a connection": "node REQUESTS_EXECUTING_MAX",
     "Partitions in a request": "broker REQUEST_PARTITIONS_MAX",
     "Partitions in a fetch or fetch session": "broker FETCH_PARTITIONS_MAX",
     "Topics in a metadata request": "broker METADATA_TOPICS_MAX",

@@ -14,7 +14,7 @@ from tests.support.servers import NODES, Servers
 TIMEOUT_SECONDS = 90
 TIMEOUT_MS = TIMEOUT_SECONDS * 1000
 PIPELINE_DEPTH = 100
-# The requests of one connection to a coordinator run in sequence, so they would not share their syncs.
+# Most requests of one connection to a coordinator run in sequence, so they would not share their syncs.
 WIDTH = 20
 GROUP, TRANSACTION = 0, 1
 
