@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import re
 import subprocess
 import sys
@@ -12,7 +13,7 @@ from tests.support.disks import NO_DISK_FAULTS, can_delay_disks
 from tests.support.paths import ROOT
 from tests.support.servers import SERVER
 from tests.tools.bench.headlines import BACKLOG_CHART, CHART, README, derived_files
-from tests.tools.bench.measurements import TABLES, explore
+from tests.tools.bench.measurements import TABLES, explore, python_api
 from tests.tools.bench.page import PAGE, Table, read_tables, replace_table
 from tests.tools.bench.tables import CHRONIK, KAFKA, Sample, exceeded_limits, format_figure, ratios, summarize
 
@@ -94,6 +95,21 @@ def test_a_limit_applies_to_the_median():
     assert list(exceeded_limits(samples)) == ["slow (chronik) exceeds 2 MB"]
     samples = [Sample(row, CHRONIK, value, "MB", minimum=2) for row, values in rounds.items() for value in values]
     assert list(exceeded_limits(samples)) == ["fast (chronik) is below 2 MB"]
+
+
+def test_a_request_that_the_client_abandons_does_not_hide_its_pauses():
+    lines = {
+        0: "[thrd:host:1/bootstrap]: Sent MetadataRequest (v13, CorrId 2)",
+        1: "[thrd:host:1/bootstrap]: Sent FindCoordinatorRequest (v2, CorrId 3)",
+        2: "[thrd:host:1/bootstrap]: Received MetadataResponse (v13, CorrId 2)",
+        12: "[thrd:host:2/2]: Sent FetchRequest (v16, CorrId 3)",
+        # The fetch is still in flight, so this gap is the broker's.
+        50: "[thrd:GroupCoordinator]: Sent HeartbeatRequest (v3, CorrId 1)",
+    }
+    log = python_api.RequestLog(clock=iter(lines).__next__)
+    for line in lines.values():
+        log.emit(logging.makeLogRecord({"msg": line}))
+    assert log.idle_seconds(0, 60) == 10
 
 
 def test_explored_applications_count_misses_false_findings_and_different_replays():

@@ -8,6 +8,7 @@ import re
 import signal
 import threading
 import time
+from collections.abc import Callable
 from contextlib import closing
 from statistics import median
 
@@ -101,7 +102,7 @@ def _subscribe_confluent(servers: str, group: str) -> tuple[float, float]:
     librdkafka waits 100 ms between learning that a group has no committed offset and requesting the earliest one. No
     broker can shorten that.
     """
-    requests, logger = _RequestLog(), logging.Logger("librdkafka")
+    requests, logger = RequestLog(), logging.Logger("librdkafka")
     logger.addHandler(requests)
     config = {"bootstrap.servers": servers, "group.id": group, "auto.offset.reset": "earliest", "debug": "protocol"}
     with closing(Consumer(config, logger=logger)) as consumer:
@@ -116,29 +117,33 @@ def _subscribe_confluent(servers: str, group: str) -> tuple[float, float]:
     return ended - began - pauses, pauses
 
 
-class _RequestLog(logging.Handler):
+class RequestLog(logging.Handler):
     """Records when librdkafka sends each request and receives its response, from its protocol debug log."""
 
-    def __init__(self) -> None:
+    def __init__(self, clock: Callable[[], float] = time.perf_counter) -> None:
         super().__init__()
+        self._clock = clock
         self._events: list[tuple[float, bool, tuple[str, str]]] = []
 
     def emit(self, record: logging.LogRecord) -> None:
         if match := re.search(r"\[thrd:(\S+)\]: .*(Sent|Received) \S+ \(.*CorrId (\d+)", record.getMessage()):
-            self._events.append((time.perf_counter(), match[2] == "Sent", (match[1], match[3])))
+            self._events.append((self._clock(), match[2] == "Sent", (match[1], match[3])))
 
     def idle_seconds(self, began: float, ended: float) -> float:
         """Sums the gaps of at least `PAUSE_SECONDS_MIN` that have no request in flight and end with a request."""
+        completed = {request for _, is_sent, request in self._events if not is_sent}
         in_flight: set[tuple[str, str]] = set()
         idle_since, total = began, 0.0
         for at, is_sent, request in self._events:
             if is_sent:
                 if not in_flight and (gap := min(at, ended) - idle_since) >= PAUSE_SECONDS_MIN:
                     total += gap
-                in_flight.add(request)
+                # librdkafka closes its bootstrap connection once it has metadata, and abandons the requests on it.
+                if request in completed or not request[0].endswith("/bootstrap"):
+                    in_flight.add(request)
             else:
                 in_flight.discard(request)
-                idle_since = max(at, began)
+            idle_since = max(at, began)
         return total
 
 
