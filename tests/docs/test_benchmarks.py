@@ -157,9 +157,7 @@ def test_a_measurement_runs_at_a_small_size(name, tmp_path):
     [
         ("idle-consumer", ["librdkafka", "kafka-python"]),
         ("hot-partition", ["librdkafka", "kafka-python"]),
-        ("shards", ["in a session", "without a session"]),
         ("read-latency", [CHRONIK, "relative to the baseline"]),
-        ("leader-acks", [CHRONIK, "relative to the baseline"]),
         ("distance", [CHRONIK]),
         ("backlog", ["linearizable", "tail"]),
     ],
@@ -174,9 +172,7 @@ def test_a_measurement_of_reads_runs_at_a_small_size(name, columns, tmp_path):
 
 
 @pytest.mark.extended(reason="runs benchmarks on server processes")
-@pytest.mark.parametrize(
-    "name", ["stalled-disk", "slow-syncs", "full-links", "cut-link", "shard-balance", "idle-nodes"]
-)
+@pytest.mark.parametrize("name", ["stalled-disk", "slow-syncs", "full-links", "cut-link", "idle-nodes"])
 def test_a_measurement_of_slow_parts_runs_at_a_small_size(name, tmp_path):
     if name in ("stalled-disk", "slow-syncs") and not can_delay_disks():
         pytest.skip(NO_DISK_FAULTS)

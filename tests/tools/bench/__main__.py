@@ -85,12 +85,7 @@ def parse_arguments() -> argparse.Namespace:
     add("--rounds", type=int, help="how often to measure each figure (default: 5, and fewer for slow tables)")
     add("--scale", type=float, default=1.0, help="multiply data sizes and durations, except those of chronik-bench")
     add("--no-kafka", action="store_true", help="leave Apache Kafka out")
-    add(
-        "--baseline",
-        type=Path,
-        metavar="BINARY",
-        help="the other chronik-server for `builds`, `read-latency`, `leader-acks`",
-    )
+    add("--baseline", type=Path, metavar="BINARY", help="the other chronik-server for `builds` and `read-latency`")
     add("--load-generator", type=Path, metavar="BINARY", help="use this chronik-bench instead of building it")
     add("--data-dir", type=Path, default=ROOT / "target" / "bench-data", help="a directory on the disk to measure")
     add("--strict", action="store_true", help="exit with 1 if a figure exceeds its limit")

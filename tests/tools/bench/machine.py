@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import re
 import time
-from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -27,16 +26,6 @@ def cpu_seconds(pid: int) -> float:
     """Returns the user and system time of a process. `/proc` counts in 10 ms, which is too coarse for an idle one."""
     # Python lacks clock_getcpuclockid(3). This is the id that it returns on Linux.
     return time.clock_gettime(~pid << 3 | 2)
-
-
-def thread_cpu_seconds(pid: int) -> Counter[str]:
-    """Returns the CPU time of the running threads of a process, by their name."""
-    seconds: Counter[str] = Counter()
-    for thread in Path(f"/proc/{pid}/task").iterdir():
-        # A thread may exit at any time.
-        with suppress(FileNotFoundError, ProcessLookupError):
-            seconds[(thread / "comm").read_text().strip()] += int((thread / "schedstat").read_text().split()[0]) / 1e9
-    return seconds
 
 
 def total_cpu_seconds(servers: Servers) -> float:

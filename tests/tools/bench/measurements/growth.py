@@ -1,9 +1,8 @@
-"""Measures what limits a larger cluster: how evenly a node uses its shards, and what idle nodes cost."""
+"""Measures what idle nodes cost as a cluster grows."""
 
 from __future__ import annotations
 
 import time
-from collections import Counter
 from functools import partial
 from pathlib import Path
 
@@ -11,42 +10,13 @@ from tests.support.listeners import HOST
 from tests.support.ports import free_ports
 from tests.support.servers import NODES, Servers, server_cluster
 from tests.support.web import WebClient
-from tests.support.write_load import WriteLoad
 
-from ..brokers import create_topic
-from ..clients import TIMEOUT_SECONDS
-from ..machine import thread_cpu_seconds
 from ..observed import cpu_usage
 from ..run import Run
-from ..tables import CHRONIK, Sample, Samples
-
-SHARDS, PARTITIONS, VALUE_BYTES, IN_FLIGHT = 4, 48, 1_000, 4
-LOAD_SECONDS = 8
-BUSIEST_PERCENT_MAX = 33
+from ..tables import Sample, Samples
 
 CLUSTER_SIZES = (3, 9, 30)
 SETTLE_SECONDS, IDLE_SECONDS = 3, 8
-
-
-def shard_balance(run: Run) -> Samples:
-    for number in range(run.rounds):
-        with server_cluster(run.folder / str(number), lambda _: {"shards": SHARDS}) as servers:
-            create_topic(servers, "busy", PARTITIONS)
-            with WriteLoad(servers.addresses, "busy", PARTITIONS, value_bytes=VALUE_BYTES, in_flight=IN_FLIGHT) as load:
-                load.wait_for_writes(2 * IN_FLIGHT, TIMEOUT_SECONDS)
-                before = {id: thread_cpu_seconds(server.process.pid) for id, server in servers.items()}
-                run.sleep(LOAD_SECONDS)
-                load.wait_for_writes(2 * IN_FLIGHT, TIMEOUT_SECONDS)
-                used = {id: thread_cpu_seconds(server.process.pid) - before[id] for id, server in servers.items()}
-        of_node, of_shards = zip(*(_busiest_shard_percent(id, used[id]) for id in NODES), strict=True)
-        yield Sample("Busiest shard's share of its node's CPU time", CHRONIK, max(of_node), "%", BUSIEST_PERCENT_MAX)
-        yield Sample("Its share of the CPU time of the four shards", CHRONIK, max(of_shards), "%", BUSIEST_PERCENT_MAX)
-
-
-def _busiest_shard_percent(node: int, threads: Counter[str]) -> tuple[float, float]:
-    """Returns the busiest shard's share of the CPU time of all threads, and of that of the shards."""
-    shards = [threads[f"chronik-node{node}-{index}"] for index in range(SHARDS)]
-    return 100 * max(shards) / threads.total(), 100 * max(shards) / sum(shards)
 
 
 def idle_nodes(run: Run) -> Samples:

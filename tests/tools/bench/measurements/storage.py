@@ -1,4 +1,4 @@
-"""Measures a single node with gigabytes of data, or with thousands of partitions or segments."""
+"""Measures a single node with gigabytes of data, or with thousands of partitions."""
 
 from __future__ import annotations
 
@@ -17,17 +17,14 @@ from tests.support.servers import Server
 from tests.tools.chaos.run import quantile
 
 from ..brokers import Column, create_topic, on_one_node
-from ..clients import LARGE_VALUE, TIMEOUT_SECONDS, fill, new_producer, write, write_latencies
-from ..machine import cpu_seconds, evict_from_page_cache, resident_bytes, slow_reads, wait_for_idle_disk
+from ..clients import TIMEOUT_SECONDS, fill, new_producer, write, write_latencies
+from ..machine import evict_from_page_cache, resident_bytes, slow_reads, wait_for_idle_disk
 from ..run import Run
 
 STORED_GIGABYTES, DELETED_GIGABYTES, COLD_GIGABYTES = 8, 4, 2
 # chronik creates its journal after 1,000 syncs. The other writes are in it when the node is killed.
 RECENT_WRITES, RECENT_BYTES = 2_500, 16_000
 TOPICS, PARTITIONS_PER_TOPIC = 10, 1_000
-SEGMENT_STEPS, SEGMENTS_PER_STEP = 6, 2_000
-# Kafka rejects a batch that is larger than a segment, so leave space for the batch header.
-SEGMENT_BYTES = len(LARGE_VALUE) + 1_000
 WIDE_PARTITIONS = 400
 WARM_UP_SECONDS, DELETION_SECONDS, READING_SECONDS = 3.0, 15.0, 4.0
 # A virtual disk can stall briefly up to half a minute after gigabytes were written, even without any load.
@@ -82,23 +79,6 @@ def _time_cold_start(server: Server, *awaited: tuple[str, int]) -> Iterator[floa
     for topic, partition in awaited:
         wait_for(partial(is_served, topic, partition), server.timeout, f"{topic} to be served")
         yield time.monotonic() - began
-
-
-@on_one_node
-def segments(run: Run, server: Server) -> Column:
-    """Measures the CPU time of writes with one batch per segment, at few and at many segments."""
-    step = run.scaled(SEGMENTS_PER_STEP)
-    gigabytes = step * len(LARGE_VALUE) / 1e9
-    for topic in (f"segments-{number}" for number in range(run.rounds)):
-        create_topic(server, topic, config={"internal.segment.bytes": str(SEGMENT_BYTES)})
-        for index in range(SEGMENT_STEPS):
-            before = cpu_seconds(server.process.pid)
-            fill(server.address, topic, gigabytes)
-            if index in (0, SEGMENT_STEPS - 1):
-                row = f"CPU time per GB, from {index * step:,} to {(index + 1) * step:,} segments"
-                yield row, (cpu_seconds(server.process.pid) - before) / gigabytes, "s"
-        _delete_topic(server, topic)
-        wait_for_idle_disk(run)
 
 
 @on_one_node
