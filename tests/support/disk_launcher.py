@@ -8,6 +8,7 @@ the program, which therefore has the process id that the caller knows. The kerne
 until the supervisor resumes it. A preloaded library would miss the calls, because the broker makes many without libc.
 
 Only positioned reads and writes are selected. The broker uses those for its data files, but not for sockets or its log.
+A write with RWF_DSYNC also counts as a sync. So does a write to a descriptor with O_DSYNC, if `write` is selected too.
 """
 
 from __future__ import annotations
@@ -35,9 +36,9 @@ RECHECK_SECONDS = 0.005
 
 # The numbers of the system calls on x86_64 and on aarch64.
 MACHINES = ("x86_64", "aarch64")
-SECCOMP, FSYNC, FDATASYNC = (317, 277), (74, 82), (75, 83)
-PWRITE, PWRITEV, PREAD, PREADV2 = (18, 68), (296, 70), (17, 67), (327, 286)
-SYSTEM_CALLS = {SYNC: (FSYNC, FDATASYNC), WRITE: (PWRITE, PWRITEV), READ: (PREAD, PREADV2)}
+SECCOMP, FSYNC, FDATASYNC, SYNCFS = (317, 277), (74, 82), (75, 83), (306, 267)
+PWRITE, PWRITEV, PWRITEV2, PREAD, PREADV2 = (18, 68), (296, 70), (328, 287), (17, 67), (327, 286)
+SYSTEM_CALLS = {SYNC: (FSYNC, FDATASYNC, SYNCFS), WRITE: (PWRITE, PWRITEV, PWRITEV2), READ: (PREAD, PREADV2)}
 
 # From linux/prctl.h, linux/filter.h and linux/seccomp.h.
 PR_SET_PDEATHSIG, PR_SET_NO_NEW_PRIVS = 1, 38
@@ -46,13 +47,17 @@ SET_MODE_FILTER, FLAG_NEW_LISTENER, FLAG_CONTINUE = 1, 8, 1
 RET_ALLOW, RET_USER_NOTIF = 0x7FFF0000, 0x7FC00000
 NOTIF_RECV, NOTIF_SEND = 0xC0502100, 0xC0182101
 INSTRUCTION, PROGRAM = struct.Struct("HBBI"), struct.Struct("HP")
-NOTIFICATION, RESPONSE = struct.Struct("Q8xi60x"), struct.Struct("QqiI")
+# A notification has its id, the thread, the system call, and the first and the sixth argument.
+NOTIFICATION, RESPONSE = struct.Struct("QI4xi12xi36xQ"), struct.Struct("QqiI")
 
 
 class SuspendedCall(NamedTuple):
     id: int
-    operation: str
+    operations: tuple[str, ...]
     since: float
+
+    def due(self, delays: dict[str, float]) -> float:
+        return self.since + sum(delays[operation] for operation in self.operations)
 
 
 def number_of(system_call: tuple[int, int]) -> int:
@@ -76,6 +81,17 @@ def install_filter(libc: ctypes.CDLL, numbers: list[int]) -> int:
     return listener
 
 
+def is_synchronous_write(thread: int, number: int, descriptor: int, flags: int) -> bool:
+    if number == number_of(PWRITEV2) and flags & (os.RWF_DSYNC | os.RWF_SYNC):
+        return True
+    try:
+        status = Path(f"/proc/{thread}/fdinfo/{descriptor}").read_bytes()
+    except OSError:
+        # The descriptor is invalid, or the thread has exited.
+        return False
+    return bool(int(status.partition(b"flags:")[2].split()[0], 8) & os.O_DSYNC)
+
+
 def supervise(listener: int, operations: dict[int, str], delays: mmap.mmap) -> NoReturn:
     """Resumes each call after its delay. A change of a delay also applies to the calls that are already suspended."""
     cached_read = number_of(PREADV2)
@@ -87,25 +103,36 @@ def supervise(listener: int, operations: dict[int, str], delays: mmap.mmap) -> N
         with suppress(FileNotFoundError):
             fcntl.ioctl(listener, NOTIF_SEND, RESPONSE.pack(id, 0, -error, 0 if error else FLAG_CONTINUE))
 
+    timeout = None
     while True:
-        has_call = select.select([listener], [], [], RECHECK_SECONDS if suspended else None)[0]
+        has_call = select.select([listener], [], [], timeout)[0]
         now, seconds = time.monotonic(), dict(zip(OPERATIONS, DELAYS.unpack(delays), strict=True))
         if has_call:
             with suppress(FileNotFoundError):
-                id, number = NOTIFICATION.unpack(fcntl.ioctl(listener, NOTIF_RECV, bytes(NOTIFICATION.size)))
+                notification = fcntl.ioctl(listener, NOTIF_RECV, bytes(NOTIFICATION.size))
+                id, thread, number, descriptor, flags = NOTIFICATION.unpack(notification)
                 if number == cached_read:
                     # The broker passes RWF_NOWAIT, so this call never blocks. It reports a cache miss instead.
                     respond(id, errno.EAGAIN if seconds[READ] else 0)
+                elif (
+                    seconds[SYNC]
+                    and operations[number] == WRITE
+                    and is_synchronous_write(thread, number, descriptor, flags)
+                ):
+                    suspended.append(SuspendedCall(id, (WRITE, SYNC), now))
                 else:
-                    suspended.append(SuspendedCall(id, operations[number], now))
-        for call in [call for call in suspended if now - call.since >= seconds[call.operation]]:
+                    suspended.append(SuspendedCall(id, (operations[number],), now))
+        for call in [call for call in suspended if call.due(seconds) <= now]:
             suspended.remove(call)
             respond(call.id)
+        timeout = min((min(call.due(seconds) - now, RECHECK_SECONDS) for call in suspended), default=None)
 
 
 def main() -> NoReturn:
     _, path, selection, *command = sys.argv
     operations = {number_of(call): name for name in selection.split(",") for call in SYSTEM_CALLS[name]}
+    if SYNC in operations.values():
+        operations[number_of(PWRITEV2)] = WRITE
     with Path(path).open("rb") as file:
         delays = mmap.mmap(file.fileno(), DELAYS.size, access=mmap.ACCESS_READ)
     libc, launcher = ctypes.CDLL(None, use_errno=True), os.getpid()
