@@ -9,11 +9,14 @@ import sys
 
 import pytest
 
+from chronik.testing import decode_records, encode_batch
 from tests.support.disks import NO_DISK_FAULTS, can_delay_disks
 from tests.support.paths import ROOT
-from tests.support.servers import SERVER
-from tests.tools.bench.headlines import BACKLOG_CHART, CHART, README, derived_files
-from tests.tools.bench.measurements import TABLES, explore, python_api
+from tests.support.servers import SERVER, Servers, single_server
+from tests.tools.bench import raw_load
+from tests.tools.bench.brokers import create_topic
+from tests.tools.bench.headlines import BACKLOG_CHART, CHART, LATENCY_CHART, README, derived_files
+from tests.tools.bench.measurements import TABLES, explore, offered_load, python_api, workloads
 from tests.tools.bench.page import PAGE, Table, read_tables, replace_table
 from tests.tools.bench.tables import CHRONIK, KAFKA, Sample, exceeded_limits, format_figure, ratios, summarize
 
@@ -60,6 +63,48 @@ def test_the_bars_of_the_backlog_chart_share_one_scale():
     chart = derived_files(page)[BACKLOG_CHART]
     assert re.findall(r'<rect class="(?:first|second)".* width="(\d+)"', chart) == ["250", "500", "1", "50"]
     assert ">500 MB/s<" in chart
+
+
+def test_the_latency_chart_has_a_linear_load_axis_and_a_logarithmic_time_axis():
+    cells = {
+        "10 MB/s": {CHRONIK: "10 ms (5 to 20)", KAFKA: "0.10 s"},
+        "40 MB/s": {CHRONIK: "0.10 s", KAFKA: "1.0 s"},
+    }
+    page = replace_table(PAGE.read_text(), Table("offered-load", "release 9.9 on Z80", cells))
+    chart = derived_files(page)[LATENCY_CHART]
+    assert '"first" points="233,304 680,188"' in chart
+    assert '"second" points="233,188 680,72"' in chart
+    assert 'y="192">100 ms<' in chart
+
+
+def test_a_stall_of_the_open_loop_counts_for_every_record_that_it_delays():
+    in_flight = []
+
+    def receive():
+        return [in_flight.pop(0) for _ in range(len(in_flight))]
+
+    clock = iter([0, 10, 10]).__next__
+    latencies = offered_load.open_loop(lambda _, scheduled: in_flight.append(scheduled), receive, 1, 4, clock)
+    assert latencies == [10, 9, 8, 7]
+
+
+def test_the_small_lz4_batch_declares_blocks_of_4_mib():
+    batch = workloads.go_lz4_batch()
+    assert batch.partition(b"\x04\x22\x4d\x18")[2][1] == 0x70
+    assert 500 < len(batch) < 700
+    assert len(decode_records(batch)) == 10
+
+
+@pytest.mark.extended(reason="runs benchmarks on server processes")
+def test_the_raw_loads_count_each_batch_once_and_fail_on_an_error(tmp_path):
+    batch = encode_batch([bytes(100_000)] * 2)
+    with single_server(tmp_path / "data") as server:
+        create_topic(servers := Servers({1: server}), "raw", 2)
+        assert raw_load.produce(servers, "raw", batch, count=8).amount == 16
+        assert raw_load.produce(servers, "raw", batch, count=6, per_leader=True).amount == 12
+        assert raw_load.read(servers, "raw", 0).amount == 28 * len(batch)
+        with pytest.raises(RuntimeError, match="failed with the error code 2"):
+            raw_load.produce(servers, "raw", batch[:-1] + b"x", count=1)
 
 
 def test_a_new_table_is_written_below_its_caption():
@@ -135,7 +180,8 @@ def test_explored_applications_count_misses_false_findings_and_different_replays
     [
         "python",
         "pytest",
-        "producers",
+        "producers offered-load workloads",
+        "write-costs",
         "tls",
         "failover",
         "catch-up",
@@ -181,7 +227,16 @@ def test_a_measurement_of_slow_parts_runs_at_a_small_size(name, tmp_path):
     assert all(figure[0].isdigit() for row in cells.values() for figure in row.values())
 
 
-def measure_at_a_small_size(name, folder, *flags):
-    options = ["--scale=0.005", "--rounds=1", "--no-kafka", f"--data-dir={folder}", *flags]
-    output = subprocess.check_output([sys.executable, "-m", "tests.tools.bench", name, *options], cwd=ROOT, text=True)
-    return read_tables(output)[name].cells
+@pytest.mark.extended(reason="runs benchmarks on server processes")
+def test_the_cloud_disk_is_measured_at_a_small_size(tmp_path):
+    if not can_delay_disks():
+        pytest.skip(NO_DISK_FAULTS)
+    cells = measure_at_a_small_size("cloud-disk", tmp_path)
+    assert len(cells) == len(read_tables(PAGE.read_text())["cloud-disk"].cells)
+
+
+def measure_at_a_small_size(names, folder, *flags):
+    """Returns the rows of all tables in `names`, which are separated by spaces."""
+    options = [*names.split(), "--scale=0.005", "--rounds=1", "--no-kafka", f"--data-dir={folder}", *flags]
+    output = subprocess.check_output([sys.executable, "-m", "tests.tools.bench", *options], cwd=ROOT, text=True)
+    return {row: cells for name in names.split() for row, cells in read_tables(output)[name].cells.items()}

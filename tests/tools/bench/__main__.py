@@ -9,13 +9,15 @@ import sys
 import tempfile
 import time
 import traceback
+from contextlib import closing
 from pathlib import Path
 
 import chronik
 from tests.support.paths import ROOT
 
 from . import headlines, machine
-from .measurements import DEFAULT_ROUNDS, TABLES, load_generator
+from .comparison import Comparison
+from .measurements import DEFAULT_ROUNDS, TABLES, Compared, load_generator
 from .page import PAGE, Table, replace_table
 from .run import Run
 from .tables import exceeded_limits, summarize
@@ -29,22 +31,24 @@ def main() -> int:
     options = parse_arguments()
     options.data_dir.mkdir(parents=True, exist_ok=True)
     failed = []
-    for name in options.names:
-        print(f"measuring {name} ...", file=sys.stderr)
-        folder = Path(tempfile.mkdtemp(prefix="run-", dir=options.data_dir.resolve()))
-        try:
-            measure(name, folder, options)
-            shutil.rmtree(folder)
-        except Exception:
-            # One failure must not cost the remaining results of a long run.
-            traceback.print_exc()
-            failed.append(f"{name} (its logs and data are in {folder})")
+    with closing(Comparison()) as comparison:
+        for name in options.names:
+            print(f"measuring {name} ...", file=sys.stderr)
+            folder = Path(tempfile.mkdtemp(prefix="run-", dir=options.data_dir.resolve()))
+            try:
+                measure(name, folder, options, comparison)
+                shutil.rmtree(folder)
+            except Exception:
+                # One failure must not cost the remaining results of a long run.
+                traceback.print_exc()
+                comparison.close(move_files_to=folder / "clusters")
+                failed.append(f"{name} (its logs and data are in {folder})")
     if failed:
         print(f"failed: {', '.join(failed)}", file=sys.stderr)
     return 1 if failed else 0
 
 
-def measure(name: str, folder: Path, options: argparse.Namespace) -> None:
+def measure(name: str, folder: Path, options: argparse.Namespace, comparison: Comparison) -> None:
     run = Run(
         folder=folder,
         rounds=options.rounds or (TABLES[name].rounds if name in TABLES else DEFAULT_ROUNDS),
@@ -54,16 +58,22 @@ def measure(name: str, folder: Path, options: argparse.Namespace) -> None:
         load_generator=options.load_generator,
         must_be_complete=options.write,
     )
-    if name not in TABLES:
+    source = TABLES.get(name)
+    if not isinstance(source, Compared):
+        comparison.close()
+    if source is None:
         load_generator.print_report(run, name.removeprefix(SCENARIO_PREFIX), strict=options.strict)
         return
-    began, foreign_before = time.monotonic(), machine.foreign_cpu_seconds()
-    samples = list(TABLES[name].measure(run))
-    foreign_cores = (machine.foreign_cpu_seconds() - foreign_before) / (time.monotonic() - began)
+    began, foreign_before = time.monotonic(), machine.foreign_cpu_seconds(comparison.process_ids())
+    samples = list(comparison.measure(run, source.loads) if isinstance(source, Compared) else source.measure(run))
+    foreign_seconds = machine.foreign_cpu_seconds(comparison.process_ids()) - foreign_before
+    foreign_cores = foreign_seconds / (time.monotonic() - began)
     table = Table(name, caption(run, is_busy=foreign_cores > BUSY_SHARE * (os.cpu_count() or 1)), summarize(samples))
     print(table, flush=True)
     if options.write:
         headlines.publish(replace_table(PAGE.read_text(), table))
+    if isinstance(source, Compared) and source.ends_clusters:
+        comparison.close()
     if exceeded := "; ".join(exceeded_limits(samples)):
         if options.strict:
             raise RuntimeError(exceeded)

@@ -13,7 +13,7 @@ from tests.support import apache_kafka
 from tests.support.paths import ROOT
 from tests.support.servers import SERVER, Server, Servers, server_cluster, single_server
 
-from .clients import TIMEOUT_SECONDS
+from .clients import TIMEOUT_SECONDS, connected_producer, write_at_rate
 from .machine import wait_for_idle_disk
 from .run import Run
 from .tables import CHRONIK, KAFKA, KFAKE, Sample, Samples
@@ -23,6 +23,8 @@ LIMITED_SERVER = ("prlimit", "--nofile=1024", SERVER)
 # By default, Kafka only renames deleted files and removes them a minute later, after a measurement has ended.
 IMMEDIATE_DELETION = {"log.segment.delete.delay.ms": "0"}
 TOPIC_RESOURCE = 2
+# chronik creates its journal after 1,000 syncs, and a follower can cover several writes with one.
+JOURNAL_WRITES = 1_500
 
 # The samples of one broker, each as its row, its value and its unit.
 Column = Iterator[tuple[str, float, str]]
@@ -82,6 +84,14 @@ def create_topic(
     with Connection(nodes[1].address, timeout=TIMEOUT_SECONDS) as connection:
         connection.create_topic(topic, partitions, len(nodes), config, timeout_ms=TIMEOUT_SECONDS * 1_000)
     nodes.wait_until_healthy([topic])
+
+
+def create_journals(run: Run, broker: Server | Servers) -> None:
+    """Writes single records, so that new nodes create their journals before a measurement instead of during it."""
+    create_topic(broker, "journaled")
+    address = broker.bootstrap_servers if isinstance(broker, Servers) else broker.address
+    producer = connected_producer(address, "journaled", {"linger.ms": 0})
+    write_at_rate(producer, "journaled", b"x", run.scaled(JOURNAL_WRITES))
 
 
 def follower_of(servers: Servers, topic: str) -> int:

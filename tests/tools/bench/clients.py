@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import os
 import time
 from collections.abc import Iterator, Mapping
@@ -43,6 +44,10 @@ def write(producer: Producer, topic: str, value: bytes, count: int = 1, partitio
                 break
             except BufferError:
                 producer.poll(0.005)
+    _flush(producer)
+
+
+def _flush(producer: Producer) -> None:
     if undelivered := producer.flush(TIMEOUT_SECONDS):
         raise TimeoutError(f"{undelivered} records were not delivered within {TIMEOUT_SECONDS} s")
 
@@ -53,12 +58,19 @@ def fill(servers: str, topic: str, gigabytes: float, partitions: int = 1) -> Non
     write(producer, topic, LARGE_VALUE, round(gigabytes * 1e9 / len(LARGE_VALUE)), partitions)
 
 
-def write_at_rate(producer: Producer, topic: str, value: bytes, count: int, per_second: float) -> None:
-    """Writes one record at a time to partition 0. After a late acknowledgement, the next write starts immediately."""
-    began = time.monotonic()
-    for number in range(1, count + 1):
-        write(producer, topic, value)
-        time.sleep(max(0, began + number / per_second - time.monotonic()))
+def write_at_rate(
+    producer: Producer, topic: str, value: bytes, count: int, per_second: float = math.inf, partitions: int = 1
+) -> list[float]:
+    """Writes one record at a time, and returns the latencies. After a late acknowledgement, it does not pause."""
+    began, latencies = time.monotonic(), []
+    for number in range(count):
+        sent = time.monotonic()
+        producer.produce(topic, value, partition=number % partitions)
+        _flush(producer)
+        latencies.append(time.monotonic() - sent)
+        if (pause := began + (number + 1) / per_second - time.monotonic()) > 0:
+            time.sleep(pause)
+    return latencies
 
 
 def write_latencies(servers: str, topic: str, value: bytes, *, idempotent: bool = False) -> Iterator[float]:

@@ -7,13 +7,14 @@ from pathlib import Path
 
 from tests.support.paths import DOCS, ROOT
 
-from . import chart
+from . import chart, line_chart
 from .page import PAGE, Table, read_tables
 from .tables import CHRONIK, KAFKA, KFAKE, LINEARIZABLE, MOCK, RELATIVE, TAIL, Cells, from_markdown, to_markdown
 
 README = ROOT / "README.md"
 CHART = DOCS / "images" / "benchmarks.svg"
 BACKLOG_CHART = DOCS / "images" / "backlog-by-rtt.svg"
+LATENCY_CHART = DOCS / "images" / "latency-by-load.svg"
 
 # The measured part of the README's table of alternatives. The table `startup` has the same rows.
 ALTERNATIVE_ROWS = ("First start in a process", "Later starts", "Kafka APIs offered")
@@ -58,7 +59,12 @@ def derived_files(page: str) -> dict[Path, str]:
     ]
     readme = _with_headlines(_with_alternatives(README.read_text(), tables["startup"]), tables)
     comparison = chart.render("Shorter is better. Each pair of bars has its own scale.", (CHRONIK, KAFKA), bars)
-    return {README: readme, CHART: comparison, BACKLOG_CHART: _backlog_chart(tables["backlog"])}
+    latency = line_chart.render(
+        "End-to-end p99 latency by offered load, on a logarithmic scale. Lower is better.",
+        tables["offered-load"],
+        {CHRONIK: f"{CHRONIK}, which syncs", KAFKA: f"{KAFKA}, which does not"},
+    )
+    return {README: readme, CHART: comparison, BACKLOG_CHART: _backlog_chart(tables["backlog"]), LATENCY_CHART: latency}
 
 
 def _backlog_chart(table: Table) -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import re
 import time
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
@@ -32,11 +32,17 @@ def total_cpu_seconds(servers: Servers) -> float:
     return sum(cpu_seconds(server.process.pid) for server in servers.values())
 
 
-def foreign_cpu_seconds() -> float:
-    """Returns the user time of all processes except this one and its children that have exited."""
+def foreign_cpu_seconds(running_children: Iterable[int]) -> float:
+    """Returns the user time of all processes except this one, its children that have exited, and the given ones."""
     _, user, nice, *_ = Path("/proc/stat").read_text().split()
+    running = sum(int(Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11]) for pid in running_children)
     own = os.times()
-    return (int(user) + int(nice)) / os.sysconf("SC_CLK_TCK") - own.user - own.children_user
+    return (int(user) + int(nice) - running) / os.sysconf("SC_CLK_TCK") - own.user - own.children_user
+
+
+def written_bytes(pid: int) -> int:
+    """Returns the bytes that a process has caused to be written to disk. A page counts each time it becomes dirty."""
+    return int(Path(f"/proc/{pid}/io").read_text().partition("\nwrite_bytes:")[2].split()[0])
 
 
 def resident_bytes(pid: int) -> int:

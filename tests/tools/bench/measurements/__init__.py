@@ -6,9 +6,11 @@ from collections.abc import Callable
 from functools import partial
 from typing import NamedTuple
 
+from ..comparison import Load
 from ..run import Run
 from ..tables import Samples
 from . import (
+    cloud_disk,
     compaction,
     distance,
     explore,
@@ -17,6 +19,7 @@ from . import (
     hot_partition,
     idle_consumer,
     load_generator,
+    offered_load,
     plugin,
     producers,
     python_api,
@@ -27,6 +30,8 @@ from . import (
     startup,
     storage,
     tls,
+    workloads,
+    write_costs,
 )
 
 DEFAULT_ROUNDS = 5
@@ -37,12 +42,25 @@ class Measurement(NamedTuple):
     rounds: int = DEFAULT_ROUNDS
 
 
-TABLES = {
+class Compared(NamedTuple):
+    """A table whose loads run on the clusters of a `Comparison`."""
+
+    loads: tuple[Load, ...]
+    rounds: int = 3
+    ends_clusters: bool = False
+    """Whether the loads leave so many partitions that the next table needs new clusters."""
+
+
+TABLES: dict[str, Measurement | Compared] = {
     "startup": Measurement(startup.measure),
     "python": Measurement(python_api.measure),
     "pytest": Measurement(plugin.measure, rounds=3),
     "explore": Measurement(explore.measure, rounds=1),
-    "producers": Measurement(producers.compare_with_kafka, rounds=3),
+    "producers": Compared((producers.all_loads,)),
+    "offered-load": Compared((offered_load.latency_by_rate,)),
+    "workloads": Compared(workloads.LOADS, ends_clusters=True),
+    "cloud-disk": Measurement(cloud_disk.measure, rounds=3),
+    "write-costs": Measurement(write_costs.measure, rounds=3),
     "builds": Measurement(producers.compare_builds),
     "tls": Measurement(tls.measure),
     "failover": Measurement(replicas.failover, rounds=3),

@@ -9,21 +9,18 @@ import os
 import re
 import subprocess
 import time
-from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
-from pathlib import Path
+from contextlib import ExitStack
 
-from tests.support.apache_kafka import java, kafka_cluster
-from tests.support.servers import SERVER, Servers, server_cluster
+from tests.support.apache_kafka import java
+from tests.support.servers import SERVER, Servers
 
-from ..brokers import create_topic, has_kafka
+from ..brokers import has_kafka
 from ..clients import TIMEOUT_SECONDS, connected_producer, single_record_p50, write
+from ..comparison import DURABILITIES, Clusters, delete_topic, prepare_topic, turns, with_defaults, with_durability
 from ..machine import resident_bytes, total_cpu_seconds
 from ..run import Run
-from ..tables import CHRONIK, KAFKA, RELATIVE, Sample, Samples, ratios
+from ..tables import KAFKA, Sample, Samples, ratios
 
-WITHOUT_FSYNC = "chronik, fsync off"
-DURABILITIES = {CHRONIK: "fsync", WITHOUT_FSYNC: "os"}
 FEW_PARTITIONS, MANY_PARTITIONS = 6, 100
 RECORD_BYTES = 1024
 STREAM_RECORDS = 40_000
@@ -37,71 +34,36 @@ STREAM_SETTINGS = {
 # The records of one run of ProducerPerformance, by record size.
 JAVA_RECORDS = {100: 1_000_000, RECORD_BYTES: 200_000}
 IDLE_SECONDS = 5
-# A cluster is warm once this many runs in a row have not exceeded its best earlier rate by this factor.
-STABLE_RUNS, STABLE_FACTOR = 2, 1.05
-WARM_UP_RUNS_MAX = 20
-
-# Clusters by the heading of their column.
-Clusters = dict[str, Servers]
-
-
-def compare_with_kafka(run: Run) -> Samples:
-    clusters = {name: _servers(run.folder / mode, mode, SERVER) for name, mode in DURABILITIES.items()}
-    if has_kafka(run):
-        clusters[KAFKA] = kafka_cluster(run.folder / "kafka")
-    with _running(clusters):
-        # The Java client goes first, because it warms Kafka up.
-        java_samples = list(_java_loads(run, clusters)) if KAFKA in clusters else []
-        samples = [*_confluent_loads(run, clusters), *java_samples]
-    yield from samples
-    yield from ratios(samples, CHRONIK, KAFKA, RELATIVE)
 
 
 def compare_builds(run: Run) -> Samples:
     """Reports the figures of `run.baseline` relative to those of the installed server."""
     assert run.baseline is not None
     clusters = {
-        f"{build}-{mode}": _servers(run.folder / build / mode, mode, binary)
+        f"{build}-{mode}": with_durability(run.folder / build / mode, mode, binary)
         for build, binary in {"installed": SERVER, "baseline": run.baseline}.items()
         for mode in DURABILITIES.values()
     }
-    with _running(clusters):
-        samples = list(_confluent_loads(run, clusters))
+    with ExitStack() as stack:
+        for servers in clusters.values():
+            stack.enter_context(servers)
+        samples = list(confluent_loads(run, clusters))
     for name, mode in DURABILITIES.items():
         yield from ratios(samples, f"baseline-{mode}", f"installed-{mode}", name)
 
 
-def _servers(folder: Path, durability: str, binary: Path) -> Servers:
-    return server_cluster(folder, lambda _: {"durability": durability}, binary=binary)
-
-
-@contextmanager
-def _running(clusters: Clusters) -> Iterator[None]:
-    with ExitStack() as stack:
-        for servers in clusters.values():
-            stack.enter_context(servers)
-        yield
-
-
-def _turns(run: Run, clusters: Clusters, topic: str, partitions: int) -> list[tuple[str, Servers]]:
-    """Creates the topic in every cluster, and returns the clusters in the order of their turns in all rounds."""
-    for servers in clusters.values():
-        create_topic(servers, topic, partitions, {"min.insync.replicas": "2"})
-    return list(clusters.items()) * run.rounds
-
-
-def _confluent_loads(run: Run, clusters: Clusters) -> Samples:
-    for name, servers in _turns(run, clusters, "single", 1):
+def confluent_loads(run: Run, clusters: Clusters) -> Samples:
+    prepare_topic(clusters, "single", 1)
+    for name, servers in turns(run, clusters):
         latency = single_record_p50(servers.bootstrap_servers, "single", run.scaled(SINGLE_RECORDS))
         yield Sample("One record at a time, p50", name, latency, "s")
     count = run.scaled(STREAM_RECORDS)
     megabytes = count * RECORD_BYTES / 1e6
-    for partitions in (FEW_PARTITIONS, MANY_PARTITIONS):
+    for partitions in sorted({FEW_PARTITIONS, run.scaled(MANY_PARTITIONS)}):
         topic = f"stream-{partitions}"
-        for name, servers in _turns(run, clusters, topic, partitions):
+        prepare_topic(clusters, topic, partitions)
+        for name, servers in turns(run, clusters):
             producer = connected_producer(servers.bootstrap_servers, topic, STREAM_SETTINGS, partitions)
-            # Write back the data of earlier loads now, so that this load has the disk to itself.
-            os.sync()
             began, cpu_before = time.perf_counter(), total_cpu_seconds(servers)
             write(producer, topic, os.urandom(RECORD_BYTES), count, partitions)
             seconds, cpu = time.perf_counter() - began, total_cpu_seconds(servers) - cpu_before
@@ -113,22 +75,26 @@ def _confluent_loads(run: Run, clusters: Clusters) -> Samples:
         yield Sample("Memory of the three brokers after all loads", name, memory / 2**20, "MiB")
 
 
-def _java_loads(run: Run, clusters: Clusters) -> Samples:
-    turns = _turns(run, {name: clusters[name] for name in (CHRONIK, KAFKA)}, "java", FEW_PARTITIONS)
-    _warm_up(lambda: _producer_performance(run, clusters[KAFKA], RECORD_BYTES))
+def java_loads(run: Run, clusters: Clusters) -> Samples:
+    if not has_kafka(run):
+        return
+    clusters = with_defaults(clusters)
+    prepare_topic(clusters, "java", FEW_PARTITIONS)
+    if KAFKA in clusters:
+        # Compiles Kafka's code for idempotent producers.
+        _producer_performance(run, clusters[KAFKA], RECORD_BYTES)
     for size in JAVA_RECORDS:
-        for name, servers in turns:
+        for name, servers in turns(run, clusters):
             row = f"Throughput of `ProducerPerformance`, records of {size:,} bytes"
             yield Sample(row, name, _producer_performance(run, servers, size), "MB/s")
+    delete_topic(run, clusters, "java")
 
 
-def _warm_up(measure_rate: Callable[[], float]) -> None:
-    """Repeats a load until its rate has stopped rising, because a JVM compiles its code while it runs."""
-    rates = [measure_rate() for _ in range(STABLE_RUNS + 1)]
-    while max(rates[-STABLE_RUNS:]) > STABLE_FACTOR * max(rates[:-STABLE_RUNS]):
-        if len(rates) == WARM_UP_RUNS_MAX:
-            raise RuntimeError(f"Apache Kafka's rate is not stable: {rates} MB/s; use a machine without other load")
-        rates.append(measure_rate())
+def all_loads(run: Run, clusters: Clusters) -> Samples:
+    # The Java client goes first, because it warms Kafka up further. Its rows come last, because they lack a column.
+    java_samples = list(java_loads(run, clusters))
+    yield from confluent_loads(run, clusters)
+    yield from java_samples
 
 
 def _producer_performance(run: Run, servers: Servers, record_bytes: int) -> float:
@@ -139,7 +105,6 @@ def _producer_performance(run: Run, servers: Servers, record_bytes: int) -> floa
         *("--bootstrap-server", servers.bootstrap_servers, "--topic", "java", "--throughput", "-1"),
         *("--num-records", str(count), "--record-size", str(record_bytes)),
     )
-    os.sync()
     output = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT_SECONDS, check=False)
     total = re.search(rf"^{count} records sent, ([\d.]+) records/sec", output.stdout, re.MULTILINE)
     if total is None:
