@@ -42,7 +42,12 @@ def main() -> int:
     for number in range(options.runs):
         preload = preload_from_options(options)
         result = run_random_faults(
-            folder / f"run-{number}", options.seed + number, options.seconds, preload, timeline=options.timeline
+            folder / f"run-{number}",
+            options.seed + number,
+            options.seconds,
+            preload,
+            timeline=options.timeline,
+            leader_kills=options.leader_kills,
         )
         results.append(result)
         if result.problems:
@@ -76,7 +81,9 @@ def parse_arguments() -> argparse.Namespace:
         "--dir", type=Path, default=None, help="where the servers keep their files (default: a temporary folder)"
     )
     parser.add_argument("--timeline", action="store_true", help="keep a timeline of every run, not only of failed ones")
-    parser.add_argument("--kafka", action="store_true", help="time the failovers of Apache Kafka instead")
+    mode = parser.add_mutually_exclusive_group()
+    mode.add_argument("--leader-kills", action="store_true", help="only kill leaders, to time more failovers per run")
+    mode.add_argument("--kafka", action="store_true", help="time the failovers of Apache Kafka instead")
     options = parser.parse_args()
     if options.kafka and (tool := missing_tool()):
         parser.error(f"{tool} is missing; --kafka needs a JDK and Maven")

@@ -149,11 +149,18 @@ def quantile(values: list[float], fraction: float) -> float:
 
 
 def run_random_faults(
-    folder: Path, seed: int, seconds: float, preload: PreloadedData | None = None, *, timeline: bool = False
+    folder: Path,
+    seed: int,
+    seconds: float,
+    preload: PreloadedData | None = None,
+    *,
+    timeline: bool = False,
+    leader_kills: bool = False,
 ) -> RunResult:
-    """Performs a run with `seconds` of random faults, and prints its summary and problems."""
+    """Performs a run with `seconds` of random faults or only of `leader_kills`, and prints its summary and problems."""
     started = time.monotonic()
-    result = run(folder, seed, lambda faults: faults.run(seconds), preload=preload, timeline=timeline)
+    only = [Faults.kill_leader] if leader_kills else []
+    result = run(folder, seed, lambda faults: faults.run(seconds, only), preload=preload, timeline=timeline)
     elapsed = time.monotonic() - started
     faults = ", ".join(f"{count} {kind}" for kind, count in sorted(result.faults.items()))
     times = format_failovers(result.failovers_seconds)
