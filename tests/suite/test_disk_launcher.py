@@ -7,23 +7,21 @@ import struct
 
 import pytest
 
-from tests.support.disk_launcher import NOTIFICATION, PWRITE, PWRITEV2, is_synchronous_write, number_of
+from tests.support.disk_launcher import NOTIFICATION, PWRITE, is_synchronous_write, number_of
 from tests.support.disks import NO_DISK_FAULTS, can_delay_disks
 
 
-def test_a_write_is_a_sync_by_its_own_flags_or_by_those_of_its_descriptor(tmp_path):
+def test_a_write_is_a_sync_by_the_flags_of_its_descriptor(tmp_path):
     if not can_delay_disks():
         pytest.skip(NO_DISK_FAULTS)
 
-    def is_sync(call, open_flags, last_argument):
+    def is_sync(open_flags):
         with open(os.open(tmp_path / "file", os.O_CREAT | os.O_WRONLY | open_flags), "wb") as file:
             # `struct seccomp_notif` of linux/seccomp.h.
-            arguments = (file.fileno(), 0, 0, 0, 0, last_argument)
-            notification = struct.pack("QIIiIQ6Q", 1, os.getpid(), 0, number_of(call), 0, 0, *arguments)
-            return is_synchronous_write(*NOTIFICATION.unpack(notification)[1:])
+            arguments = (file.fileno(), 0, 0, 0, 0, 0)
+            notification = struct.pack("QIIiIQ6Q", 1, os.getpid(), 0, number_of(PWRITE), 0, 0, *arguments)
+            _, thread, _, descriptor = NOTIFICATION.unpack(notification)
+            return is_synchronous_write(thread, descriptor)
 
-    assert is_sync(PWRITE, os.O_DSYNC, 0)
-    assert is_sync(PWRITEV2, 0, os.RWF_DSYNC)
-    assert not is_sync(PWRITEV2, 0, 0)
-    # `pwrite` has no sixth argument, so that register can hold anything.
-    assert not is_sync(PWRITE, 0, os.RWF_DSYNC)
+    assert is_sync(os.O_DSYNC)
+    assert not is_sync(0)

@@ -8,7 +8,7 @@ the program, which therefore has the process id that the caller knows. The kerne
 until the supervisor resumes it. A preloaded library would miss the calls, because the broker makes many without libc.
 
 Only positioned reads and writes are selected. The broker uses those for its data files, but not for sockets or its log.
-A write with RWF_DSYNC also counts as a sync. So does a write to a descriptor with O_DSYNC, if `write` is selected too.
+A write to a descriptor with O_DSYNC, such as a commit of the journal, also counts as a sync.
 """
 
 from __future__ import annotations
@@ -36,9 +36,9 @@ RECHECK_SECONDS = 0.005
 
 # The numbers of the system calls on x86_64 and on aarch64.
 MACHINES = ("x86_64", "aarch64")
-SECCOMP, FSYNC, FDATASYNC, SYNCFS = (317, 277), (74, 82), (75, 83), (306, 267)
-PWRITE, PWRITEV, PWRITEV2, PREAD, PREADV2 = (18, 68), (296, 70), (328, 287), (17, 67), (327, 286)
-SYSTEM_CALLS = {SYNC: (FSYNC, FDATASYNC, SYNCFS), WRITE: (PWRITE, PWRITEV, PWRITEV2), READ: (PREAD, PREADV2)}
+SECCOMP, FSYNC, FDATASYNC = (317, 277), (74, 82), (75, 83)
+PWRITE, PWRITEV, PREAD, PREADV2 = (18, 68), (296, 70), (17, 67), (327, 286)
+SYSTEM_CALLS = {SYNC: (FSYNC, FDATASYNC), WRITE: (PWRITE, PWRITEV), READ: (PREAD, PREADV2)}
 
 # From linux/prctl.h, linux/filter.h and linux/seccomp.h.
 PR_SET_PDEATHSIG, PR_SET_NO_NEW_PRIVS = 1, 38
@@ -47,8 +47,8 @@ SET_MODE_FILTER, FLAG_NEW_LISTENER, FLAG_CONTINUE = 1, 8, 1
 RET_ALLOW, RET_USER_NOTIF = 0x7FFF0000, 0x7FC00000
 NOTIF_RECV, NOTIF_SEND = 0xC0502100, 0xC0182101
 INSTRUCTION, PROGRAM = struct.Struct("HBBI"), struct.Struct("HP")
-# A notification has its id, the thread, the system call, and the first and the sixth argument.
-NOTIFICATION, RESPONSE = struct.Struct("QI4xi12xi36xQ"), struct.Struct("QqiI")
+# A notification has its id, the thread, the system call, and its first argument.
+NOTIFICATION, RESPONSE = struct.Struct("QI4xi12xi44x"), struct.Struct("QqiI")
 
 
 class SuspendedCall(NamedTuple):
@@ -81,9 +81,7 @@ def install_filter(libc: ctypes.CDLL, numbers: list[int]) -> int:
     return listener
 
 
-def is_synchronous_write(thread: int, number: int, descriptor: int, flags: int) -> bool:
-    if number == number_of(PWRITEV2) and flags & (os.RWF_DSYNC | os.RWF_SYNC):
-        return True
+def is_synchronous_write(thread: int, descriptor: int) -> bool:
     try:
         status = Path(f"/proc/{thread}/fdinfo/{descriptor}").read_bytes()
     except OSError:
@@ -110,15 +108,11 @@ def supervise(listener: int, operations: dict[int, str], delays: mmap.mmap) -> N
         if has_call:
             with suppress(FileNotFoundError):
                 notification = fcntl.ioctl(listener, NOTIF_RECV, bytes(NOTIFICATION.size))
-                id, thread, number, descriptor, flags = NOTIFICATION.unpack(notification)
+                id, thread, number, descriptor = NOTIFICATION.unpack(notification)
                 if number == cached_read:
                     # The broker passes RWF_NOWAIT, so this call never blocks. It reports a cache miss instead.
                     respond(id, errno.EAGAIN if seconds[READ] else 0)
-                elif (
-                    seconds[SYNC]
-                    and operations[number] == WRITE
-                    and is_synchronous_write(thread, number, descriptor, flags)
-                ):
+                elif seconds[SYNC] and operations[number] == WRITE and is_synchronous_write(thread, descriptor):
                     suspended.append(SuspendedCall(id, (WRITE, SYNC), now))
                 else:
                     suspended.append(SuspendedCall(id, (operations[number],), now))
@@ -132,7 +126,7 @@ def main() -> NoReturn:
     _, path, selection, *command = sys.argv
     operations = {number_of(call): name for name in selection.split(",") for call in SYSTEM_CALLS[name]}
     if SYNC in operations.values():
-        operations[number_of(PWRITEV2)] = WRITE
+        operations[number_of(PWRITE)] = WRITE
     with Path(path).open("rb") as file:
         delays = mmap.mmap(file.fileno(), DELAYS.size, access=mmap.ACCESS_READ)
     libc, launcher = ctypes.CDLL(None, use_errno=True), os.getpid()

@@ -10,7 +10,7 @@ from statistics import median
 from confluent_kafka import Consumer, TopicPartition
 
 from chronik.testing import Connection
-from tests.support.disks import NO_DISK_FAULTS, SYNC, WRITE, Disk, can_delay_disks
+from tests.support.disks import NO_DISK_FAULTS, SYNC, Disk, can_delay_disks
 from tests.support.listeners import HOST
 from tests.support.servers import Servers, free_node_ports, server_cluster
 from tests.support.web import WebClient
@@ -45,8 +45,7 @@ def delayed_cluster(run: Run) -> Iterator[tuple[Servers, Callable[[float], None]
     """Yields the servers, and a function that sets the delay of their syncs."""
     ports = free_node_ports("kafka", "raft", "metrics")
     servers = server_cluster(run.folder, lambda node: {"metrics_port": ports[node]["metrics"]}, ports=ports)
-    # A write is also a sync if its descriptor has O_DSYNC.
-    disks = [Disk(server, (SYNC, WRITE)) for server in servers.values()]
+    disks = [Disk(server, [SYNC]) for server in servers.values()]
 
     def set_delay(seconds: float) -> None:
         for disk in disks:
