@@ -197,6 +197,9 @@ struct Session<T, S> {
 impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
     fn poll(&mut self, context: &mut Context<'_>, mut timer: Pin<&mut Sleep>) -> Poll<DisconnectReason> {
         (self.now, self.turn_bytes) = (Instant::now(), 0);
+        if !self.input.has_partial_frame() {
+            self.frame_since = self.now;
+        }
         self.pipeline.poll_running(context);
         loop {
             let mut progress = self.collect_responses();
@@ -410,9 +413,6 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
         context: &mut Context<'_>,
         mut timer: Pin<&mut Sleep>,
     ) -> Poll<DisconnectReason> {
-        if !self.input.has_partial_frame() {
-            self.frame_since = self.now;
-        }
         loop {
             let (due, reason) = self.next_deadline();
             let (due, reason) =

@@ -243,6 +243,28 @@ fn parked_request_does_not_trigger_the_idle_timeout() {
 }
 
 #[test]
+fn frame_timeout_starts_with_the_first_byte_after_a_pause() {
+    run(async {
+        let mut client = connect(&Echo::default(), 1 << 10);
+        tokio::time::sleep(2 * limits::FRAME_TIMEOUT).await;
+        client.send(&[b'a'; 5_000]).await;
+        assert_eq!(client.receive().await.len(), 5_000);
+    });
+}
+
+#[test]
+fn small_request_is_served_during_a_large_transfer() {
+    run(async {
+        let (echo, bytes) = (Echo::default(), 8 * limits::CONNECTION_BYTES_PER_TURN);
+        let (mut large, mut small) = (connect(&echo, 2 * bytes), connect(&echo, 1 << 10));
+        large.send(&vec![b'l'; bytes]).await;
+        small.send(b"s").await;
+        assert_eq!(large.receive().await.len(), bytes);
+        assert_eq!(*echo.executed.borrow(), b"sl");
+    });
+}
+
+#[test]
 fn partial_frames_count_toward_the_budget_and_time_out() {
     const FRAME: usize = 2 << 20;
     run(async {
