@@ -70,7 +70,7 @@ pub const WRITE_BUFFER_BYTES_KEPT: usize = 1 << 10;
 pub const WRITE_CHUNKS_MAX: usize = 64;
 /// The bytes that a connection reads and writes before it lets its shard do other work, and the maximum size of a
 /// vectored write.
-pub(crate) const CONNECTION_BYTES_PER_TURN: usize = 512 << 10;
+pub(crate) const CONNECTION_BYTES_PER_TURN: usize = 256 << 10;
 
 /// The timeout for a client's TLS handshake and, separately, for its SASL authentication.
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);

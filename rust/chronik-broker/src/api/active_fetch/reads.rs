@@ -4,7 +4,8 @@
 //! cross threads for each. A task therefore reads ahead on its shard until it has its share of the remaining bytes,
 //! and each result is cut to its exact limit when its partition's turn comes.
 //!
-//! A read continues after the records that the request already has, so waiting for `min_bytes` reads no byte twice.
+//! A read continues after the records that the request already has, so waiting for `min_bytes` reads no byte twice. A large
+//! read takes several such steps, between which the shard serves writes.
 
 use std::collections::VecDeque;
 
@@ -51,7 +52,8 @@ impl ActiveFetch {
         let may_use_reserve = admission.is_some() || self.subscription.has_consumed();
         let max_bytes = self.max_bytes.min(response_memory::allowance(memory));
         let shard_count = shards.iter().filter(|shard| !shard.unread.is_empty()).count();
-        let mut bytes_since_yield = 0;
+
+        let mut yielded_at_bytes = used_bytes;
         for part in &mut self.partitions {
             if let Some(data) = part.received() {
                 let limit = ReadLimit::new(&part.request, max_bytes, used_bytes, may_use_reserve);
@@ -72,7 +74,10 @@ impl ActiveFetch {
             if shard.ahead.is_empty() {
                 let unread = std::mem::take(&mut shard.unread);
                 let share = max_bytes.saturating_sub(used_bytes) / shard_count;
-                yield_if_due(&mut bytes_since_yield).await;
+                if used_bytes - yielded_at_bytes >= limits::FETCH_BYTES_PER_TURN {
+                    yielded_at_bytes = used_bytes;
+                    tokio::task::yield_now().await;
+                }
                 let read = move |host: &mut Host| {
                     read_ahead(
                         host,
@@ -94,7 +99,7 @@ impl ActiveFetch {
                             Some(cold_range) => {
                                 broker.logs.prefetch(cold_range, limits::COLD_READ_BYTES).await
                             }
-                            None => yield_if_due(&mut bytes_since_yield).await,
+                            None => tokio::task::yield_now().await,
                         }
                         let spec =
                             FetchSpec::new(permit.target, &part.request, &self.options).after(&part.result);
@@ -103,7 +108,6 @@ impl ActiveFetch {
                 };
                 match result {
                     Ok(result) => {
-                        bytes_since_yield += result.data.records.len();
                         let earlier = std::mem::take(&mut part.result);
                         part.on_read(permit, result.complete(earlier, limit, memory));
                     }
@@ -112,14 +116,6 @@ impl ActiveFetch {
             }
             used_bytes += part.record_bytes();
         }
-    }
-}
-
-/// Lets the shard serve writes between the reads of a large response.
-async fn yield_if_due(bytes_since_yield: &mut usize) {
-    if *bytes_since_yield >= limits::FETCH_BYTES_PER_TURN {
-        *bytes_since_yield = 0;
-        tokio::task::yield_now().await;
     }
 }
 

@@ -423,7 +423,7 @@ pub(crate) fn read_partition(
     })
 }
 
-/// Reads the next records of a valid fetch, about one buffer at most.
+/// Reads the next records of a valid fetch, as many as suit one turn of the shard.
 fn read_records(
     host: &mut Host,
     spec: &FetchSpec,
@@ -433,14 +433,17 @@ fn read_records(
     let (fetch_offset, end) = (Offset(spec.request.fetch_offset), visible_end_offset(spec, view));
     let held = spec.held.filter(|(held_end, _)| *held_end <= end);
     let (from, held_bytes) = held.unwrap_or((fetch_offset, 0));
+    let allowed = limit.within(&host.config().memory).after(held_bytes);
     let limit = limit.after(held_bytes);
-    let allowed = limit.within(&host.config().memory);
-    let step_bytes = allowed.max_bytes.min(crate::limits::LOG_READ_BUFFER_BYTES);
-    let has_more_steps = step_bytes < allowed.max_bytes;
+    let mut step_bytes = allowed.max_bytes.min(crate::limits::FETCH_BYTES_PER_TURN);
     let mut data = data_with_watermarks(spec, view);
     if from < end {
-        let mut batches =
-            host.read(spec.target.key, from, end, step_bytes, allowed.at_least_one || has_more_steps)?;
+        let mut batches = host.read(spec.target.key, from, end, step_bytes, allowed.at_least_one)?;
+        // The next batch may be larger than a step. Finding that out reads only its header.
+        while batches.is_empty() && step_bytes < allowed.max_bytes {
+            step_bytes = allowed.max_bytes.min(2 * step_bytes);
+            batches = host.read(spec.target.key, from, end, step_bytes, false)?;
+        }
         assert_batches_in_range(&batches, from, end);
         // At the end of the log, the read buffer ends with the batches.
         if end_offset_of(&batches) < Some(view.high_watermark) {
@@ -449,7 +452,7 @@ fn read_records(
         if spec.options.committed_only {
             data.aborted_transactions = Some(aborted_transactions_in(host, spec.target.key, from, &batches)?);
         }
-        data = allowed.cut(PartitionData { records: batches.into_iter().collect(), ..data });
+        data.records = batches.into_iter().collect();
     }
     let reaches_end = end_offset_of(data.records.chunks()).unwrap_or(from) >= end;
     Ok(PartitionReadResult {
@@ -458,7 +461,7 @@ fn read_records(
         reaches_end,
         lacks_memory: !reaches_end && data.records.is_empty() && limit.at_least_one && !allowed.at_least_one,
         memory: response_memory::charge(&host.config().memory, data.records.len()),
-        is_partial: has_more_steps && !reaches_end && !data.records.is_empty(),
+        is_partial: step_bytes < allowed.max_bytes && !reaches_end && !data.records.is_empty(),
         continues_at: held.map(|_| from),
         data,
     })
