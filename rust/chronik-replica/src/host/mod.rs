@@ -280,8 +280,8 @@ impl Host {
         self.decide_reads_if_updated();
         let mut cold_reads = Vec::new();
         for key in self.replicas.shared.queues.begin_turn() {
-            self.replicas.with_replica(key, |replica, shared| replica.turn(shared));
             self.replicas.with_replica(key, |replica, shared| {
+                replica.turn(shared);
                 self.tails.set_tail_size(key, replica.log().tail_cache_bytes());
                 let cold_bytes = replica.raft_member().take_cold_read();
                 cold_reads
