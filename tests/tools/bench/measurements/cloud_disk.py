@@ -26,7 +26,7 @@ CLOUD = "syncs delayed by 2 ms"
 DELAYS = {"no delay": 0.0, CLOUD: 0.002}
 # Syncs are counted with a delay that is long compared with everything else in a request.
 LONG, LONG_SECONDS = "syncs delayed by 20 ms", 0.02
-SINGLE_RECORDS, MEGABYTES_PER_SECOND, COMMITS, TRANSACTIONS = 200, 5, 100, 5
+SINGLE_RECORDS, MEGABYTES_PER_SECOND, COMMITS, TRANSACTIONS = 200, 5, 100, 15
 GROUP, COMMIT_VERSION = "billing", 7
 
 
