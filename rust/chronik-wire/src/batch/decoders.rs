@@ -26,12 +26,17 @@ pub(super) trait BlockDecoder {
     /// Decompresses the next block, which may be empty, and returns its range in `buffer`. Returns `None` at the end. The
     /// buffer may be lengthened, and is unchanged between calls.
     fn next_block(&mut self, buffer: &mut Vec<u8>) -> io::Result<Option<Range<usize>>>;
+
+    /// Checks after the last block that consumers can decode the end too. Stored batches need not pass this.
+    fn validate_end(&self) -> io::Result<()> {
+        Ok(())
+    }
 }
 
 /// Reads the output of a [`BlockDecoder`].
 pub(super) struct Decompressor {
-    /// `None` after the end.
-    decoder: Option<Box<dyn BlockDecoder>>,
+    pub(super) decoder: Box<dyn BlockDecoder>,
+    has_ended: bool,
     buffer: Reused<Vec<u8>>,
     unread: Range<usize>,
 }
@@ -40,7 +45,7 @@ impl Decompressor {
     pub(super) fn new(decoder: impl BlockDecoder + 'static) -> Decompressor {
         let mut buffer = Reused::take(&BUFFER, Vec::capacity);
         grow(buffer.get(), BLOCK_BYTES);
-        Decompressor { decoder: Some(Box::new(decoder)), buffer, unread: 0..0 }
+        Decompressor { decoder: Box::new(decoder), has_ended: false, buffer, unread: 0..0 }
     }
 }
 
@@ -60,12 +65,10 @@ fn truncated() -> io::Error {
 impl BufRead for Decompressor {
     #[inline]
     fn fill_buf(&mut self) -> io::Result<&[u8]> {
-        while self.unread.is_empty()
-            && let Some(decoder) = &mut self.decoder
-        {
-            match decoder.next_block(self.buffer.get())? {
+        while self.unread.is_empty() && !self.has_ended {
+            match self.decoder.next_block(self.buffer.get())? {
                 Some(block) => self.unread = block,
-                None => self.decoder = None,
+                None => self.has_ended = true,
             }
         }
         Ok(&self.buffer.get()[self.unread.clone()])

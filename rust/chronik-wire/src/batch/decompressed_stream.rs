@@ -35,10 +35,16 @@ impl DecompressedStream {
         self.stream_error.take().unwrap_or(BatchError::Record { index, reason: parse_error.reason() })
     }
 
-    /// Whether all decompressed bytes have been read.
+    /// Whether all decompressed bytes have been read. Fails if the compressed data then ends incorrectly.
     pub(super) fn is_at_end(&mut self) -> Result<bool, BatchError> {
         let is_empty = self.reader.fill_buf().map(<[u8]>::is_empty);
-        is_empty.map_err(|error| self.codec.decompress_error(error))
+        is_empty
+            .and_then(
+                |is_empty| {
+                    if is_empty { self.reader.decoder.validate_end().map(|()| true) } else { Ok(false) }
+                },
+            )
+            .map_err(|error| self.codec.decompress_error(error))
     }
 
     /// Reads the next record if it is a typical one within the current block.

@@ -35,6 +35,7 @@ pub(super) struct Lz4Decoder {
     content_hash: XxHash32,
     /// The length of the earlier output in the buffer to which the next block may refer.
     history_bytes: usize,
+    has_end_mark: bool,
 }
 
 fn require(condition: bool, problem: &'static str) -> io::Result<()> {
@@ -62,6 +63,7 @@ impl Lz4Decoder {
             content_bytes: 0,
             content_hash: XxHash32::with_seed(0),
             history_bytes: 0,
+            has_end_mark: false,
         })
     }
 
@@ -99,6 +101,7 @@ impl BlockDecoder for Lz4Decoder {
         // Earlier releases have stored frames without an end mark.
         let Ok(header) = self.input.try_get_u32_le() else { return Ok(None) };
         if header == 0 {
+            self.has_end_mark = true;
             return self.verify_content().map(|()| None);
         }
         let block = take(&mut self.input, (header & !UNCOMPRESSED_BLOCK) as usize)?;
@@ -126,6 +129,11 @@ impl BlockDecoder for Lz4Decoder {
             self.history_bytes += length;
         }
         Ok(Some(start..start + length))
+    }
+
+    fn validate_end(&self) -> io::Result<()> {
+        require(self.has_end_mark, "the frame has no end mark")?;
+        require(self.input.is_empty(), "bytes follow the frame")
     }
 }
 

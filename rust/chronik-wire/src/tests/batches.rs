@@ -392,6 +392,20 @@ fn snappy_block_with_impossible_size_is_rejected_before_allocating() {
 }
 
 #[test]
+fn lz4_frame_with_a_wrong_end_is_rejected_but_stays_readable() {
+    let built =
+        BatchBuilder::new().compression(Compression::Lz4).record(0, None, Some(b"v")).build().unwrap();
+    let frame = &built[HEADER_BYTES..];
+    for (payload, problem) in
+        [(&frame[..frame.len() - 4], "no end mark"), (&[frame, b"x"].concat(), "follow the frame")]
+    {
+        let view = batch_with_raw_payload(Compression::Lz4, payload);
+        assert!(validate_with_default_rules(&view).unwrap_err().to_string().contains(problem));
+        assert_eq!(view.records().unwrap().flatten().count(), 1);
+    }
+}
+
+#[test]
 fn validation_lists_the_records_that_violate_topic_rules() {
     let records = [(-1, None), (5, Some(b"k")), (50, Some(b"k")), (20, None)];
     let mut builder = BatchBuilder::new();
