@@ -6,6 +6,7 @@ import os
 from typing import TYPE_CHECKING
 
 from .. import _chronik
+from .._common import clock
 from .._common.durations import Duration, duration
 from .._common.false_passes import warn_of_false_pass
 from ..errors import InvalidValueError, NotFoundError
@@ -112,6 +113,8 @@ class ClientFaults(ClusterBase):
         )
         if (checked.api or "").lower() == _REGISTRY_API.lower():
             self._runtime.schema_registry_url()  # without a registry, the interception could never match
+        # The broker measures the duration from its own start. Added to a later time, it would end in the future.
+        began_ns = clock.monotonic_ns()
         handle = engine.intercept(checked)
         filters = Filters(handle.api(), topic, partition, group, transactional_id, client_id, checked.node)
         seed_line = None
@@ -122,7 +125,8 @@ class ClientFaults(ClusterBase):
         self._runtime.had_faults |= drop_response
         fault = _describe_fault(checked, filters)
         self._runtime.first_fault = self._runtime.first_fault or fault
-        span = None if fault is None else self._runtime.steps.begin_span(fault, seed_line, handle.used_up_after_us)
+        steps = self._runtime.steps
+        span = None if fault is None else steps.begin_span(fault, seed_line, handle.used_up_after_us, began_ns)
         return Interception(self._runtime, handle, filters, span=span, seed=checked.seed)
 
     def unreachable(self, client_id: str | None = None) -> Interception:

@@ -20,7 +20,9 @@ TEXT_CHARACTERS_MAX = 1000
 class FaultSpan:
     """A fault with a start and an end time, such as an interception. It is active until it is ended or used up."""
 
-    def __init__(self, text: str, seed_line: str | None, used_up_after_us: Callable[[], int | None] | None) -> None:
+    def __init__(
+        self, text: str, seed_line: str | None, used_up_after_us: Callable[[], int | None] | None, began_ns: int
+    ) -> None:
         """Starts the span. For a random fault, ``seed_line`` shows the seed in the report of a failed test.
 
         ``used_up_after_us`` returns the duration of a fault that has reached its number of ``times``, or else None.
@@ -28,7 +30,7 @@ class FaultSpan:
         self._used_up_after_us = used_up_after_us
         self.seed_line = seed_line
         self.text = _sanitize_text(text)
-        self.began_ns = clock.monotonic_ns()
+        self.began_ns = began_ns
         self.ended_ns: int | None = None
 
     def end(self) -> None:
@@ -80,10 +82,14 @@ class StepLog:
         return event
 
     def begin_span(
-        self, text: str, seed_line: str | None = None, used_up_after_us: Callable[[], int | None] | None = None
+        self,
+        text: str,
+        seed_line: str | None = None,
+        used_up_after_us: Callable[[], int | None] | None = None,
+        began_ns: int | None = None,
     ) -> FaultSpan:
         """Records a fault that is active until ``end`` is called on the returned span."""
-        span = FaultSpan(text, seed_line, used_up_after_us)
+        span = FaultSpan(text, seed_line, used_up_after_us, began_ns or clock.monotonic_ns())
         self._spans.append(span)
         self._count += 1
         return span
