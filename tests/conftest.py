@@ -12,8 +12,8 @@ from tests.support.platforms import IS_WINDOWS
 from tests.support.replicas import Replicas
 
 pytest_plugins = ["pytester", "tests.support.leaks", "tests.support.skips"]
-# The benchmark runs its applications as a separate pytest project.
-collect_ignore = ["tools/bench/applications", *([] if IS_WINDOWS else ["windows"])]
+# The benchmark runs its applications and the tests of published bugs as separate pytest projects.
+collect_ignore = ["tools/bench/applications", "tools/bench/published", *([] if IS_WINDOWS else ["windows"])]
 
 
 @pytest.fixture
