@@ -16,7 +16,7 @@ from tests.support.servers import SERVER, Servers, single_server
 from tests.tools.bench import raw_load
 from tests.tools.bench.brokers import create_topic
 from tests.tools.bench.headlines import BACKLOG_CHART, CHART, LATENCY_CHART, README, derived_files
-from tests.tools.bench.measurements import TABLES, explore, offered_load, python_api, workloads
+from tests.tools.bench.measurements import TABLES, offered_load, python_api, workloads
 from tests.tools.bench.page import PAGE, Table, read_tables, replace_table
 from tests.tools.bench.tables import CHRONIK, KAFKA, Sample, exceeded_limits, format_figure, ratios, summarize
 
@@ -155,23 +155,6 @@ def test_a_request_that_the_client_abandons_does_not_hide_its_pauses():
     for line in lines.values():
         log.emit(logging.makeLogRecord({"msg": line}))
     assert log.idle_seconds(0, 60) == 10
-
-
-def test_explored_applications_count_misses_false_findings_and_different_replays():
-    def found(seconds):
-        return explore.Finding("test", "token", 3, seconds)
-
-    results = [
-        explore.Result("stable", found(2.0), 0, ["KeyError at line 1"] * 2),
-        explore.Result("varying", found(30.0), 2, ["KeyError at line 1", "KeyError at line 2", None, None]),
-        explore.Result("missed", None, 0, []),
-    ]
-    samples = list(explore.summarize_results(results))
-    cells = summarize(samples)
-    assert list(cells[explore.ALL].values()) == ["2 of 3", "2", "50 %", "16.0 s (2.0 to 30.0)", "3"]
-    assert list(cells["`varying`"].values()) == ["1", "2", "1 of 4", "30 s", "3"]
-    assert list(cells["`missed`"].values()) == ["0", "0"]
-    assert len(list(exceeded_limits(samples))) == 4
 
 
 @pytest.mark.extended(reason="runs benchmarks on server processes, and needs openssl and prlimit")

@@ -17,7 +17,7 @@ from tests.support.paths import ROOT
 
 from . import headlines, machine
 from .comparison import Comparison
-from .measurements import DEFAULT_ROUNDS, TABLES, Compared, load_generator
+from .measurements import DEFAULT_ROUNDS, TABLES, Compared, explore, load_generator
 from .page import PAGE, Table, replace_table
 from .run import Run
 from .tables import exceeded_limits, summarize
@@ -57,6 +57,7 @@ def measure(name: str, folder: Path, options: argparse.Namespace, comparison: Co
         baseline=options.baseline,
         load_generator=options.load_generator,
         must_be_complete=options.write,
+        explore_only=options.explore_only,
     )
     source = TABLES.get(name)
     if not isinstance(source, Compared):
@@ -98,6 +99,8 @@ def parse_arguments() -> argparse.Namespace:
     add("--baseline", type=Path, metavar="BINARY", help="the other chronik-server for `builds` and `read-latency`")
     add("--load-generator", type=Path, metavar="BINARY", help="use this chronik-bench instead of building it")
     add("--data-dir", type=Path, default=ROOT / "target" / "bench-data", help="a directory on the disk to measure")
+    parts = "measure only this bug or row of `explore`; can be repeated: %(choices)s"
+    add("--explore-only", action="append", default=[], choices=explore.part_names(), metavar="PART", help=parts)
     add("--strict", action="store_true", help="exit with 1 if a figure exceeds its limit")
     options = parser.parse_intermixed_args()
     if not options.names:
@@ -109,8 +112,8 @@ def parse_arguments() -> argparse.Namespace:
         parser.error("the table `builds` needs --baseline")
     if options.scale <= 0 or (options.rounds is not None and options.rounds <= 0):
         parser.error("--scale and --rounds must be positive")
-    if options.write and (options.scale != 1 or options.no_kafka):
-        parser.error("--write needs complete tables; remove --scale and --no-kafka")
+    if options.write and (options.scale != 1 or options.no_kafka or options.explore_only):
+        parser.error("--write needs complete tables; remove --scale, --no-kafka and --explore-only")
     if options.write and Path(chronik.__file__).is_relative_to(ROOT / "python"):
         parser.error("--write needs the optimized wheel, but the development build is installed; run `make install`")
     return options

@@ -18,6 +18,8 @@ class Run:
     baseline: Path | None
     load_generator: Path | None
     must_be_complete: bool
+    explore_only: list[str]
+    """The parts of the table `explore` to measure. An empty list selects all."""
 
     def scaled(self, count: float) -> int:
         return max(1, round(count * self.scale))

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import threading
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from collections.abc import Callable, Iterator
 
 import pytest
 
@@ -25,15 +24,3 @@ def running(application: Callable[..., None], *arguments: object) -> Iterator[No
     finally:
         stop.set()
         thread.join(TIMEOUT)
-
-
-@contextlib.asynccontextmanager
-async def running_task(application: Callable[..., Awaitable[None]], *arguments: object) -> AsyncIterator[None]:
-    """As `running`, but with a task. An exception of the task is raised at the end of the block."""
-    stop = asyncio.Event()
-    task = asyncio.ensure_future(application(stop, *arguments))
-    try:
-        yield
-    finally:
-        stop.set()
-        await asyncio.wait_for(task, TIMEOUT)

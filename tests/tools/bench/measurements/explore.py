@@ -1,143 +1,112 @@
-"""Measures which bugs `pytest --chronik-explore` finds in the applications of `../applications`, and how reliably."""
+"""Measures which published bugs `pytest --chronik-explore` finds, whether it blames correct code, and what it costs."""
 
 from __future__ import annotations
 
-import json
 import os
-import signal
-import subprocess
 import sys
-from collections import Counter
+import time
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
-from typing import NamedTuple
 
+from tests.support.paths import ROOT
+
+from ..published_bugs import Bug, install, read_bugs
 from ..run import Run
+from ..searches import Finding, NotExploredError, replay_passes, search
 from ..tables import Sample, Samples
 
 APPLICATIONS = Path(__file__).parent.parent / "applications"
-ALL = "All applications"
-FOUND, SECONDS, RUN = "Bugs found", "Time to the first finding", "Run of the first finding"
-FALSE_FINDINGS, SAME_REPLAYS = "Findings in the corrected version", "Replays that fail the same way"
-FOUND_PERCENT_MIN, SAME_REPLAYS_PERCENT_MIN, SECONDS_MAX = 80, 99, 10
+# The parts of the table in addition to the bugs, by their names for `--explore-only`.
+CORRECTED, CPU_TIME, FIRST_REPORT = "corrected", "cpu-time", "first-report"
+ALL = "Published bugs told apart"
+RESULT, RUN = "Result", "Run of the finding"
+TOLD_APART_PERCENT_MIN, FIRST_REPORT_SECONDS_MAX = 75, 15
+# A fifth of the 1.9 s that a new pytest for each run takes on a Xeon at 2 GHz.
+CPU_SECONDS_MAX = 0.38
 
 # A run is mostly idle, so more pytest processes than cores can work concurrently.
-PYTEST_PROCESSES_MAX = 8
-# The search of a corrected version is not timed, so it need not be serial.
+PYTEST_PROCESSES_MAX = 6
+# The runs of a corrected version share no state, and their order is not reported.
 CORRECTED_JOBS = 2
-REPLAYS = 8
-SEARCH_SECONDS_MAX, REPLAY_SECONDS_MAX, INTERRUPT_SECONDS_MAX = 1800, 120, 30
 
 
-class Finding(NamedTuple):
-    test: str
-    token: str
-    run: int
-    seconds: float
-
-
-class Result(NamedTuple):
-    name: str
-    first: Finding | None
-    """The first finding in the version with the bug."""
-    false_findings: int
-    failures: list[str | None]
-    """The exception type and line of each replay of `first`, or None for a replay that did not fail in the test."""
-
-    @property
-    def same_failures(self) -> int:
-        return max(Counter(filter(None, self.failures)).values(), default=0)
+def part_names() -> list[str]:
+    return [*(bug.name for bug in read_bugs()), CORRECTED, CPU_TIME, FIRST_REPORT]
 
 
 def measure(run: Run) -> Samples:
-    files = sorted(APPLICATIONS.glob("test_*.py"))
-    with ThreadPoolExecutor(PYTEST_PROCESSES_MAX) as pool:
-        for _ in range(run.rounds):
-            yield from summarize_results(list(pool.map(partial(_examine, run), files[: run.scaled(len(files))])))
+    parts = run.explore_only or part_names()
+    bugs = [bug for bug in read_bugs() if bug.name in parts]
+    bugs = bugs[: run.scaled(len(bugs))]
+    files = sorted(APPLICATIONS.glob("test_*.py")) if CORRECTED in parts else []
+    files = files[: run.scaled(len(files))]
+    before = [install(bug.before, bug.requires) for bug in bugs]
+    after = [install(bug.after, bug.requires) for bug in bugs]
+    for _ in range(run.rounds):
+        with ThreadPoolExecutor(PYTEST_PROCESSES_MAX) as pool:
+            findings = pool.map(partial(tell_apart, run), bugs, before, after)
+            false_findings = pool.map(partial(_count_false_findings, run), files)
+        if bugs:
+            yield from summarize_bugs({bug.name: finding for bug, finding in zip(bugs, findings, strict=True)})
+        if files:
+            yield Sample(f"Findings in {len(files)} corrected applications", RESULT, sum(false_findings), limit=0)
+        # These are timed, so they run alone.
+        if CPU_TIME in parts:
+            yield Sample("CPU time per run with `chronik_env`", RESULT, _cpu_seconds_per_run(run), "s", CPU_SECONDS_MAX)
+        if FIRST_REPORT in parts:
+            row = "Time until `-x` reports the bug of `test_billing.py`"
+            yield Sample(row, RESULT, _seconds_to_first_report(run), "s", FIRST_REPORT_SECONDS_MAX)
 
 
-def summarize_results(results: list[Result]) -> Samples:
-    found = [result for result in results if result.first]
-    total = len(results)
-    yield Sample(ALL, FOUND, len(found), f"of {total}", minimum=total * FOUND_PERCENT_MIN / 100)
-    yield Sample(ALL, FALSE_FINDINGS, sum(result.false_findings for result in results), limit=0)
-    if found:
-        # Rounds down, so that a single different replay is never shown as 100 %.
-        percent = 100 * sum(result.same_failures for result in found) // sum(len(result.failures) for result in found)
-        yield Sample(ALL, SAME_REPLAYS, percent, "%", minimum=SAME_REPLAYS_PERCENT_MIN)
-    for result in results:
-        row = f"`{result.name}`"
-        yield Sample(row, FOUND, 1 if result.first else 0)
-        yield Sample(row, FALSE_FINDINGS, result.false_findings)
-        if result.first:
-            yield Sample(row, SAME_REPLAYS, result.same_failures, f"of {len(result.failures)}")
-            yield Sample(row, SECONDS, result.first.seconds, "s")
-            yield Sample(row, RUN, result.first.run)
-            yield Sample(ALL, SECONDS, result.first.seconds, "s", SECONDS_MAX)
-            yield Sample(ALL, RUN, result.first.run)
+def summarize_bugs(findings: dict[str, Finding | None]) -> Samples:
+    total, told_apart = len(findings), sum(finding is not None for finding in findings.values())
+    yield Sample(ALL, RESULT, told_apart, f"of {total}", minimum=total * TOLD_APART_PERCENT_MIN / 100)
+    for name, finding in findings.items():
+        yield Sample(f"`{name}`", RESULT, 1 if finding else 0)
+        if finding:
+            yield Sample(f"`{name}`", RUN, finding.run)
+            yield Sample(ALL, RUN, finding.run)
 
 
-def _examine(run: Run, file: Path) -> Result:
-    name = file.stem.removeprefix("test_")
-    findings = _search(run.folder / f"{name}-buggy", file, "buggy", jobs=1)
-    false_findings = _search(run.folder / f"{name}-fixed", file, "fixed", jobs=CORRECTED_JOBS)
-    for finding in false_findings:
-        print(f"finding in a corrected version: {finding.test} --chronik-replay '{finding.token}'", file=sys.stderr)
-    first = min(findings, key=lambda finding: finding.seconds, default=None)
-    replays = range(run.scaled(REPLAYS) if first else 0)
-    failures = [_replay(run.folder / f"{name}-replay-{number}", first) for number in replays]
-    return Result(name, first, len(false_findings), failures)
-
-
-def _search(stem: Path, file: Path, version: str, jobs: int) -> list[Finding]:
-    report = stem.with_suffix(".jsonl")
-    report.unlink(missing_ok=True)
-    options = ["--chronik-explore", f"--chronik-explore-jobs={jobs}", f"--chronik-explore-report={report}"]
-    _pytest(stem, [file.name, "-k", f"[{version}]", *options], SEARCH_SECONDS_MAX)
-    entries = [json.loads(line) for line in report.read_text().splitlines()] if report.exists() else []
-    # A corrected version that was not explored would otherwise count as one without findings.
-    if len(entries) != 1 or entries[0]["skipped"]:
-        reason = entries[0]["skipped"] if len(entries) == 1 else f"the report has {len(entries)} tests instead of 1"
-        raise RuntimeError(f"{file.name} [{version}] was not explored: {reason}; see {stem}.log")
-    (entry,) = entries
-    return [Finding(entry["test"], found["token"], found["run"], found["seconds"]) for found in entry["findings"]]
-
-
-def _replay(stem: Path, finding: Finding) -> str | None:
-    failure = stem.with_suffix(".failure")
-    failure.unlink(missing_ok=True)
-    options = [f"--chronik-replay={finding.token}", f"--failure-file={failure}"]
+def tell_apart(run: Run, bug: Bug, before: Path, after: Path) -> Finding | None:
+    """Returns the earliest finding with the packages in `before` whose replay passes with those in `after`."""
     try:
-        output = _pytest(stem, [finding.test, *options], REPLAY_SECONDS_MAX)
-    except subprocess.TimeoutExpired:
+        findings = search(run.folder / bug.name, bug.file, {"PYTHONPATH": str(before)})
+    except NotExploredError as error:
+        run.skip(f"the search of {bug.name}", str(error))
         return None
-    return failure.read_text() if failure.exists() and "point not reached" not in output else None
+    for number, finding in enumerate(findings):
+        stem = run.folder / f"{bug.name}-replay-{number}"
+        if replay_passes(stem, bug.file, {"PYTHONPATH": str(after)}, finding.token):
+            print(f"{bug.name}: told apart by '{finding.token}' (run {finding.run})", file=sys.stderr)
+            return finding
+        print(f"{bug.name}: '{finding.token}' does not pass on {bug.after} either", file=sys.stderr)
+    print(f"{bug.name}: missed; its trigger is: {bug.trigger}", file=sys.stderr)
+    return None
 
 
-def _pytest(stem: Path, arguments: list[str], timeout: float) -> str:
-    """Runs pytest, and returns its output, which is also kept in a file."""
-    log, cache = stem.with_suffix(".log"), stem.with_suffix(".cache")
-    # The search tries the tokens in pytest's cache first, so each one starts with an empty cache.
-    options = ["-o", f"cache_dir={cache}", "--cache-clear", f"--basetemp={stem}"]
-    with (
-        log.open("w") as output,
-        subprocess.Popen(
-            [sys.executable, "-m", "pytest", *arguments, *options],
-            cwd=APPLICATIONS,
-            env={name: value for name, value in os.environ.items() if not name.startswith("PYTEST_")},
-            stdout=output,
-            stderr=subprocess.STDOUT,
-        ) as process,
-    ):
-        try:
-            process.wait(timeout)
-        except subprocess.TimeoutExpired:
-            # On an interrupt, chronik stops the processes that it has started.
-            process.send_signal(signal.SIGINT)
-            try:
-                process.wait(INTERRUPT_SECONDS_MAX)
-            finally:
-                process.kill()
-            raise
-    return log.read_text()
+def _count_false_findings(run: Run, file: Path) -> int:
+    findings = search(run.folder / file.stem, file, {}, "-k", "[fixed]", f"--chronik-explore-jobs={CORRECTED_JOBS}")
+    for finding in findings:
+        print(f"{file.name}: '{finding.token}' fails the corrected version", file=sys.stderr)
+    return len({finding.run for finding in findings})
+
+
+def _cpu_seconds_per_run(run: Run) -> float:
+    """Divides the CPU time of pytest, and of the processes that it waits for, by the number of runs."""
+    runs, probe = run.folder / "runs.txt", APPLICATIONS / "environment_probe.py"
+    runs.write_text("")
+    began = os.times()
+    search(run.folder / CPU_TIME, probe, {"RUNS_FILE": str(runs)}, "-o", "chronik_env=KAFKA_BOOTSTRAP_SERVERS")
+    ended = os.times()
+    seconds = ended.children_user + ended.children_system - began.children_user - began.children_system
+    return seconds / len(runs.read_text().splitlines())
+
+
+def _seconds_to_first_report(run: Run) -> float:
+    """Returns the time from the start of pytest to its exit."""
+    stem, began = run.folder / FIRST_REPORT, time.monotonic()
+    if not search(stem, ROOT / "examples" / "test_billing.py::test_total", {}, "-x"):
+        raise RuntimeError(f"the search did not find the bug of test_billing.py; see {stem}.log")
+    return time.monotonic() - began
