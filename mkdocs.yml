@@ -84,6 +84,7 @@ nav:
           - reference/python/testcontainers.md
           - reference/python/errors.md
       - reference/pytest.md
+      - reference/explore.md
       - reference/control-api.md
       - reference/chronik.md
       - reference/chronik-server.md

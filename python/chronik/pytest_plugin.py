@@ -107,12 +107,16 @@ def pytest_addoption(parser: pytest.Parser, pluginmanager: pytest.PytestPluginMa
     for depth in (1, 2):
         name = f"--chronik-explore={depth}"
         group.addoption(name, dest="chronik_explore", action="store_const", const=depth, help=argparse.SUPPRESS)
-    text = "the most schedules to try per test (default: 60)"
+    text = "the most schedules to try per test (default: those that show a client something new, at most 100)"
     group.addoption("--chronik-explore-runs", type=int, metavar="N", help=text)
     text = "the number of concurrent runs, if the runs share no port, file or database (default: 1)"
     group.addoption("--chronik-explore-jobs", type=int, metavar="N", help=text)
     text = "write a line of JSON for each test of an exploration"
     group.addoption("--chronik-explore-report", metavar="FILE", help=text)
+    text = "the value of this keyword of the marker chronik_explore for all tests"
+    for name in ("without", "also", "clients", "accept"):
+        parser.addini(f"chronik_explore_{name}", type="args", help=text)
+    parser.addini("chronik_explore_duplicates", type="bool", default=False, help=text)
     text = "run the selected tests with the faults of a token, in this process"
     group.addoption("--chronik-replay", metavar="TOKEN", help=text)
 
@@ -139,9 +143,10 @@ def pytest_configure(config: pytest.Config) -> None:
     )
     config.addinivalue_line(
         "markers",
-        "chronik_explore(without=[...], also=[...], clients=[...], duplicates=False): "
+        "chronik_explore(without=[...], also=[...], clients=[...], accept=[...], duplicates=False): "
         "options for --chronik-explore; without and also name kinds of faults to leave out or to add; "
         "clients are the IDs of the only clients that faults may hit; "
+        "accept names findings that do not fail the test; "
         "duplicates accepts a failed assertion if the data differs only by repeats",
     )
     if (mode := config.getoption("chronik_timeline") or config.getini("chronik_timeline")) not in _TIMELINE_MODES:

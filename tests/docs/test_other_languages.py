@@ -100,7 +100,7 @@ def test_exploring_finds_the_duplicate_in_go(tmp_path):
     (tmp_path / "billing_test.go").write_text(example("A duplicate in Go", "go"))
     subprocess.run(compile_tests, cwd=tmp_path, check=True)
     report, replay = explore_and_replay(tmp_path, "./orders.test", "-test.run", "TestBilling")
-    assert "  Duplicates: " in report
+    assert "orders/0 offsets 0 to 2 were delivered again" in report
     assert "--replay 'evict@OffsetCommit:billing#1'" in report
     assert "the total is 120, want 60" in report
     assert "the total is 120, want 60" in replay

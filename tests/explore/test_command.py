@@ -63,9 +63,9 @@ def with_application(*options):
 def test_a_kill_of_the_application_is_found_and_its_replay_command_works(chronik_run):
     # The check reads each topic once, so it would also fail under `lag`.
     without = ("--explore-without=lose_response", "--explore-without=lag")
-    output = chronik_run(*with_application("--explore", *without, "--explore-runs=2"), code=1)
+    output = chronik_run(*with_application("--explore", *without, "--explore-runs=2", "--explore-jobs=2"), code=1)
     assert "Duplicates: 'bills' has 2 records; without the fault it has 1." in output
-    assert "Accept: --explore-duplicates" in output
+    assert "Accept: --explore-accept duplicates@Produce:" in output
     assert "AssertionError: billed twice" in output
     assert "writing\n[chronik: killed]\nwriting\n" in output
     replay = shlex.split(re.search("Replay: chronik run (.*)", output)[1])
@@ -96,6 +96,7 @@ def test_replay_kills_the_application(chronik_run, token, code, text):
         (["--explore", "--", "no-such-program"], 127, "command not found"),
         (["--replay", "evict", "--", "true"], 2, "--replay: 'evict' is not a fault"),
         (["--explore", "--explore-also", "markers", "--", "true"], 2, "did you mean 'marker'"),
+        (["--explore", "--explore-jobs=2", "--port=9", "--", "true"], 2, "cannot share fixed ports"),
         (["--explore-duplicates", "--", "true"], 2, "has no effect without --explore"),
         (["--application", "java '", "--", "true"], 2, "no closing quotation"),
     ],

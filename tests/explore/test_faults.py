@@ -13,17 +13,18 @@ import pytest
 import chronik
 from chronik._common import clock
 from chronik._explore import limits, report
-from chronik._explore.actions import Release
+from chronik._explore.actions import Kill, Release
 from chronik._explore.conductor import Conductor
 from chronik._explore.counting import Progress
 from chronik._explore.defects import DEFECTS, find_defect
 from chronik._explore.groups import Groups, Member
 from chronik._explore.injection import Injector
 from chronik._explore.messages import Message
+from chronik._explore.roles import ERRORS
 from chronik._explore.tokens import parse_token
 from chronik._explore.trace import Failure
 from chronik.testing import Connection, encode_batch, wait_for
-from tests.support.applications import GROUP_CLIENTS, SECONDS, member
+from tests.support.applications import GROUP_CLIENTS, SECONDS, member, open_transaction
 from tests.support.tiers import slow, with_slow
 
 FAST_HEARTBEATS = {"group.consumer.heartbeat.interval.ms": 100, "group.consumer.min.heartbeat.interval.ms": 100}
@@ -70,6 +71,8 @@ def errors(conductor):
         ("too_few_replicas", 19, ["a", "d"]),
         ("timeout_after_append", 7, ["a", "b", "c", "d"]),
         ("refuse", 10, ["a", "d"]),
+        ("error.REQUEST_TIMED_OUT", 7, ["a", "d"]),
+        ("error.NOT_ENOUGH_REPLICAS_AFTER_APPEND", 20, ["a", "b", "c", "d"]),
         ("move_leader", 6, ["a", "d"]),
     ],
 )
@@ -80,6 +83,78 @@ def test_a_fault_falls_at_the_request_that_has_its_record(chronik_cluster, injec
         with connect(chronik_cluster) as connection:
             codes.append(connection.produce("orders", batch).error_code)
     assert (codes, values(chronik_cluster)) == ([0, error, 0], stored)
+
+
+def test_the_errors_have_the_codes_of_kafka():
+    assert [chronik._chronik.error_name(error.code) for error in ERRORS.values()] == list(ERRORS)
+
+
+def test_an_outage_rejects_every_retry_of_its_client(chronik_cluster, inject, monkeypatch):
+    monkeypatch.setattr(limits, "OUTAGE_SECONDS", 3600)
+    inject("outage.NOT_ENOUGH_REPLICAS@Produce:orders/0#1")
+    with connect(chronik_cluster) as app, connect(chronik_cluster, "other") as other:
+        assert [each.produce("orders", [b"a"]).error_code for each in (app, app, other, app)] == [19, 19, 0, 19]
+
+
+@pytest.mark.parametrize(
+    ("kind", "seen"),
+    [
+        ("move_leader", ("Fetch", "NOT_LEADER_OR_FOLLOWER")),
+        ("outage.KAFKA_STORAGE_ERROR", ("Fetch", "KAFKA_STORAGE_ERROR")),
+        ("error.COORDINATOR_NOT_AVAILABLE", ("Heartbeat", "COORDINATOR_NOT_AVAILABLE")),
+    ],
+)
+def test_a_fault_at_a_fetched_record_fails_the_next_request(chronik_cluster, inject, monkeypatch, kind, seen):
+    monkeypatch.setattr(limits, "OUTAGE_SECONDS", 0.1)
+    chronik_cluster.produce_many("orders", ["a", "b"])
+    conductor = inject(f"{kind}@Fetch:orders/0#2")
+    with member("confluent-kafka", chronik_cluster.bootstrap_servers, "billing", "orders") as consumer:
+        wait_for(lambda: (None, b"b") in consumer.records, SECONDS)
+    assert seen in errors(conductor)
+
+
+def test_a_leader_stays_down_until_the_end_of_the_run(chronik_cluster, inject):
+    leader, conductor = chronik_cluster.leader("orders"), inject("stop_leader@Produce:orders/0#1")
+    with connect(chronik_cluster) as connection, pytest.raises(chronik.AddressError):
+        connection.produce("orders", [b"a"])
+    chronik_cluster.produce("orders", "b")
+    wait_for(lambda: not leader.is_running, SECONDS)
+    conductor.close()
+    assert (leader.is_running, values(chronik_cluster)) == (True, ["b"])
+
+
+def test_the_transaction_coordinator_moves(chronik_cluster, inject):
+    conductor = inject("move_coordinator@EndTxn:billing#1")
+    open_transaction(chronik_cluster.bootstrap_servers, "billing", "orders", "a").commit_transaction(SECONDS)
+    assert errors(conductor)[0] == ("EndTxn", "NOT_COORDINATOR")
+
+
+@pytest.mark.parametrize("library", ["confluent-kafka", "confluent-kafka-cooperative", "confluent-kafka-848"])
+def test_a_rebalance_takes_one_of_two_partitions_away_and_returns_it(chronik_cluster, inject, library):
+    conductor = inject("rebalance@Fetch:wide/0#1")
+    chronik_cluster.produce("wide", "a", partition=0)
+    with member(library, chronik_cluster.bootstrap_servers, "billing", "wide") as consumer:
+        wait_for(lambda: consumer.records and "revoked" in consumer.events, SECONDS)
+        chronik_cluster.produce("wide", "b", partition=1)
+        wait_for(lambda: (None, b"b") in consumer.records, SECONDS)
+    assert [len(step.revoked) for step in conductor.trace.steps if step.revoked] == [1]
+
+
+def test_a_busy_application_is_killed_when_it_commits_during_its_write():
+    injector = Injector(Progress(parse_token("test", "kill_busy@Produce:bills/0#1")), Groups(), lambda _: 2)
+    write = Message(1, (1, 1), "Produce", "app", is_served=False, application=0, partitions={("bills", 0): [0]})
+    assert [action.change for action in injector.on_message(write, 0.0)] == [None]
+    commit = Message(2, (1, 2), "OffsetCommit", "app", is_served=True, application=0, subject="billing")
+    assert injector.on_message(commit, 1.0)[:2] == [Kill(0), Release(1, "NOT_LEADER_OR_FOLLOWER")]
+
+
+@pytest.mark.parametrize(("ended_at", "is_held_back"), [(1.0, True), (15.0, False)])
+def test_a_client_is_held_back_only_while_it_asks_for_its_records(ended_at, is_held_back):
+    progress = Progress(parse_token("test", "lag@Fetch:orders/0#1"))
+    injector = Injector(progress, Groups(), lambda _: 2)
+    injector.on_message(Message(1, (1, 1), "Fetch", "app", is_served=True, partitions={("orders", 0): [0]}), 0.0)
+    injector.close(ended_at)
+    assert progress.trace.is_held_back == is_held_back
 
 
 def test_a_lost_response_makes_a_producer_without_idempotence_write_twice(chronik_cluster, inject):
@@ -181,7 +256,7 @@ def test_the_partition_of_an_evicted_member_moves_to_another_member(chronik_clus
 def test_an_eviction_notices_the_assignment_in_a_heartbeat_that_was_already_in_flight():
     wide = [("wide", 0), ("wide", 1)]
     members = [Member("billing", id, id, frozenset([wide[index]])) for index, id in enumerate(["evicted", "survivor"])]
-    injector = Injector(Progress(parse_token("test", "evict@Fetch:wide/0#1")), Groups(members), lambda _: True)
+    injector = Injector(Progress(parse_token("test", "evict@Fetch:wide/0#1")), Groups(members), lambda _: 2)
 
     def send(id, api, client, **fields):
         return injector.on_message(Message(id, (1, id), api, client, **fields), 0.0)

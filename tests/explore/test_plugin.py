@@ -41,13 +41,23 @@ def publish(cluster, topic="orders"):
     send(cluster.bootstrap_servers, topic, b"a")
     return [record.text for record in cluster.records(topic)]
 
-pytestmark = [pytest.mark.chronik(nodes=1, topics=["orders"]), pytest.mark.chronik_explore(without=["slow"])]
+pytestmark = [
+    pytest.mark.chronik(nodes=1, topics=["orders"]),
+    pytest.mark.chronik_explore(without=["slow", "error", "outage"]),
+]
+"""
+TABLE = """
+@pytest.fixture(scope="session")
+def table():
+    pathlib.Path("table").touch(exist_ok=False)
+    yield
+    os.remove("table")
 """
 LOST = "lose_response@Produce:orders/0#1"
 
 
 def run(pytester, tests, *arguments):
-    pytester.makepyfile(test_shop=PRODUCER + tests)
+    pytester.makepyfile(test_shop=PRODUCER + TABLE + tests)
     return pytester.runpytest_subprocess("-p", "no:anyio", "--tb=short", *arguments)
 
 
@@ -71,17 +81,17 @@ def test_accepted(chronik_cluster):
     result.assert_outcomes(failed=1, passed=1)
     result.stdout.fnmatch_lines(
         [
-            "exploring test_shop.py::test_once: 3 faults *, confirming FF...",
-            "FAILED test_shop.py::test_once under 1 fault (run ? of 3; failed 3 of 3 times; passes without it)",
+            "exploring test_shop.py::test_once: faults *, confirming FF...",
+            "FAILED test_shop.py::test_once under 1 fault (run ?; failed 3 of 3 times; passes without it)",
             "  The broker * the write of record 1 to test_once-*/0, but *",
             "  Duplicates: 'test_once-*' has 2 records; without the fault it has 1.",
-            "  Accept: @pytest.mark.chronik_explore(duplicates=True)",
+            '  Accept: @pytest.mark.chronik_explore(accept=[[]"duplicates@Produce"])',
             "E   *assert [[]'a', 'a'] == [[]'a']",
         ]
     )
     assert summary(result)["test_accepted"] == (
-        "1 schedule passed, 2 failed only by accepted duplicates; not tried: kills (no application process), "
-        "leader changes (no replicas), slow, refuse, pairs"
+        "2 schedules passed, 2 failed in an accepted way; not tried: kills (no application process), "
+        "leader changes (no replicas), slow, error, outage, pairs"
     )
     (timeline,) = (pytester.path / "timelines").iterdir()
     assert f"Timeline: {timeline.as_uri()}" in result.stdout.str()
@@ -92,7 +102,7 @@ def test_accepted(chronik_cluster):
     cached = json.loads((pytester.path / ".pytest_cache/v/chronik/explore").read_text())
     assert cached == {"test_shop.py::test_once": [first["findings"][0]["token"]]}
 
-    command = re.search(r"Replay: pytest (.*)", result.stdout.str())[1]
+    command = re.search(r"Replay: .* -m pytest (.*)", result.stdout.str())[1]
     replay = pytester.runpytest_subprocess(*shlex.split(command))
     replay.assert_outcomes(failed=1)
     replay.stdout.fnmatch_lines(["E * assert [[]'a', 'a'] == [[]'a']", "*chronik faults*", "The broker *"])
@@ -165,6 +175,7 @@ def test_dying(chronik_cluster):
 """
     result = run(pytester, tests, "--chronik-explore", "-rs")
     result.assert_outcomes(passed=4, failed=2, skipped=1, xfailed=1)
+    assert "has explored no test" in result.stdout.str()
     assert {name: line.removeprefix("not explored: ")[:32] for name, line in summary(result).items()} == {
         "test_without_traffic": "no Kafka client sent a request t",
         "test_failing": "it fails without faults",
@@ -193,29 +204,111 @@ def test_thread(chronik_cluster):
     thread = threading.Thread(target=lambda: sent.append(connection.produce("orders", [b"a"])))
     thread.start()
     thread.join()
-    assert sent
 """
     result = run(pytester, tests, "--chronik-explore", "--chronik-explore-runs=1", "--disable-warnings")
     result.stdout.fnmatch_lines(
         ["  Crash: a thread ended with AddressError: *", "*chronik exception in a thread*", "logged"]
     )
+    run(pytester, tests, "--chronik-replay", LOST).assert_outcomes(failed=1)
+
+
+def test_tests_without_kafka_share_their_session_and_fail_the_exploration(pytester):
+    tests = """
+@pytest.fixture(scope="session", autouse=True)
+def database():
+    pathlib.Path("database").touch(exist_ok=False)
+
+@pytest.mark.parametrize("number", range(20))
+def test_arithmetic(number):
+    pass
+"""
+    result = run(pytester, tests, "--chronik-explore")
+    result.assert_outcomes(passed=20)
+    assert result.ret == pytest.ExitCode.TESTS_FAILED
+    result.stdout.fnmatch_lines(["20 tests: not explored: no Kafka client*"])
+
+
+def test_one_crash_is_one_finding_across_tests_and_a_suite_can_accept_it(pytester):
+    tests = """
+@pytest.mark.parametrize("value", "ab")
+def test_write(chronik_cluster, value):
+    with Connection(chronik_cluster.bootstrap_servers) as connection:
+        connection.produce("orders", [value.encode()])
+"""
+    options = ["--chronik-explore", "--chronik-explore-runs=1"]
+    result = run(pytester, tests, *options)
+    result.assert_outcomes(failed=2)
+    assert result.stdout.str().count("  Crash: ") == 1
+    (name,) = re.findall(r"^finding (\S+) in \S+ and 1 more test$", result.stdout.str(), re.MULTILINE)
+    assert run(pytester, tests, *options, "-o", f"chronik_explore_accept={name}").ret == pytest.ExitCode.OK
+
+
+def test_a_refused_write_is_a_finding_only_if_the_writer_ignores_it(pytester):
+    tests = """
+@pytest.mark.chronik_explore(without=["lose_response", "too_few_replicas", "slow", "timeout_after_append"])
+@pytest.mark.parametrize("checks", [True, False])
+def test_write(chronik_cluster, checks):
+    with Connection(chronik_cluster.bootstrap_servers) as connection:
+        assert connection.produce("orders", [b"a"]).error_code == 0 or not checks
+    assert chronik_cluster.records("orders")
+"""
+    lines = summary(run(pytester, tests, "--chronik-explore", "--chronik-explore-runs=1"))
+    assert "1 failed only by a refused write;" in lines["test_write[True]"]
+    assert "1 failed;" in lines["test_write[False]"]
 
 
 @needs_fork
-def test_a_hang_shows_threads_and_tasks_and_leaves_no_process(pytester):
+@pytest.mark.parametrize("jobs", [1, 2])
+def test_runs_are_forked_with_chronik_env_and_the_replay_keeps_that_option(pytester, jobs):
+    tests = """
+SERVERS = os.environ["BROKERS"]
+with open("imports", "a") as file:
+    file.write("x")
+send(SERVERS, "orders", b"imported")
+(CLUSTER,) = chronik._common.hooks.started
+CLUSTER.wait_for(lambda: not CLUSTER.stats()["connections_open"], 60)
+
+def test_write(chronik_session_cluster):
+    send(SERVERS, "orders", b"a")
+    assert [record.text for record in chronik_session_cluster.records("orders")] == ["imported", "a"]
+"""
+    options = ["--chronik-env", "BROKERS", "--chronik-topic=orders", "--chronik-explore-jobs", str(jobs)]
+    output = run(pytester, tests, "--chronik-explore", "-x", *options).stdout.str()
+    assert len((pytester.path / "imports").read_text()) == jobs, output
+    replay = pytester.runpytest_subprocess(*shlex.split(re.search(r"Replay: .* -m pytest (.*)", output)[1]))
+    assert "assert ['imported', 'a', 'a'] ==" in replay.stdout.str()
+
+
+@needs_fork
+def test_the_coverage_of_the_ordinary_run_is_kept(pytester):
+    pytester.makepyfile(test_shop=PRODUCER + "def test_write(chronik_cluster):\n    publish(chronik_cluster)")
+    coverage = [sys.executable, "-m", "coverage"]
+    options = ["--chronik-explore", "--chronik-explore-runs=1"]
+    assert pytester.run(*coverage, "run", "--source=.", *NESTED_PYTEST, *options).ret == 0
+    assert pytester.run(*coverage, "report", "--fail-under=80").ret == 0
+
+
+@needs_fork
+def test_a_hang_shows_threads_and_tasks_and_leaves_no_process_or_fixture(pytester):
     tests = """
 import asyncio, threading, types
 from chronik._plugin.explore import child
 
 # The time limit of a run is over when the test hangs, and not before.
-hanging = threading.Event()
-child.clock = types.SimpleNamespace(monotonic=time.monotonic, sleep=lambda seconds: hanging.wait())
+hanging, has_deadline = threading.Event(), threading.Event()
+
+def read_clock():
+    now = 1e6 * (has_deadline.is_set() and hanging.is_set())
+    has_deadline.set()
+    return now
+
+child.clock = types.SimpleNamespace(monotonic=time.monotonic, sleep=time.sleep, wait_time=read_clock)
 
 async def wait_forever():
     asyncio.get_running_loop().call_soon(hanging.set)
     await asyncio.Event().wait()
 
-def test_hanging(chronik_cluster):
+def test_hanging(chronik_cluster, table):
     application = chronik_cluster.application([sys.executable, "-S", "-c", "import time; time.sleep(600)"])
     with open("pids", "a") as file:
         print(os.getpid(), application.pid, file=file)
@@ -224,21 +317,22 @@ def test_hanging(chronik_cluster):
 """
     result = run(pytester, tests, "--chronik-explore", "--chronik-explore-runs=1")
     result.stdout.fnmatch_lines(
-        ["  Stall: the test hung at test_shop.py:*", "  Timeline: *", "Task *", "*in wait_forever"]
+        ["  Failure: the test hung at test_shop.py:*", "  Timeline: *", "Task *", "*in wait_forever"]
     )
+    assert not (pytester.path / "table").exists()
     wait_for(lambda: not any(is_alive(int(pid)) for pid in (pytester.path / "pids").read_text().split()), 60)
 
 
 def test_ctrl_c_ends_the_run_and_its_application(pytester):
     tests = """
-def test_waiting(chronik_cluster):
+def test_waiting(chronik_cluster, table):
     application = chronik_cluster.application([sys.executable, "-S", "-c", "import time; time.sleep(600)"])
     if publish(chronik_cluster) != ["a"]:
         pathlib.Path("partial").write_text(f"{os.getpid()} {application.pid}")
         os.rename("partial", "pids")
         time.sleep(600)
 """
-    pytester.makepyfile(test_shop=PRODUCER + tests)
+    pytester.makepyfile(test_shop=PRODUCER + TABLE + tests)
     pytester.makeconftest("import signal\nsignal.signal(signal.SIGINT, signal.default_int_handler)")
     command, pids = [sys.executable, *NESTED_PYTEST, "--chronik-explore"], pytester.path / "pids"
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, creationflags=OWN_CONSOLE) as process:
@@ -247,6 +341,7 @@ def test_waiting(chronik_cluster):
         output = process.communicate()[0]
     assert process.returncode == pytest.ExitCode.INTERRUPTED
     assert "test_shop.py::test_waiting: interrupted after 0 schedules" in output
+    assert not (pytester.path / "table").exists()
     wait_for(lambda: not any(is_alive(int(pid)) for pid in pids.read_text().split()), 60)
 
 
@@ -281,6 +376,7 @@ def test_scoped(chronik_scoped_cluster, chronik_session_cluster):
     result = run(pytester, tests, "--chronik-explore", "--chronik-explore-runs=1", *options)
     result.assert_outcomes(passed=1)
     assert summary(result)["test_scoped"].startswith("1 schedule passed;")
+    assert "each run starts a new pytest" in result.stdout.str()
 
 
 def test_an_application_ends_with_its_test_and_its_output_is_reported(pytester):
@@ -326,7 +422,7 @@ def test_bad_options_are_usage_errors(pytester, marker, arguments, message):
 
 
 def explore(file: Path, folder: Path, *arguments: str) -> str:
-    command = [sys.executable, *NESTED_PYTEST, "-p", "no:cacheprovider", "--chronik-explore", *arguments]
+    command = [sys.executable, *NESTED_PYTEST, "--chronik-explore", *arguments]
     for source in (file, *(file.with_name(name) for name in ("support.py", "conftest.py"))):
         if source.exists():
             (folder / source.name).write_text(source.read_text())
@@ -338,8 +434,8 @@ def test_the_example_prints_what_the_manual_shows(tmp_path):
     output = explore(ROOT / "examples/test_billing.py", tmp_path, "--chronik-explore-runs=1", "-k", "not fails")
     for page in (ROOT / "README.md", DOCS / "testing/explore.md"):
         (shown,) = (block.text for block in code_blocks(page) if "under 1 fault" in block.text)
-        lines = [line for line in shown.splitlines() if line and not line.startswith(("exploring", "  Fails in the"))]
-        assert [line for line in lines if line.replace(" of 23;", " of 1;") not in output] == [], output
+        lines = [line for line in shown.splitlines() if line and not line.startswith(("exploring", "  Also under"))]
+        assert [line for line in lines if line.removeprefix("  Replay: ") not in output] == [], output
     assert "test_total_after_the_fix: 1 schedule passed;" in output
 
 

@@ -4,34 +4,37 @@ from __future__ import annotations
 
 import dataclasses
 import itertools
+from collections import Counter
 
 import pytest
 
 from chronik._explore import report
 from chronik._explore.candidates import Selection, single_faults
-from chronik._explore.catalogue import KINDS, Trait
+from chronik._explore.catalogue import KINDS
 from chronik._explore.defects import find_defect
 from chronik._explore.diagnosis import diagnose
 from chronik._explore.differences import Baseline
+from chronik._explore.roles import Trait
 from chronik._explore.search import Search, Settings
 from chronik._explore.tokens import format_token, parse_token
 from chronik._explore.trace import Failure, Fired, Outcome, StableNames, Step, Trace
 
 MEMBER = Trait.MEMBER | Trait.RESPONSE
 WRONG_TOTAL = Failure("check", "AssertionError at line 9", "wrong total")
+CRASH = Failure("error", "KeyError at app.py:3", "KeyError", origin="KeyError@app.py:run")
 TIMEOUT = Failure("timeout", "TimeoutError at line 7", "timed out")
 
 
-def billing_trace(*, topic="orders", fetched=4, committed=4, repeats=0, position=None):
+def billing_trace(*, topic="orders", fetched=4, committed=4, repeats=0):
     """A consumer that fetches its records in one response and commits each, and a producer of another client."""
     steps = [Step(0, "Fetch", topic, 0, "billing", group="g", traits=MEMBER, points=fetched, offsets=range(fetched))]
     for number in range(1, committed + 1):
         commit = Step(number, "OffsetCommit", "g", None, "billing", group="g", traits=MEMBER, points=1)
         steps.append(dataclasses.replace(commit, commits={(topic, 0): number}, is_served=True))
-    steps.append(Step(8, "Produce", "bills", 0, "writer", traits=Trait.RESPONSE, points=3))
+    steps.append(Step(8, "Produce", "bills", 0, "writer", traits=Trait.RESPONSE, points=3, is_served=True))
     if repeats:
         steps.append(dataclasses.replace(steps[0], request=9, points=repeats, repeated=range(repeats)))
-    trace = Trace(steps, positions={(topic, 0): position or fetched}, has_requests=True)
+    trace = Trace(steps, delivered=Counter({topic: fetched}), has_requests=True, is_noticed=True)
     trace.note_names("topic", [topic])
     trace.note_names("topic", ["bills"])
     trace.note_names("group", ["g"])
@@ -45,7 +48,8 @@ def bills(values):
 class Model:
     """Fails if `fails(token)` returns a failure. Every fault causes a redelivery."""
 
-    def __init__(self, fails=lambda token: None, topics=("orders",), unreached=()):
+    def __init__(self, fails=lambda token: None, topics=("orders",), unreached=(), edit=lambda token, outcome: None):
+        self.edit = edit
         self.fails, self.topics, self.unreached, self.runs = fails, itertools.cycle(topics), unreached, []
 
     def run_all(self, schedules, seconds):
@@ -55,16 +59,19 @@ class Model:
             trace = billing_trace(topic=next(self.topics), repeats=2 if schedule else 0)
             trace.fired = [Fired(fault, trace.steps[0], 0, 0) for fault in schedule if token not in self.unreached]
             failure = self.fails(token)
-            yield schedule, Outcome(trace, 1, failure, bills("abcc" if failure else "abc"))
+            outcome = Outcome(trace, 1, failure, bills("abcc" if failure else "abc"))
+            self.edit(token, outcome)
+            yield schedule, outcome
 
-    def begin_phase(self, phase, runs):
+    def begin_phase(self, phase):
         pass
 
     def end_run(self, schedule, verdict):
         pass
 
     def explore(self, earlier=(), **settings):
-        return Search(self, self, Settings(**settings)).run([parse_token("", token) for token in earlier])
+        ((_, ordinary),) = self.run_all([()], 1)
+        return Search(self, self, Settings(**settings), ordinary).run([parse_token("", token) for token in earlier])
 
 
 def tokens(findings):
@@ -74,7 +81,7 @@ def tokens(findings):
 def test_each_kind_is_tried_once_before_any_twice_and_the_second_point_comes_first():
     model = Model()
     result = model.explore()
-    assert model.runs[:9] == [
+    assert model.runs[:10] == [
         "",
         "",
         "evict@OffsetCommit:g#2",
@@ -82,23 +89,46 @@ def test_each_kind_is_tried_once_before_any_twice_and_the_second_point_comes_fir
         "rebalance@Fetch:orders/0#2",
         "lag@Fetch:orders/0#2",
         "slow@Produce:bills/0#2",
-        "evict@Fetch:orders/0#2",
-        "lose_response@OffsetCommit:g#2",
+        "refuse@Produce:bills/0#2",
+        "error.NOT_LEADER_OR_FOLLOWER@Produce:bills/0#2",
+        "outage.NOT_LEADER_OR_FOLLOWER@Produce:bills/0#2",
     ]
     assert [token[-1] for token in model.runs if token.startswith("lag")] == ["2", "1", "4"]
     # All records of one request are the same point for a fault that affects the whole request.
     assert sum(token.startswith("lose_response@Fetch") for token in model.runs) == 1
-    assert report.summarize(result) == (
-        "21 schedules passed; not tried: kills (no application process), leader changes (no replicas), marker, "
-        "refuse, pairs"
-    )
+    assert result.not_tried[:4] == ["kills (no application process)", "leader changes (no replicas)", "marker", "pairs"]
+
+
+def test_an_error_is_shown_again_only_with_an_explicit_budget():
+    def fail_commit(token, outcome):
+        outcome.trace.steps[1].error = "UNKNOWN_TOPIC_OR_PARTITION" if token.startswith("evict") else None
+
+    def points(model, **settings):
+        model.explore(**settings)
+        return [token[-1] for token in model.runs if token.startswith("error.UNKNOWN_TOPIC_OR_PARTITION@OffsetCommit")]
+
+    assert (points(Model()), points(Model(edit=fail_commit)), points(Model(), runs=999)) == (["2"], [], ["2", "1", "4"])
+
+
+def test_the_points_after_a_seek_come_first():
+    trace = billing_trace(repeats=4)
+    schedules = single_faults(trace, StableNames(trace, trace), Selection([KINDS["lag"]], None))
+    assert [fault.point.number for (fault,) in schedules] == [6, 5, 8, 2, 1]
+
+
+def test_a_kind_that_is_left_out_takes_its_errors_with_it():
+    model = Model()
+    model.explore(without=["move_leader"])
+    assert {token.partition("@")[0] for token in model.runs if token.startswith("error")} == {
+        "error.COORDINATOR_LOAD_IN_PROGRESS"
+    }
 
 
 def test_the_options_narrow_and_widen_the_search():
     model = Model()
     result = model.explore(without=["slow"], also=["refuse"], clients=["wri*"], runs=1)
     assert model.runs[2:] == ["lose_response@Produce:bills/0#2"]
-    assert result.not_tried[-4:] == ["slow", "marker", "pairs", "1 more schedule (the limit is 1)"]
+    assert result.not_tried[-4:] == ["slow", "marker", "pairs", "5 more schedules"]
     assert "its clients are 'billing', 'writer'" in Model().explore(clients=["nobody"]).skipped
 
 
@@ -123,8 +153,8 @@ def test_findings_are_grouped_confirmed_and_the_search_goes_on():
     model = Model(lambda token: WRONG_TOTAL if token.startswith("evict") else TIMEOUT if "lag" in token else None)
     result = model.explore()
     assert [(f.diagnosis.kind, f.run, f.failures, len(f.similar)) for f in result.findings] == [
-        ("loss", 4, 3, 2),
         ("duplicates", 1, 3, 5),
+        ("other", 4, 3, 2),
     ]
     assert model.runs[-3:] == ["", "", ""]
 
@@ -134,17 +164,73 @@ def test_accepting_duplicates_leaves_other_findings():
     assert tokens(model.explore(duplicates=True).findings) == ["lag@Fetch:orders/0#2"]
 
 
+def test_accepting_one_crash_leaves_another_under_the_same_kind_of_fault():
+    other = CRASH._replace(signature="KeyError at app.py:9", origin="KeyError@app.py:close")
+    model = Model({"lag@Fetch:orders/0#2": CRASH, "lag@Fetch:orders/0#1": other}.get)
+    assert len(model.explore().findings) == 2
+    assert tokens(model.explore(accept=[CRASH.origin]).findings) == ["lag@Fetch:orders/0#1"]
+
+
+@pytest.mark.parametrize(("prefix", "found"), [("lag", ["lag@Fetch:orders/0#2"]), ("", [])])
+def test_a_crash_in_a_passing_run_is_a_finding_unless_the_recordings_have_it(prefix, found):
+    model = Model(edit=lambda token, outcome: outcome.crashes.extend([CRASH] * token.startswith(prefix)))
+    assert tokens(model.explore().findings) == found
+
+
+def test_an_unrelated_failure_does_not_hide_a_finding():
+    unreached = "evict@OffsetCommit:g#2"
+    model = Model({unreached: CRASH, "lag@Fetch:orders/0#1": WRONG_TOTAL}.get, unreached=[unreached])
+    assert tokens(model.explore().findings) == ["lag@Fetch:orders/0#1"]
+
+
+def test_the_search_can_stop_at_the_first_failure_that_repeats():
+    once, lost = iter([TIMEOUT]), "lose_response@Produce:bills/0#2"
+    model = Model(lambda token: next(once, None) if token.startswith("evict") else WRONG_TOTAL if token else None)
+    assert tokens(model.explore(stops_at_first=True).findings) == [lost]
+    assert model.runs[5:] == [lost] * 3 + [""] * 3
+
+
+@pytest.mark.parametrize(("failure", "verdict"), [(TIMEOUT, "gave up"), (WRONG_TOTAL, "failed"), (CRASH, "failed")])
+def test_only_a_test_that_was_waiting_can_have_given_up(failure, verdict):
+    model = Model(
+        lambda token: failure if token else None, edit=lambda _, run: setattr(run.trace, "is_held_back", True)
+    )
+    assert list(model.explore(runs=1).verdicts.values()) == [verdict]
+
+
+@pytest.mark.parametrize(
+    ("commits", "also", "verdict"), [(4, [], "failed"), (1, [], "refused"), (1, ["refuse"], "failed")]
+)
+def test_a_refused_write_is_a_finding_if_the_consumer_commits_past_it(commits, also, verdict):
+    (fault,) = schedule = parse_token("", "refuse@Produce:bills/0#2")
+
+    def refuse(token, outcome):
+        if token == str(fault):
+            outcome.trace, outcome.failure, outcome.topics_read = billing_trace(committed=commits), TIMEOUT, {"bills"}
+            outcome.trace.steps[-1].error = fault.error
+            outcome.trace.fired = [Fired(fault, outcome.trace.steps[-1], 0, None)]
+
+    assert Model(edit=refuse).explore(also=also).verdicts[schedule] == verdict
+
+
+def test_a_fault_that_the_client_did_not_notice_does_not_count():
+    model = Model(edit=lambda token, outcome: setattr(outcome.trace, "is_noticed", not token.startswith("evict")))
+    assert list(model.explore(runs=1).verdicts.values()) == ["not noticed", "passed"]
+    never = Model(edit=lambda _, outcome: setattr(outcome.trace, "is_noticed", False))
+    assert never.explore(runs=2).skipped == "no fault reached a client in 4 runs"
+
+
 def test_a_failure_that_does_not_repeat_is_no_finding():
-    failures = iter([WRONG_TOTAL, WRONG_TOTAL, None])
+    failures = iter([WRONG_TOTAL, WRONG_TOTAL, None, None])
     result = Model(lambda token: next(failures) if token == "lag@Fetch:orders/0#1" else None).explore()
     assert result.findings == []
-    assert [(each.failures, each.attempts) for each in result.unconfirmed] == [(2, 3)]
+    assert [(each.failures, each.attempts) for each in result.unconfirmed] == [(2, 4)]
 
 
 def test_a_test_that_later_fails_without_faults_has_no_findings():
     model = Model(lambda token: WRONG_TOTAL if len(model.runs) > 2 else None)
     result = model.explore()
-    assert (result.findings, result.is_flaky, len(result.unconfirmed)) == ([], True, 1)
+    assert (result.findings, ["flaky" in each.doubt for each in result.unconfirmed]) == ([], [True])
 
 
 def test_a_test_that_fails_its_second_recording_is_not_explored():
@@ -155,7 +241,7 @@ def test_a_test_that_fails_its_second_recording_is_not_explored():
 
 def test_a_fault_that_did_not_happen_counts_neither_as_passed_nor_as_failed():
     result = Model(unreached=["lag@Fetch:orders/0#1"]).explore()
-    assert report.summarize(result).startswith("20 schedules passed, 1 did not reach its point;")
+    assert f"{len(result.verdicts) - 1} schedules passed, 1 did not reach the point;" in report.summarize(result)
 
 
 def test_pairs_are_the_same_every_time_and_find_what_single_faults_do_not():
@@ -164,9 +250,9 @@ def test_pairs_are_the_same_every_time_and_find_what_single_faults_do_not():
 
     assert Model(fails).explore().findings == []
     first, second = Model(fails), Model(fails)
-    (finding,) = first.explore(depth=2, runs=120).findings
+    (finding,) = first.explore(depth=2, runs=600).findings
     assert [fault.kind for fault in finding.schedule] == ["rebalance", "evict"]
-    second.explore(depth=2, runs=120)
+    second.explore(depth=2, runs=600)
     assert first.runs == second.runs
 
 
@@ -181,53 +267,49 @@ def check(actual, expected):
 
 
 @pytest.mark.parametrize(
-    ("trace", "values", "failure", "kind", "evidence", "has_only_repeats"),
+    ("trace", "values", "failure", "kind", "evidence"),
     [
-        ({}, "ac", TIMEOUT, "loss", "'bills' has 2 records; without the fault it has 3", False),
-        ({}, "ab", WRONG_TOTAL, "loss", "'bills' has 2 records", False),
-        ({"repeats": 1}, "aac", WRONG_TOTAL, "loss", "'bills' lacks a record", False),
-        ({"fetched": 1, "position": 4}, "abc", TIMEOUT, "loss", "its position is past the others", False),
-        ({}, "abc", TIMEOUT, "loss", "has committed its whole input", False),
-        ({}, "abc", check(["a", "c"], ["a", "b", "c"]), "loss", "lacks an item", False),
-        ({"fetched": 2, "committed": 2}, "ab", TIMEOUT, "stall", "received 2 of the 4 records of 'orders'", False),
-        (
-            {"committed": 1},
-            "abc",
-            TIMEOUT,
-            "stall",
-            "group 'g' committed 1 offset; without the fault it commits 4",
-            False,
-        ),
-        ({}, "acb", WRONG_TOTAL, "reordering", "in another order", False),
-        ({}, "abc", Failure("error", "", "KeyError: 1"), "crash", "KeyError: 1", False),
-        ({}, "abab" + "c", WRONG_TOTAL, "duplicates", "'bills' has 5 records; without the fault it has 3", True),
-        ({}, "aab", WRONG_TOTAL, "duplicates", "'bills' repeats a record", True),
-        ({"repeats": 2}, "abc", check(120, 60), "duplicates", "the result is 120; the test expects 60", False),
-        ({"repeats": 2}, "abcc", check(4, 3), "duplicates", "'bills' has 4 records", True),
-        ({}, "abc", TIMEOUT._replace(is_group_behind=True), "stall", "timed out", False),
-        ({"repeats": 2}, "abc", check(["a"], ["a", "a"]), "duplicates", "repeats items", True),
-        ({"repeats": 2}, "abc", WRONG_TOTAL, "duplicates", "received records twice", False),
-        ({"committed": 0}, "abc", WRONG_TOTAL, "stall", "committed 0 offsets", False),
-        ({}, "abc", WRONG_TOTAL, "other", "the same as without the fault", False),
+        ({}, "ac", TIMEOUT, "loss", "'bills' has 2 records; without the fault it has 3"),
+        ({}, "ab", WRONG_TOTAL, "loss", "the consumer has committed its whole input"),
+        ({"repeats": 1}, "aac", WRONG_TOTAL, "loss", "'bills' lacks a record"),
+        ({"committed": 2}, "ac", WRONG_TOTAL, "other", "the committed offsets of 'orders' add up to 2"),
+        ({}, "ax", WRONG_TOTAL, "other", "'bills' has 2 records"),
+        ({}, "abc", TIMEOUT, "other", None),
+        ({}, "abc", check(["a", "c"], ["a", "b", "c"]), "other", None),
+        ({"fetched": 2, "committed": 2}, "ab", TIMEOUT, "stall", "clients received 2 records of 'orders'"),
+        ({}, "acb", WRONG_TOTAL, "reordering", "in another order"),
+        ({}, "abc", CRASH, "crash", None),
+        ({}, "ababc", WRONG_TOTAL, "duplicates", "'bills' has 5 records; without the fault it has 3"),
+        ({}, "aab", WRONG_TOTAL, "duplicates", "'bills' repeats a record"),
+        ({"repeats": 2}, "abc", check(["a"], ["a", "a"]), "duplicates", "repeats items"),
+        ({}, "abcc", check(["a"], ["a", "b"]), "other", "'bills' has 4 records"),
+        ({"repeats": 2}, "abc", WRONG_TOTAL, "other", None),
     ],
 )
-def test_a_failure_is_classified_by_what_differs(trace, values, failure, kind, evidence, has_only_repeats):
+def test_a_failure_has_a_class_only_with_evidence(trace, values, failure, kind, evidence):
     recording = Outcome(billing_trace(), 1, None, bills("abc"))
-    found = diagnose(Baseline(recording, recording), Outcome(billing_trace(**trace), 1, failure, bills(values)))
-    assert (found.kind, found.has_only_repeats) == (kind, has_only_repeats)
-    assert evidence in found.evidence
+    found = diagnose(Baseline(recording, recording), failed_run(failure, values, **trace))
+    assert found.kind == kind
+    assert found.evidence == [] if evidence is None else evidence in "; ".join(found.evidence)
+
+
+def failed_run(failure, values, **options):
+    trace = billing_trace(**options)
+    trace.fired = [Fired(*parse_token("", "lag@Fetch:orders/0#1"), trace.steps[0], 0, 0)]
+    return Outcome(trace, 1, failure, bills(values))
 
 
 def test_records_that_differ_between_the_recordings_are_only_counted():
     first, second = (Outcome(billing_trace(), 1, None, bills(values)) for values in ("abc", "def"))
-    same, fewer = (Outcome(billing_trace(), 1, WRONG_TOTAL, bills(values)) for values in ("ghi", "gh"))
-    assert [diagnose(Baseline(first, second), run).kind for run in (same, fewer)] == ["other", "loss"]
+    same, fewer = (failed_run(WRONG_TOTAL, values) for values in ("ghi", "gh"))
+    assert [len(diagnose(Baseline(first, second), run).evidence) for run in (same, fewer)] == [0, 1]
 
 
 @pytest.mark.parametrize(
     ("changes", "kind", "is_defect"),
     [
         ({}, "lose_response", True),
+        ({"library": "confluent-kafka-python 2.11.1-rdkafka-2.11.1"}, "lose_response", True),
         ({}, "kill_after", False),
         ({"library": "librdkafka 2.17.0"}, "lose_response", False),
         ({"is_lost": False}, "lose_response", False),
@@ -248,3 +330,16 @@ def test_a_commit_that_librdkafka_never_retries_is_its_defect(later, is_defect):
     failed = Step(0, "OffsetCommit", "g", None, "billing", "librdkafka 2.16.0", "g", error="NOT_COORDINATOR")
     steps = [failed, *(dataclasses.replace(failed, api=api, error=None) for api in later)]
     assert (find_defect(Outcome(Trace(steps), 1, TIMEOUT), "stall") is not None) == is_defect
+
+
+@pytest.mark.parametrize(
+    ("library", "apis", "recovery"),
+    [
+        ("kafka-python 3.0.12", ["JoinGroup", "SyncGroup", "JoinGroup", "SyncGroup"], "OffsetFetch"),
+        ("librdkafka 2.16.0", ["AddOffsetsToTxn", "AddPartitionsToTxn"], "TxnOffsetCommit"),
+    ],
+)
+def test_a_client_that_continues_is_not_blamed(library, apis, recovery):
+    steps = [Step(0, api, "g", None, "billing", library) for api in (*apis, recovery)]
+    assert find_defect(Outcome(Trace(steps[:-1]), 1, TIMEOUT), "stall") is not None
+    assert find_defect(Outcome(Trace(steps), 1, TIMEOUT), "stall") is None

@@ -33,6 +33,8 @@ def test_any_name_survives_a_round_trip(name):
         ("evict@Fetch:orders/0#" + "9" * 5000, "is not a fault"),
         ("evcit@Fetch:orders/0#1", "unknown fault 'evcit'; did you mean 'evict'"),
         ("lag@Produce:orders/0#1", "lag cannot fall at the API in 'lag@Produce:orders/0#1'; expected one of Fetch"),
+        ("error@EndTxn:t#1", "wrong error for EndTxn; expected error.COORDINATOR_LOAD_IN_PROGRESS, "),
+        ("lag.NOT_COORDINATOR@Fetch:a/0#1", "wrong error for Fetch; expected lag"),
         ("lag@Fetch:orders#1", "expected TOPIC/PARTITION"),
         ("evict@SyncGroup:billing/0#1", "expected a name without a partition"),
         ("lag@Fetch:a/0#1+lag@Fetch:a/0#1", "the same fault twice"),

@@ -191,5 +191,5 @@ def test_skipped():
 def test_a_test_is_explored(runner):
     done = runner.run(EXPLORED, "--chronik-explore", "--chronik-explore-runs=1", "--junitxml=junit.xml")
     assert "1 failed, 1 skipped" in done.stdout, done.stdout + done.stderr
-    assert "Replay: pytest test_it.py::test_write --chronik-replay 'lose_response@Produce:orders/0#1'" in done.stdout
-    assert "FAILED test_it.py::test_write - crash under lose_response" in done.stdout
+    assert " --chronik-replay 'lose_response@Produce:orders/0#1'" in done.stdout
+    assert "FAILED test_it.py::test_write - AddressError@" in done.stdout

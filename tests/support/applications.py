@@ -86,6 +86,9 @@ def member(library: str, servers: str, group: str, topic: str, client_id: str = 
         "kafka-python": lambda: _poll_kafka_python(state),
         "confluent-kafka": lambda: _poll_confluent(state, {"heartbeat.interval.ms": HEARTBEAT_MS}),
         "confluent-kafka-848": lambda: _poll_confluent(state, {"group.protocol": "consumer"}),
+        "confluent-kafka-cooperative": lambda: _poll_confluent(
+            state, {"heartbeat.interval.ms": HEARTBEAT_MS, "partition.assignment.strategy": "cooperative-sticky"}
+        ),
         "aiokafka": lambda: asyncio.run(_poll_aiokafka(state)),
     }
     with ThreadPoolExecutor(1) as thread:

@@ -12,7 +12,7 @@ from .._cluster.launch import ADDRESS_VARIABLE, REGISTRY_VARIABLE
 from .._cluster.options import NODES_MAX
 from .._common.suggestions import did_you_mean
 from .._compare.inventory import PARTS
-from .._explore.limits import RUNS_DEFAULT, RUNS_MAX
+from .._explore.limits import JOBS_MAX, RUNS_DEFAULT, RUNS_MAX
 from .._formats import times
 from .._formats.records import FORMATS
 from .._kafka.client.brokers import Brokers
@@ -584,11 +584,14 @@ def _add_explore_options(add: Callable[..., object]) -> None:
         metavar="2",
         help="rerun COMMAND, which should be one test, with a fault at each point of its progress; 2 also tries pairs",
     )
-    runs = f"the most schedules to try (default: {RUNS_DEFAULT})"
+    runs = f"the most schedules to try (default: those that show a client something new, at most {RUNS_DEFAULT})"
     add("--explore-runs", type=int_in_range(1, RUNS_MAX), metavar="N", help=runs)
+    jobs = "the number of concurrent runs, if they share no port, file or database (default: 1)"
+    add("--explore-jobs", type=int_in_range(1, JOBS_MAX), metavar="N", help=jobs)
     for name, metavar, text in (
         ("without", "FAULT", "leave out this kind of fault"),
-        ("also", "FAULT", "add the kind marker or refuse"),
+        ("also", "FAULT", "add the kind marker, or report every failure under refuse"),
+        ("accept", "NAME", "accept the finding with this name"),
         ("client", "ID", "inject faults only for this client ID, which may contain *"),
     ):
         add(f"--explore-{name}", action="append", default=[], metavar=metavar, help=f"{text}; repeatable")

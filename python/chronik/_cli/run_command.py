@@ -24,7 +24,7 @@ def run_command(options: Namespace) -> int:
         if options.replay is None:
             return explore_command(options, setup)
         replay = Replay(options.replay)
-    for name in ("runs", "without", "also", "client", "duplicates"):
+    for name in ("runs", "jobs", "without", "also", "client", "accept", "duplicates"):
         if getattr(options, f"explore_{name}") and replay is None:
             raise UsageError(f"--explore-{name} has no effect without --explore; add it")
     cluster = setup.create_cluster()

@@ -3,23 +3,25 @@
 from __future__ import annotations
 
 import contextlib
+import itertools
 import shlex
 import shutil
 import subprocess
 import sys
 import tempfile
 from argparse import Namespace
-from collections.abc import Iterable, Iterator
+from collections.abc import Generator, Iterable, Iterator
 from pathlib import Path
 from typing import Final, NamedTuple
 
 from .._cluster import timeline
 from .._cluster.summaries import output_lines
+from .._common import clock
 from .._explore import limits, report
 from .._explore.conductor import Conductor
 from .._explore.search import Result, Search, Settings
 from .._explore.tokens import Schedule, check_kind, format_token, parse_token
-from .._explore.trace import Failure, Outcome
+from .._explore.trace import Failure, Outcome, Trace
 from .._platform import processes
 from ..cluster import Cluster
 from ..errors import ChronikError, InvalidValueError
@@ -29,7 +31,7 @@ from .run_setup import Setup, describe_applications, report_start_failure
 from .terminal import print_lines, print_notice
 
 _OUTPUT_BYTES_MAX: Final = 1 << 20
-_WAIT_SLICE_SECONDS: Final = 0.1
+_POLL_SECONDS: Final = 0.02
 _UNCACHED: Final = "; check that it uses the address in its variables, and that no result is cached (go test -count=1)"
 
 
@@ -68,49 +70,72 @@ class _NotStartedError(Exception):
 
 
 class _CommandRunner:
-    """Runs the command against a new cluster for each schedule. The runs are serial, because they share ports."""
+    """Runs the command against a new cluster for each schedule."""
 
-    def __init__(self, words: list[str], setup: Setup, directory: Path) -> None:
-        self._words, self._setup, self._directory = words, setup, directory
+    def __init__(self, words: list[str], setup: Setup, directory: Path, jobs: int) -> None:
+        self._words, self._setup, self._directory, self._jobs = words, setup, directory, jobs
         self._count = 0
 
     def run_all(self, schedules: Iterable[Schedule], seconds: float) -> Iterator[tuple[Schedule, Outcome]]:
-        return ((schedule, self._run(schedule, seconds)) for schedule in schedules)
+        waiting, running = iter(schedules), dict[Schedule, Generator[Outcome | None]]()
+        with contextlib.ExitStack() as stack:
+            while True:
+                for schedule in itertools.islice(waiting, self._jobs - len(running)):
+                    running[schedule] = stack.enter_context(contextlib.closing(self._run(schedule, seconds)))
+                if not running:
+                    return
+                for schedule, run in list(running.items()):
+                    if (outcome := next(run)) is not None:
+                        running.pop(schedule).close()
+                        yield schedule, outcome
+                clock.sleep(_POLL_SECONDS)
 
-    def _run(self, schedule: Schedule, seconds: float) -> Outcome:
+    def _run(self, schedule: Schedule, seconds: float) -> Generator[Outcome | None]:
+        """Yields None while the command is running, and then the outcome."""
         self._count += 1
-        conductor, cluster = Conductor(schedule), self._setup.create_cluster()
-        with running_cluster(cluster, shows_warnings=self._count == 1), tempfile.TemporaryFile() as output:
+        conductor, cluster, number = Conductor(schedule), self._setup.create_cluster(), self._count
+        with running_cluster(cluster, shows_warnings=number == 1), tempfile.TemporaryFile() as output:
             conductor.attach(cluster)
             with self._setup.environment(cluster) as environment:
                 try:
                     process, group = processes.spawn_group(self._words, environment, None, output)
                 except (OSError, ValueError) as error:
                     raise _NotStartedError(report_start_failure(self._words[0], error)) from None
-                with process, contextlib.closing(group):
-                    outcome = conductor.finish(_await_failure(process, seconds))
+                with process, contextlib.closing(group), _terminating(process, group):
+                    deadline = clock.wait_time() + seconds
+                    while process.poll() is None and clock.wait_time() < deadline:
+                        yield None
+                    outcome = conductor.finish(_describe_status(process.poll(), seconds))
             if outcome.failure is not None:
                 output.seek(max(0, output.seek(0, 2) - _OUTPUT_BYTES_MAX))
                 lines = ["--- output of the command ---", *output_lines(output.read().decode(errors="replace"))]
-                path = timeline.write(
-                    cluster, self._directory / f"run-{self._count}.html", title=shlex.join(self._words)
-                )
+                path = timeline.write(cluster, self._directory / f"run-{number}.html", title=shlex.join(self._words))
                 outcome.details = _Details(lines + describe_applications(cluster), path)
-        return outcome
+        yield outcome
 
 
-def _await_failure(process: subprocess.Popen[bytes], seconds: float) -> Failure | None:
-    # In slices, because Ctrl-C does not interrupt the wait on Windows.
-    for _ in range(round(seconds / _WAIT_SLICE_SECONDS)):
+@contextlib.contextmanager
+def _terminating(process: subprocess.Popen[bytes], group: processes.ProcessGroup) -> Iterator[None]:
+    """Gives a command that is still running at the end of a ``with`` block the time to clean up."""
+    try:
+        yield
+    finally:
+        group.terminate()
         with contextlib.suppress(subprocess.TimeoutExpired):
-            status = process.wait(_WAIT_SLICE_SECONDS)
-            return Failure("check", f"status {status}", f"the command exited with status {status}") if status else None
-    return Failure("hang", "hang", f"the command hung, and was ended after {seconds:.0f} s")
+            process.wait(limits.TEARDOWN_SECONDS_MAX)
+
+
+def _describe_status(status: int | None, seconds: float) -> Failure | None:
+    if status is None:
+        return Failure("hang", "hang", f"the command hung, and was ended after {seconds:.0f} s")
+    return Failure("check", f"status {status}", f"the command exited with status {status}") if status else None
 
 
 def explore_command(options: Namespace, setup: Setup) -> int:
     """Explores the command. Returns 1 if there is a finding, or if the command cannot be explored."""
-    settings = _read_settings(options)
+    settings, jobs = _read_settings(options), options.explore_jobs or 1
+    if (has_fixed_ports := setup.has_fixed_ports()) and jobs > 1:
+        raise UsageError("concurrent runs cannot share fixed ports; omit --explore-jobs, or use --port auto")
     directory = Path(tempfile.mkdtemp(prefix="chronik-explore-"))
     title, wording = shlex.join(options.words), _wording(options)
 
@@ -120,22 +145,29 @@ def explore_command(options: Namespace, setup: Setup) -> int:
             sys.stderr.flush()
 
     progress = report.ProgressLine(show, title, is_verbose=False)
-    search = Search(_CommandRunner(options.words, setup, directory), progress, settings)
+    runner, result = _CommandRunner(options.words, setup, directory, jobs), Result(Outcome(Trace(), 0))
     try:
+        ((_, ordinary),) = runner.run_all([()], limits.FIRST_RUN_SECONDS_MAX)
+        search = Search(runner, progress, settings, ordinary)
+        result = search.result
         with contextlib.closing(progress):
-            result = search.run()
-        return _show_result(result, title, wording)
+            search.run()
+        status = _show_result(result, title, wording)
+        if jobs == 1 and not has_fixed_ports:
+            for line in report.suggest_jobs("--explore-jobs", result.seconds, clock.cpu_seconds()):
+                print_lines(line)
+        return status
     except _NotStartedError as error:
         return int(error.args[0])
     except KeyboardInterrupt:
-        print_notice(f"chronik: interrupted after {len(search.result.verdicts):,} schedules")
-        for suspect in search.result.suspects:
+        print_notice(f"chronik: interrupted after {len(result.verdicts):,} schedules")
+        for suspect in result.suspects:
             print_notice(
-                f"  {suspect.diagnosis.kind}, not confirmed yet: {wording.replay(format_token(suspect.schedule))}"
+                f"  {suspect.diagnosis.cause}, not confirmed yet: {wording.replay(format_token(suspect.schedule))}"
             )
         raise
     finally:
-        _remove_unreported(directory, search.result)
+        _remove_unreported(directory, result)
 
 
 def _read_settings(options: Namespace) -> Settings:
@@ -147,11 +179,12 @@ def _read_settings(options: Namespace) -> Settings:
         raise UsageError(str(error)) from None
     return Settings(
         options.explore,
-        options.explore_runs or limits.RUNS_DEFAULT,
+        options.explore_runs,
         options.explore_without,
         options.explore_also,
         options.explore_client or None,
         options.explore_duplicates,
+        options.explore_accept,
     )
 
 
@@ -173,20 +206,18 @@ def _wording(options: Namespace) -> report.Wording:
     words = [word for option in kept for word in option]
     return report.Wording(
         replay=lambda token: shlex.join(["chronik", "run", *words, "--replay", token, "--", *options.words]),
-        without=lambda kinds: " ".join(f"--explore-without {kind}" for kind in kinds),
-        duplicates="--explore-duplicates",
+        accept=lambda cause: shlex.join(["--explore-accept", cause]),
     )
 
 
 def _show_result(result: Result, title: str, wording: report.Wording) -> int:
     if result.skipped is not None:
-        assert result.recording is not None
         if result.recording.failure is not None:
             print_lines(*_details_of(result.recording).lines)
         remedy = "" if result.recording.trace.has_requests or result.recording.failure else _UNCACHED
         raise ChronikError(f"{title} was {report.summarize(result)}{remedy}")
     for finding in result.findings:
-        print_lines(*report.describe_finding(finding, result, title, wording))
+        print_lines(*report.describe_finding(finding, title, wording))
         print_lines(f"  Timeline: {_details_of(finding.outcome).timeline.as_uri()}", "")
     if result.findings:
         print_lines(
@@ -194,7 +225,7 @@ def _show_result(result: Result, title: str, wording: report.Wording) -> int:
         )
     for finding in result.unconfirmed:
         link = _details_of(finding.outcome).timeline.as_uri()
-        print_lines(f"warning: {report.describe_unconfirmed(finding, result, wording)}; timeline: {link}")
+        print_lines(f"warning: {report.describe_unconfirmed(finding, wording)}; timeline: {link}")
     for defect, schedule in result.defects.items():
         print_lines(f"warning: known defect: {defect.text}; replay: {wording.replay(format_token(schedule))}")
     print_lines(report.summarize(result))

@@ -48,6 +48,11 @@ class Setup:
             options.schema_registry = options.schema_registry or True
             self._templates.setdefault(launch.REGISTRY_VARIABLE, "{schema_registry_url}")
 
+    def has_fixed_ports(self) -> bool:
+        """Whether two such clusters would need the same port."""
+        options = runtime_of(self.create_cluster()).options
+        return any([*(options.ports or ()), options.http, options.schema_registry])
+
     def create_cluster(self) -> Cluster:
         """Returns a cluster that has not been started."""
         try:

@@ -33,10 +33,11 @@ class HolderThread:
         self._thread = threading.Thread(target=self._run, name="chronik-holder", daemon=True)
         self._thread.start()
 
-    def close(self) -> None:
-        """Holds no more requests, and waits for the function to return. Idempotent."""
+    def close(self, *, waits: bool = True) -> None:
+        """Holds no more requests. Without ``waits``, the functions may be called once more. Idempotent."""
         self._is_closed = True
-        self._thread.join(_JOIN_SECONDS)
+        if waits:
+            self._thread.join(_JOIN_SECONDS)
 
     def _run(self) -> None:
         # A greenlet must not wait in the extension, which would block all other greenlets.

@@ -8,7 +8,9 @@ from __future__ import annotations
 
 import importlib.machinery
 import importlib.util
+import os
 import sys
+import threading
 from types import FrameType, ModuleType
 
 
@@ -37,6 +39,7 @@ class _Pauses:
     """The time during which an explored fault has kept clients from making progress."""
 
     def __init__(self) -> None:
+        self.lock = threading.Lock()
         self.causes: set[object] = set()
         # The seconds of all earlier pauses, and the start of the current one. They are replaced together.
         self.state: tuple[float, float | None] = (0.0, None)
@@ -82,13 +85,14 @@ def _is_at_prompt(frame: FrameType | None) -> bool:
 
 
 def set_paused(cause: object, is_paused: bool) -> None:
-    """Stops :func:`wait_time` for as long as any cause is paused. The caller serializes its calls."""
-    (_pauses.causes.add if is_paused else _pauses.causes.discard)(cause)
-    paused, since = _pauses.state
-    if _pauses.causes and since is None:
-        _pauses.state = paused, monotonic()
-    elif not _pauses.causes and since is not None:
-        _pauses.state = paused + monotonic() - since, None
+    """Stops :func:`wait_time` for as long as any cause is paused."""
+    with _pauses.lock:
+        (_pauses.causes.add if is_paused else _pauses.causes.discard)(cause)
+        paused, since = _pauses.state
+        if _pauses.causes and since is None:
+            _pauses.state = paused, monotonic()
+        elif not _pauses.causes and since is not None:
+            _pauses.state = paused + monotonic() - since, None
 
 
 def monotonic_ns() -> int:
@@ -98,6 +102,11 @@ def monotonic_ns() -> int:
     appear to be concurrent, and the history checker would miss stale reads.
     """
     return int(_time.perf_counter_ns())
+
+
+def cpu_seconds() -> float:
+    """Returns the CPU time of this process and, except on Windows, of the children that it has waited for."""
+    return sum(os.times()[:4])
 
 
 def unix_time() -> float:

@@ -5,14 +5,15 @@ failure at a point, and a *schedule* is the faults of one run.
 
 These modules do no I/O:
 
-- ``catalogue``: the kinds of faults;
+- ``roles`` and ``catalogue``: the errors of leaders and coordinators, and the kinds of faults;
 - ``tokens``: points, faults and their text form;
 - ``trace``: what a run recorded, and how it ended;
-- ``counting``, ``groups``, ``injection`` and ``actions``: decide for each request where a fault falls and what it does;
-- ``candidates`` and ``search``: choose the schedules, shrink failures and confirm them;
-- ``differences``, ``diagnosis`` and ``defects``: classify a failure;
+- ``counting``, ``groups`` and ``injection``: decide for each request whether a fault falls;
+- ``effects``, ``pauses`` and ``actions``: what the fault does;
+- ``candidates``, ``novelty`` and ``search``: choose the schedules, shrink failures and confirm them;
+- ``differences``, ``diagnosis`` and ``defects``: collect the evidence about a failure;
 - ``report``: the texts.
 
-``messages``, ``conductor`` and ``contents`` connect them to running clusters. The callers are ``_plugin.explore`` and
-``_cli.run_explore``, which start the runs.
+``messages``, ``conductor``, ``changes`` and ``contents`` connect them to running clusters. The callers are
+``_plugin.explore`` and ``_cli.run_explore``, which start the runs.
 """

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import TypeAlias
+from typing import NamedTuple, TypeAlias
 
-from .trace import Fired, Partition
+from .trace import Fired, Namespace, Partition
 
 
 @dataclass
@@ -14,19 +14,29 @@ class Release:
 
     Attributes:
         request: The ID of the request.
-        error: An error code for the response.
-        is_error_after_serving: Whether the request takes effect despite the error.
+        error: The name of an error for the response, or ``""``.
+        is_served_anyway: Whether the request takes effect, even if the error usually rejects it.
         error_partition: The only partition that gets the error.
         drops_response: Whether the connection closes instead.
         fetch_ends: For each partition, the offset from which records are left out.
+        unassigned: For the SyncGroup request of a group's leader, the partitions that no member receives.
     """
 
     request: int
-    error: int | None = None
-    is_error_after_serving: bool = False
+    error: str = ""
+    is_served_anyway: bool = False
     error_partition: Partition | None = None
     drops_response: bool = False
     fetch_ends: dict[Partition, int] = field(default_factory=dict)
+    unassigned: frozenset[Partition] = frozenset()
+
+
+class Server(NamedTuple):
+    """The leader of a partition, or the coordinator of a group or of a transactional ID."""
+
+    namespace: Namespace
+    name: str
+    partition: int | None = None
 
 
 @dataclass
@@ -45,17 +55,26 @@ class Rebalance:
 
 
 @dataclass
-class MoveLeader:
-    """Makes a follower the leader of a partition."""
+class Join:
+    """Adds a member to a group of KIP-848. The member reads nothing."""
 
-    partition: Partition
+    group: str
+    member: str
+    topics: list[str]
 
 
 @dataclass
-class MoveCoordinator:
-    """Makes another node the coordinator of a group."""
+class Move:
+    """Gives a role to another node."""
 
-    group: str
+    server: Server
+
+
+@dataclass
+class Stop:
+    """Kills the node that has a role, for the rest of the run."""
+
+    server: Server
 
 
 @dataclass
@@ -73,7 +92,7 @@ class AppendMarker:
     records: int
 
 
-Change: TypeAlias = Evict | Rebalance | MoveLeader | MoveCoordinator | Kill | AppendMarker
+Change: TypeAlias = Evict | Rebalance | Join | Move | Stop | Kill | AppendMarker
 
 
 @dataclass
@@ -84,4 +103,4 @@ class Inject:
     change: Change | None = None
 
 
-Action: TypeAlias = Inject | Release
+Action: TypeAlias = Inject | Release | Change

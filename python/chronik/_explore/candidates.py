@@ -9,14 +9,17 @@ from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 from typing import Final, NamedTuple, TypeVar
 
-from .catalogue import KINDS, Kind
+from .catalogue import KINDS, KINDS_WITH_ERROR, Kind
+from .roles import ERRORS, JOINS
 from .tokens import Fault, Point, Schedule
 from .trace import StableNames, Step, Trace, namespace_of
 
 _T = TypeVar("_T")
 
-# These kinds end a fetch at their record. All others affect a whole request, whichever of its records they name.
-_AT_A_RECORD: Final = ("evict", "rebalance", "lag", "move_leader")
+# These kinds are tried at several records of a fetch, and all others once per request.
+_AT_A_RECORD: Final = ("evict", "rebalance", "lag", "move_leader", "kill_busy")
+# How often a client repeats these requests depends on timing.
+_STARTUP_APIS: Final = ("FindCoordinator", "SyncGroup", *JOINS)
 _PAIR_SEED: Final = 0
 
 
@@ -26,10 +29,17 @@ class Selection(NamedTuple):
     Attributes:
         kinds: Their kinds, in the order of the search.
         clients: Shell patterns for the IDs of the clients that they may hit, or None for all clients.
+        without: The kinds whose errors are left out too.
     """
 
     kinds: Sequence[Kind]
     clients: Sequence[str] | None
+    without: Sequence[str] = ()
+
+    def allows(self, fault: Fault) -> bool:
+        """Whether a fault may be tried."""
+        part_of = (ERRORS[fault.named_error] if fault.named_error else KINDS[fault.kind]).part_of
+        return KINDS[fault.kind] in self.kinds and part_of not in self.without
 
     def includes(self, client: str) -> bool:
         """Whether faults may hit a client."""
@@ -47,19 +57,26 @@ class _Subject:
     def step_of(self, number: int) -> Step:
         return next(step for before, step in reversed(self.steps) if before < number)
 
+    def best_number(self) -> int:
+        """Returns the second point, because something has happened before it, and something is still to happen."""
+        return 1 if self.point.api in _STARTUP_APIS else min(self.last_start() + 2, self.count)
+
+    def last_start(self) -> int:
+        """Returns the number of points before the last seek, at which a client discards what it has fetched."""
+        return next((before for before, step in reversed(self.steps) if step.repeated), 0)
+
 
 def single_faults(trace: Trace, names: StableNames, selection: Selection) -> list[Schedule]:
-    """Returns the faults at the second, first and last point of each subject. Each kind comes once before any twice.
-
-    The second point comes first because something has happened before it, and something is still to happen.
-    """
+    """Returns the faults at the second, first and last point of each subject. The kinds take turns."""
     subjects = _subjects(trace, names, selection)
     rounds = [
+        [(subject, subject.best_number()) for subject in subjects],
+        [(subject, subject.last_start() + 1) for subject in subjects],
+        [(subject, subject.count) for subject in subjects],
         [(subject, min(2, subject.count)) for subject in subjects],
         [(subject, 1) for subject in subjects],
-        [(subject, subject.count) for subject in subjects],
     ]
-    by_kind = [list(_faults_of_kind(kind, rounds)) for kind in selection.kinds]
+    by_kind = [list(filter(selection.allows, _faults_of_kind(kind, rounds))) for kind in selection.kinds]
     return [(fault,) for fault in _take_turns(by_kind)]
 
 
@@ -78,7 +95,7 @@ def pairs(runs: Iterable[tuple[Schedule, Trace]], names: StableNames, selection:
             for before, _ in [entry for entry in subject.steps if id(entry[1]) in later][:2]
         ]
         faults = [fault for kind in selection.kinds for fault in _faults_of_kind(kind, [firsts])]
-        extended = [(*schedule, fault) for fault in faults if fault not in schedule]
+        extended = [(*schedule, fault) for fault in faults if fault not in schedule and selection.allows(fault)]
         shuffler.shuffle(extended)
         by_run.append(extended)
     return list(_take_turns(by_run))
@@ -98,7 +115,8 @@ def _subjects(trace: Trace, names: StableNames, selection: Selection) -> list[_S
     subjects: dict[Point, _Subject] = {}
     for step in (step for step in steps if selection.includes(step.client)):
         partition = names.partition_of(trace, step)
-        is_shared = len(clients[step.api, step.name, partition]) > 1
+        # A lookup may be the first request of a client, whose ID then has no position yet.
+        is_shared = step.api != "FindCoordinator" and len(clients[step.api, step.name, partition]) > 1
         client = names.of(trace, "client", step.client) if is_shared else None
         point = Point(step.api, names.of(trace, namespace_of(step.api), step.name), partition, client, 0)
         subject = subjects.setdefault(point, _Subject(point))
@@ -119,7 +137,20 @@ def _faults_of_kind(kind: Kind, rounds: Iterable[Sequence[tuple[_Subject, int]]]
             identity = (subject.point, number if api == "Fetch" and kind.name in _AT_A_RECORD else -1 - step.request)
             if identity not in seen:
                 seen.add(identity)
-                yield Fault(kind.name, subject.point._replace(number=number))
+                point = subject.point._replace(number=number)
+                yield from (Fault(kind.name, point, error) for error in _errors_of(kind, step))
+
+
+def _errors_of(kind: Kind, step: Step) -> list[str]:
+    if kind.name not in KINDS_WITH_ERROR:
+        return [""]
+    return [
+        name
+        for name, error in ERRORS.items()
+        if step.version in error.versions.get(step.api, ()) and error.needs in step.traits
+        # A rebalance ends when its members have rejoined.
+        if (kind.name, name) != ("outage", "REBALANCE_IN_PROGRESS")
+    ]
 
 
 def _take_turns(lists: Sequence[Sequence[_T]]) -> Iterator[_T]:

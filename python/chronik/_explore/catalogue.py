@@ -2,27 +2,10 @@
 
 from __future__ import annotations
 
-import enum
 from typing import Final, NamedTuple
 
-COMMITS: Final = ("OffsetCommit", "TxnOffsetCommit")
-# The subject of these APIs is a partition. That of the others is a group, a transactional ID or a client ID.
-PARTITION_APIS: Final = ("Produce", "Fetch", "ListOffsets")
-
-
-class Trait(enum.Flag):
-    """What a request has, and a fault may need."""
-
-    NONE = 0
-    MEMBER = enum.auto()
-    """It comes from a member of a consumer group."""
-    APPLICATION = enum.auto()
-    """It comes from a process of ``Cluster.application`` that is restarted."""
-    REPLICAS = enum.auto()
-    """Its partition or its coordinator can move to another node."""
-    RESPONSE = enum.auto()
-    """The client expects a response."""
-    ACKS_ALL = enum.auto()
+from .limits import DELAY_SECONDS, OUTAGE_SECONDS
+from .roles import COMMITS, COORDINATOR_POINTS, JOINS, LEADER_APIS, POINT_APIS, Trait
 
 
 class Kind(NamedTuple):
@@ -32,8 +15,11 @@ class Kind(NamedTuple):
         name: Its name in tokens and options.
         apis: The APIs at whose points it can fall, in the order of the search.
         needs: The traits that the request must have.
-        effect: What happened. ``{event}`` is the point, and ``{group}`` the client's group.
-        cause: Why that can happen with Apache Kafka.
+        effect: What happened. ``{event}`` is the point, ``{group}`` the client's group, and ``{error}`` the error.
+        cause: Why that can happen with Apache Kafka. If it is empty, the cause is that of the error.
+        error: The error that the client receives, unless the token names one.
+        part_of: A kind that this one includes. The option ``without`` excludes both together.
+        varies_with_state: Whether the result depends on what the application has done, so that each point is new.
         is_optional: Whether the search tries it only on request.
     """
 
@@ -41,13 +27,20 @@ class Kind(NamedTuple):
     apis: tuple[str, ...]
     needs: Trait
     effect: str
-    cause: str
+    cause: str = ""
+    error: str = ""
+    part_of: str = ""
+    varies_with_state: bool = False
     is_optional: bool = False
 
 
 _KILLED_APIS: Final = (*COMMITS, "Produce")
 _HOST_FAILS: Final = "A host can fail at any moment."
 _ROLLING_RESTART: Final = "A rolling restart causes this in Kafka."
+
+_NODE_FAILS: Final = "Kafka continues with the other brokers."
+# The token of these kinds names an error, as in `error.NOT_COORDINATOR`.
+KINDS_WITH_ERROR: Final = ("error", "outage")
 
 # In the order of the search: the kinds that find the most come first.
 KINDS: Final = {
@@ -59,10 +52,12 @@ KINDS: Final = {
             Trait.MEMBER,
             "A member of group {group} lost its session just before {event}.",
             "A long pause causes this in Kafka.",
+            varies_with_state=True,
         ),
         Kind(
             "lose_response",
-            ("Produce", *COMMITS, "EndTxn", "Fetch", "ListOffsets", "InitProducerId"),
+            # A member whose ID is lost would block its group until the session timeout, which no test waits for.
+            tuple(api for api in dict.fromkeys(("Produce", *COMMITS, "EndTxn", *POINT_APIS)) if api not in JOINS),
             Trait.RESPONSE,
             "The broker served {event}, but the client did not receive the response.",
             "Any connection can break at that moment.",
@@ -72,14 +67,16 @@ KINDS: Final = {
             ("Fetch", *COMMITS),
             Trait.MEMBER,
             "Group {group} began a rebalance just before {event}.",
-            "A member that joins or leaves causes this in Kafka.",
+            "Another member that joins and leaves causes this in Kafka.",
+            varies_with_state=True,
         ),
         Kind(
             "lag",
             ("Fetch",),
             Trait.NONE,
-            "The partition's records paused for 2 s just before {event}.",
+            f"The partition's records paused for {DELAY_SECONDS:g} s just before {{event}}.",
             "Kafka's partitions are independent, and a batch can end at any record.",
+            varies_with_state=True,
         ),
         Kind(
             "kill_after",
@@ -87,6 +84,7 @@ KINDS: Final = {
             Trait.APPLICATION,
             "The application was killed just after the broker served {event}, and was restarted.",
             _HOST_FAILS,
+            varies_with_state=True,
         ),
         Kind(
             "kill_before",
@@ -94,33 +92,45 @@ KINDS: Final = {
             Trait.APPLICATION,
             "The application was killed just before {event} reached the broker, and was restarted.",
             _HOST_FAILS,
+            varies_with_state=True,
+        ),
+        Kind(
+            "kill_busy",
+            ("Produce", "Fetch"),
+            Trait.APPLICATION,
+            "The application was killed during the work that began with {event}, and was restarted.",
+            _HOST_FAILS,
+            part_of="kill_before",
+            varies_with_state=True,
         ),
         Kind(
             "too_few_replicas",
             ("Produce",),
             Trait.ACKS_ALL,
             "The broker rejected {event}.",
-            "Kafka does this while the ISR is smaller than min.insync.replicas.",
+            error="NOT_ENOUGH_REPLICAS",
         ),
         Kind(
             "move_leader",
-            ("Produce", "Fetch"),
+            LEADER_APIS,
             Trait.REPLICAS,
             "The partition's leader changed just before {event}.",
             _ROLLING_RESTART,
+            "NOT_LEADER_OR_FOLLOWER",
         ),
         Kind(
             "move_coordinator",
-            (*COMMITS, "OffsetFetch"),
-            Trait.REPLICAS,
-            "The coordinator of group {group} changed just before {event}.",
+            COORDINATOR_POINTS,
+            Trait.REPLICAS | Trait.COORDINATED,
+            "The coordinator changed just before {event}.",
             _ROLLING_RESTART,
+            "NOT_COORDINATOR",
         ),
         Kind(
             "slow",
-            ("ListOffsets", "JoinGroup", "ConsumerGroupHeartbeat", "Produce"),
+            tuple(api for api in POINT_APIS if api != "Fetch"),
             Trait.NONE,
-            "The broker delayed {event} by 2 s.",
+            f"The broker delayed {{event}} by {DELAY_SECONDS:g} s.",
             "A busy broker, or another member that is late to rejoin, causes this in Kafka.",
         ),
         Kind(
@@ -129,6 +139,38 @@ KINDS: Final = {
             Trait.ACKS_ALL,
             "The broker stored {event}, but reported a timeout.",
             "Kafka does this if replication takes longer than the request's timeout.",
+            "REQUEST_TIMED_OUT",
+        ),
+        Kind(
+            "refuse",
+            ("Produce",),
+            Trait.RESPONSE,
+            "The broker rejected {event}.",
+            error="MESSAGE_TOO_LARGE",
+            varies_with_state=True,
+        ),
+        Kind("error", POINT_APIS, Trait.NONE, "The broker returned {error} once, at {event}."),
+        Kind(
+            "outage",
+            POINT_APIS,
+            Trait.NONE,
+            f"The broker returned {{error}} for {OUTAGE_SECONDS:g} s, from {{event}} on.",
+        ),
+        Kind(
+            "stop_leader",
+            LEADER_APIS,
+            Trait.MAJORITY,
+            "The node of the partition's leader failed just before {event}, and stayed down.",
+            _NODE_FAILS,
+            part_of="move_leader",
+        ),
+        Kind(
+            "stop_coordinator",
+            COORDINATOR_POINTS,
+            Trait.MAJORITY | Trait.COORDINATED,
+            "The node of the coordinator failed just before {event}, and stayed down.",
+            _NODE_FAILS,
+            part_of="move_coordinator",
         ),
         Kind(
             "marker",
@@ -136,14 +178,6 @@ KINDS: Final = {
             Trait.NONE,
             "A transaction marker was appended to the partition before {event}, so its last offset holds no record.",
             "Kafka does this if the upstream producer uses transactions.",
-            is_optional=True,
-        ),
-        Kind(
-            "refuse",
-            ("Produce",),
-            Trait.RESPONSE,
-            "The broker rejected {event}.",
-            "Kafka does this if an operator lowers the topic's max.message.bytes.",
             is_optional=True,
         ),
     )

@@ -6,37 +6,33 @@ import contextlib
 import sys
 import threading
 from collections.abc import Callable
-from typing import Final
 
 from .. import _chronik
 from .._cluster.base import runtime_of
 from .._cluster.holding import HolderThread
-from .._cluster.internal_client import WAIT_RESPONSE_SECONDS
 from .._cluster.members import groups_with_members
-from .._cluster.summaries import offset_ranges
 from .._common import clock
-from .._kafka.exceptions import raise_for_error
 from ..cluster import Cluster
-from ..errors import ChronikError, ClusterStateError
+from ..errors import ChronikError
 from . import actions, contents, limits, report
+from .changes import Changes
 from .counting import Progress
 from .groups import Groups, Member
 from .injection import Injector, drop_oldest_if_full
 from .messages import HELD_AFTER, HELD_BEFORE, read_message
+from .roles import ERRORS
 from .tokens import Schedule
-from .trace import Failure, Outcome, Partition, Trace
-
-_OFFSETS_TOPIC: Final = "__consumer_offsets"
-# No broker allocates a producer ID this high.
-_MARKER_PRODUCER_ID: Final = 2**62
+from .trace import Failure, Outcome, Trace
 
 
 class Conductor:
     """The schedule of one run, and the clusters that it applies to."""
 
-    def __init__(self, schedule: Schedule, on_fault: Callable[[], None] = lambda: None) -> None:
-        """``on_fault`` is called just before each fault happens."""
-        self.schedule = schedule
+    def __init__(
+        self, schedule: Schedule, on_fault: Callable[[], None] = lambda: None, *, is_exact: bool = True
+    ) -> None:
+        """``on_fault`` is called just before each fault happens. Without ``is_exact``, the trace may lack a fetch."""
+        self.schedule, self._is_exact = schedule, is_exact
         self._progress = Progress(schedule)
         self._on_fault = on_fault
         self._lock = threading.RLock()
@@ -57,7 +53,10 @@ class Conductor:
     def attach(self, cluster: Cluster) -> None:
         """Holds the requests of a running cluster from now on."""
         if not self._is_closed:
-            self._clusters.append(_ConductedCluster(cluster, self._progress, self._lock, self._on_fault))
+            self._clusters.append(conducted := _ConductedCluster(cluster, self._progress, self._lock, self._on_fault))
+            if conducted.had_clients and self._is_exact:
+                # A fetch that is already waiting for records is not held, and would deliver them uncounted.
+                clock.sleep(limits.EARLIER_FETCH_SECONDS)
 
     def close(self) -> None:
         """Releases all requests, and injects no more faults. Idempotent."""
@@ -71,6 +70,8 @@ class Conductor:
         self.close()
         for conducted in self._clusters:
             runtime = runtime_of(conducted.cluster)
+            outcome.topics_read.update(runtime.topics_read)
+            self.trace.has_requests |= conducted.may_have_fed_clients()
             # Passing runs with faults are compared with nothing.
             if failure is not None or not self.schedule:
                 outcome.topics |= conducted.read_topics()
@@ -93,24 +94,33 @@ class _ConductedCluster:
         self._held: dict[int, _chronik.HeldRequest] = {}
         # The library and the application of each connection.
         self._senders: dict[tuple[int, int], tuple[str, int | None]] = {}
-        self._movable: dict[str | None, bool] = {}
+        self._changes = Changes(self._runtime)
         self._topics_at_stop: contents.Contents = {}
-        has_clients = cluster.stats()["connections_open"] > 0
-        self._injector = Injector(progress, Groups(self._current_members() if has_clients else []), self._can_move)
+        self._is_closed = False
+        stats = cluster.stats()
+        self.had_clients, self._appended = stats["connections_open"] > 0, stats["records_appended"]
+        groups = Groups(self._current_members() if self.had_clients else [])
+        self._injector = Injector(progress, groups, self._changes.count_followers)
         self._thread = HolderThread(self._engine, HELD_BEFORE, HELD_AFTER, self._on_request, self._on_idle)
         self._runtime.before_stop.append(self._before_stop)
-        if has_clients:
-            # A fetch that is already waiting for records is not held, and would deliver them uncounted.
-            clock.sleep(limits.EARLIER_FETCH_SECONDS)
 
     def close(self) -> None:
-        self._thread.close()
+        self._thread.close(waits=False)
         with self._lock:
-            clock.set_paused(self, False)
-        while self._held:
-            self._held.popitem()[1].release()
+            if self._is_closed:
+                return
+            self._is_closed = True
+            self._perform(self._injector.close(clock.monotonic()))
+            while self._held:
+                self._held.popitem()[1].release()
+            self._changes.undo()
         with contextlib.suppress(ValueError):
             self._runtime.before_stop.remove(self._before_stop)
+
+    def may_have_fed_clients(self) -> bool:
+        """Whether a fetch from before the run may have delivered records."""
+        is_running = self._runtime.engine is self._engine
+        return self.had_clients and is_running and self.cluster.stats()["records_appended"] > self._appended
 
     def read_topics(self) -> contents.Contents:
         is_running = self._runtime.engine is self._engine
@@ -124,7 +134,7 @@ class _ConductedCluster:
             if running.restart
         }
         return [
-            Member(group.name, id, client, partitions, applications.get((group.name, id)))
+            Member(group.name, id, client, partitions, applications.get((group.name, id)), group.type == "classic")
             for group in groups_with_members(self.cluster)
             for id, client, _, _, partitions in group.members
         ]
@@ -141,26 +151,41 @@ class _ConductedCluster:
             application = self._application_of(held.client_port)
             self._senders[held.connection] = message.library or _guess_library(held.client_id), application
         message.library, message.application = self._senders[held.connection]
-        self._held[held.id] = held
         with self._lock:
-            self._perform(self._injector.on_message(message, clock.monotonic()))
+            if self._is_closed:
+                held.release()
+            else:
+                self._held[held.id] = held
+                self._perform(self._injector.on_message(message, clock.monotonic()))
 
     def _on_idle(self) -> None:
         with self._lock:
-            self._perform(self._injector.on_time(clock.monotonic()))
+            if not self._is_closed:
+                self._perform(self._injector.on_time(clock.monotonic()))
 
     def _perform(self, due: list[actions.Action]) -> None:
         clock.set_paused(self, self._injector.is_pausing)
         for action in due:
             if isinstance(action, actions.Inject):
                 self._inject(action)
-                continue
-            topic, partition = action.error_partition or (None, None)
-            self._held.pop(action.request).release(
-                error=None if action.error is None else (action.error, action.is_error_after_serving, topic, partition),
-                drops_response=action.drops_response,
-                fetch_ends=[(*key, end) for key, end in action.fetch_ends.items()],
-            )
+            elif isinstance(action, actions.Release):
+                self._release(action)
+            else:
+                # The group or the application may have ended since the fault.
+                with contextlib.suppress(ChronikError):
+                    self._changes.make(action)
+
+    def _release(self, action: actions.Release) -> None:
+        held, error = self._held.pop(action.request), ERRORS.get(action.error)
+        if action.unassigned:
+            self._changes.assign_without(held, action.unassigned)
+        topic, partition = action.error_partition or (None, None)
+        is_served = action.is_served_anyway or (error is not None and error.is_after_serving)
+        held.release(
+            error=None if error is None else (error.code, is_served, topic, partition),
+            drops_response=action.drops_response,
+            fetch_ends=[(*key, end) for key, end in action.fetch_ends.items()],
+        )
 
     def _inject(self, action: actions.Inject) -> None:
         self._on_fault()
@@ -169,47 +194,9 @@ class _ConductedCluster:
         self._runtime.had_faults = True
         try:
             with self._runtime.steps.fault(text, ()):
-                self._change(action.change)
+                self._changes.make(action.change)
         except ChronikError:
             self._progress.retract(action.fired)
-
-    def _change(self, change: actions.Change | None) -> None:
-        if isinstance(change, actions.Evict):
-            self._engine.evict_member(change.group, change.member)
-        elif isinstance(change, actions.Rebalance):
-            self._engine.rebalance(change.group)
-        elif isinstance(change, actions.MoveLeader):
-            self._move_leader(change.partition)
-        elif isinstance(change, actions.MoveCoordinator):
-            self._move_leader((_OFFSETS_TOPIC, self._engine.coordinator_partition(change.group)))
-        elif isinstance(change, actions.Kill):
-            self._runtime.applications[change.application].kill()
-        elif isinstance(change, actions.AppendMarker):
-            self._append_marker(change)
-
-    def _move_leader(self, partition: Partition) -> None:
-        self._engine.transfer_leader(*partition, min(self._engine.followers(*partition)))
-
-    def _append_marker(self, change: actions.AppendMarker) -> None:
-        topic, number = change.partition
-        with contextlib.closing(self._runtime.connect(WAIT_RESPONSE_SECONDS)) as brokers:
-            if len(offset_ranges(brokers, [change.partition])[topic][number]) < change.records:
-                raise ClusterStateError(f"{topic}/{number} does not have all its records yet")
-            marker = {
-                "producer_id": _MARKER_PRODUCER_ID,
-                "transaction_result": True,
-                "topics": [{"name": topic, "partition_indexes": [number]}],
-            }
-            with brokers.connection_to(brokers.address(self._engine.leader(topic, number))) as connection:
-                (result,) = connection.ask("WriteTxnMarkers", 1, markers=[marker])["markers"]
-        raise_for_error(result["topics"][0]["partitions"][0]["error_code"], f"appending a marker to {topic}/{number}")
-
-    def _can_move(self, topic: str | None) -> bool:
-        if topic not in self._movable:
-            # A topic that does not exist yet may be created automatically, so that result is not kept.
-            with contextlib.suppress(ChronikError):
-                self._movable[topic] = bool(self._engine.followers(topic or _OFFSETS_TOPIC, 0))
-        return self._movable.get(topic, False)
 
     def _application_of(self, port: int) -> int | None:
         candidates = enumerate(list(self._runtime.applications))

@@ -22,6 +22,8 @@ def read(runtime: Runtime, trace: Trace) -> Contents:
     """Returns the committed records of the topics that clients have written to, except those that are too large."""
     written = list(dict.fromkeys(step.name for step in trace.steps if step.api == "Produce"))
     contents: Contents = {}
+    if not written:
+        return contents
     with contextlib.suppress(ChronikError), contextlib.closing(runtime.connect(WAIT_RESPONSE_SECONDS)) as brokers:
         topics = brokers.retry(lambda: offset_ranges(brokers, brokers.leaders(written[: limits.COMPARED_TOPICS_MAX])))
         for topic, ranges in topics.items():

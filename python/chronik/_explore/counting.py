@@ -7,7 +7,6 @@ from collections import Counter
 from typing import TypeAlias
 
 from . import limits
-from .catalogue import KINDS
 from .tokens import ANY_PARTITION, Fault, Schedule
 from .trace import Fired, Step, Trace, namespace_of
 
@@ -34,7 +33,7 @@ class Progress:
             client = None if fault.point.client is None else step.client
             index = fault.point.number - 1 - self._counts[step.api, step.name, fault.point.partition, client]
             index -= uncounted if fault.point.partition == ANY_PARTITION else 0
-            if 0 <= index < points and KINDS[fault.kind].needs in step.traits:
+            if 0 <= index < points and fault.needs in step.traits:
                 due.append((index, fault))
         return sorted(due, key=lambda entry: entry[0])
 
@@ -54,6 +53,7 @@ class Progress:
         fired = Fired(fault, step, len(self.trace.steps), offset)
         self._pending.remove(fault)
         self.trace.fired.append(fired)
+        self.trace.is_noticed = False
         return fired
 
     def retract(self, fired: Fired) -> None:

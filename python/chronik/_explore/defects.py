@@ -26,7 +26,7 @@ class Defect(NamedTuple):
 
 
 def _stops_after_offset_fetch(steps: Sequence[Step], _: Failure) -> bool:
-    failed = [n for n, step in enumerate(steps) if (step.api, step.error) == ("OffsetFetch", "NOT_COORDINATOR")]
+    failed = [n for n, step in enumerate(steps) if step.api == "OffsetFetch" and step.error in _NO_COORDINATOR]
     if not failed:
         return False
     client, group = steps[failed[-1]].client, steps[failed[-1]].name
@@ -53,9 +53,11 @@ def _stops_after_last_commit(steps: Sequence[Step], failure: Failure) -> bool:
     """Whether a failed commit was neither retried nor followed by the member's leaving."""
     # The trace ends before the teardown of the fixtures, in which many tests stop their consumer.
     if _AIOKAFKA_CLOSING.search(failure.stacks):
-        return any(step.is_lost or step.error == "NOT_COORDINATOR" for step in steps)
+        return any(step.is_lost or step.error in _NO_COORDINATOR for step in steps)
+    if failure.kind == "check":
+        return False
     last = next((step for step in reversed(steps) if step.group and step.api != "Fetch"), None)
-    return last is not None and last.api == "OffsetCommit" and (last.is_lost or last.error == "NOT_COORDINATOR")
+    return last is not None and last.api == "OffsetCommit" and (last.is_lost or last.error in _NO_COORDINATOR)
 
 
 def _never_retries_after_disconnect(steps: Sequence[Step], failure: Failure) -> bool:
@@ -66,9 +68,26 @@ def _never_retries_after_disconnect(steps: Sequence[Step], failure: Failure) -> 
     return not last.sequence.startswith(_NO_PRODUCER_ID) or failure.kind in ("timeout", "hang")
 
 
+def _never_sends_offsets(steps: Sequence[Step], _: Failure) -> bool:
+    """Whether a producer added a group to its transaction, and then did not send the offsets."""
+    apis = ("AddOffsetsToTxn", "TxnOffsetCommit", "EndTxn", "InitProducerId")
+    last = next((step for step in reversed(steps) if step.api in apis), None)
+    return last is not None and last.api == "AddOffsetsToTxn" and not (last.error or last.is_lost)
+
+
+def _loses_second_join(steps: Sequence[Step], _: Failure) -> bool:
+    """Whether a member rejoined immediately after its first assignment, and then never began to read."""
+    apis = [step.api for step in steps]
+    is_rejoined = "SyncGroup" in apis and "JoinGroup" in apis[apis.index("SyncGroup") :]
+    return is_rejoined and {"OffsetFetch", "Fetch"}.isdisjoint(apis)
+
+
+_NO_COORDINATOR: Final = ("NOT_COORDINATOR", "COORDINATOR_NOT_AVAILABLE")
 _AIOKAFKA_CLOSING: Final = re.compile(r"aiokafka.consumer.group_coordinator\.py.*, in close$", re.MULTILINE)
 _NO_PRODUCER_ID: Final = b"\xff" * 8
-_LIBRDKAFKA: Final = r"(librdkafka |.*rdkafka-)v?2\.16\..*"
+_LIBRDKAFKA: Final = r"(librdkafka |.*rdkafka-)v?(1\.\d+|2\.(\d|1[0-6]))\..*"
+# The versions that forget a failed broker, and bootstrap again when they have lost all connections (KIP-899).
+_REBOOTSTRAPPING: Final = r"(librdkafka |.*rdkafka-)v?2\.1[0-6]\..*"
 
 DEFECTS: Final = (
     Defect(
@@ -76,33 +95,46 @@ DEFECTS: Final = (
         # The consumer also receives the error, and the application may stop because of it.
         ("stall", "loss", "crash", "other"),
         _stops_after_offset_fetch,
-        "librdkafka 2.16 never fetches after NOT_COORDINATOR on OffsetFetch (its issue 5586)",
+        "librdkafka up to 2.16 never fetches if OffsetFetch finds no coordinator (its issue 5586)",
     ),
     Defect(
         _LIBRDKAFKA,
-        ("stall", "loss"),
+        ("stall", "loss", "other"),
         _reuses_sequence_after_abort,
-        "librdkafka 2.16 reuses a sequence number if it aborts while a stored batch awaits its retry, so the next "
-        "transaction lacks a record",
+        "librdkafka up to 2.16 reuses a sequence number if it aborts while a stored batch awaits its retry, so the "
+        "next transaction lacks a record",
     ),
     Defect(
-        r"aiokafka 0\.1[45]\..*",
-        ("stall",),
+        r"aiokafka 0\.(\d|1[0-5])\..*",
+        ("stall", "other"),
         _stops_after_last_commit,
-        "aiokafka 0.14 and 0.15 never return from stop() if the last automatic commit loses its coordinator",
+        "aiokafka up to 0.15 never returns from stop() if the last automatic commit loses its coordinator",
     ),
     Defect(
-        _LIBRDKAFKA,
-        ("stall", "loss"),
+        _REBOOTSTRAPPING,
+        ("stall", "loss", "other"),
         _never_retries_after_disconnect,
-        "librdkafka 2.16 sometimes never retries a batch if it bootstraps again after losing its connection; set "
-        "metadata.recovery.strategy=none to explore that case",
+        "librdkafka 2.10 to 2.16 sometimes never retries a batch if it bootstraps again after losing its "
+        "connection; set metadata.recovery.strategy=none to explore that case",
     ),
     Defect(
-        _LIBRDKAFKA,
-        ("stall",),
+        _REBOOTSTRAPPING,
+        ("stall", "other"),
         _stops_after_last_commit,
-        "librdkafka 2.16 sometimes reconnects in a loop after a commit has lost its coordinator, and does not retry it",
+        "librdkafka 2.10 to 2.16 sometimes reconnects in a loop after a commit has lost its coordinator, and does "
+        "not retry it",
+    ),
+    Defect(
+        r"kafka-python 3\.0\..*",
+        ("stall", "other"),
+        _loses_second_join,
+        "kafka-python 3.0 never fetches if its second join outlasts a poll(); call topics() before the first poll()",
+    ),
+    Defect(
+        _REBOOTSTRAPPING,
+        ("stall", "other"),
+        _never_sends_offsets,
+        "librdkafka 2.10 to 2.16 can block in send_offsets_to_transaction() after the group's coordinator has failed",
     ),
 )
 

@@ -1,13 +1,14 @@
-"""Classifies a failed run by how it differs from the runs without faults."""
+"""Collects the evidence about a failed run, and names its cause."""
 
 from __future__ import annotations
 
 from typing import Final, NamedTuple
+from urllib.parse import quote
 
 from .differences import Baseline, Difference, compare
-from .trace import Failure, Outcome
+from .trace import Failure, Outcome, Trace, namespace_of
 
-# The gravest first. `other` is a failure for which the trace shows none of the others.
+# The gravest first. `other` is a failure for which the evidence proves none of the others.
 KINDS: Final = ("loss", "stall", "reordering", "crash", "duplicates", "other")
 
 
@@ -16,77 +17,97 @@ class Diagnosis(NamedTuple):
 
     Attributes:
         kind: One of ``KINDS``.
-        evidence: The difference that shows it, as a sentence without its full stop.
-        has_only_repeats: Whether a check failed, and the data is known to differ by nothing but repeats.
+        evidence: The differences from the runs without faults, as sentences without their full stops.
+        cause: The name of the finding. Failures with the same name are reported and accepted together.
     """
 
     kind: str
-    evidence: str
-    has_only_repeats: bool = False
+    evidence: list[str]
+    cause: str
 
 
 def diagnose(baseline: Baseline, outcome: Outcome) -> Diagnosis:
-    """Classifies a failed run. The first rule that applies decides."""
+    """Describes a run that has failed after a fault."""
     failure, trace = outcome.failure, outcome.trace
     assert failure is not None, "only a failed run has a diagnosis"
-    if outcome.crashes or failure.kind == "error":
-        return Diagnosis("crash", outcome.crashes[0] if outcome.crashes else failure.summary)
-    is_redelivered = baseline.has_more_redelivery(trace)
+    if failure.kind == "error":
+        return Diagnosis("crash", [], failure.origin or _name_cause("crash", baseline, trace))
     topics = list(baseline.topic_differences(outcome))
-    results = [*topics, *_operand_differences(failure)]
-    inputs = list(baseline.delivery_differences(trace))
-    by_shape = {difference.shape: difference.text for difference in reversed(results)}
-    if skipped := next((text for shape, text in inputs if shape == "gap"), by_shape.get("gap")):
-        return Diagnosis("loss", skipped)
-    behind = inputs[0].text if inputs else baseline.commit_lag(trace)
-    if "short" in by_shape or failure.kind in ("timeout", "hang"):
-        result = by_shape.get("short")
-        if behind:
-            if outcome.application_errors:
-                return Diagnosis("crash", outcome.application_errors[-1])
-            return Diagnosis("stall", f"{result}, and {behind}" if result else behind)
-        if result is not None and failure.kind != "hang":
-            return Diagnosis("loss", result)
-        if baseline.has_commits() and failure.kind != "hang" and not failure.is_group_behind:
-            return Diagnosis("loss", "the group has committed its whole input, but the test still waited for a result")
-        return Diagnosis("stall", failure.summary)
-    if "order" in by_shape:
-        return Diagnosis("reordering", by_shape["order"])
-    if "repeats" in by_shape:
-        # A count of a topic's records fails because of the repeats.
-        is_count = failure.operands is not None and not isinstance(failure.operands[0], list)
-        shapes = [difference.shape for difference in (topics if is_count else results)]
-        return Diagnosis(
-            "duplicates", by_shape["repeats"], has_only_repeats=all(shape == "repeats" for shape in shapes)
-        )
-    if outcome.application_errors:
-        return Diagnosis("crash", outcome.application_errors[-1])
-    if is_redelivered:
-        return Diagnosis("duplicates", by_shape.get("more", "the consumer received records twice"))
-    if behind:
-        return Diagnosis("stall", behind)
-    return Diagnosis("other", by_shape.get("more", "the records and offsets are the same as without the fault"))
+    differences = [*topics, *_operand_differences(failure)]
+    shapes = {difference.shape for difference in differences}
+    missing = [text for shape, text in topics if shape == "missing"]
+    behind = baseline.fewer_deliveries(trace) or baseline.fewer_commits(trace)
+    if missing and baseline.has_committed_input(trace) and not (behind or trace.is_held_back):
+        kind, evidence = "loss", [missing[0], "the consumer has committed its whole input"]
+    elif failure.kind == "check" and shapes and shapes <= {"order", "repeats"}:
+        kind = "reordering" if "order" in shapes else "duplicates"
+        evidence = [next(text for shape, text in differences if shape == min(shapes))]
+    else:
+        kind = "stall" if failure.kind == "hang" or (failure.kind == "timeout" and behind) else "other"
+        evidence = [*(text for _, text in topics[:1]), *behind[:1], *outcome.application_errors[-1:]]
+    return Diagnosis(kind, evidence, _name_cause(kind, baseline, trace))
+
+
+def has_given_up(baseline: Baseline, outcome: Outcome) -> bool:
+    """Whether the test stopped waiting for something that a fault was still holding back."""
+    failure, trace = outcome.failure, outcome.trace
+    if failure is None or failure.kind not in ("check", "timeout") or not trace.is_held_back:
+        return False
+    is_behind = baseline.fewer_deliveries(trace) or baseline.has_fewer_writes(trace)
+    is_only_delayed = trace.fired[-1].fault.kind == "slow"
+    return failure.kind == "timeout" or bool(is_behind) or is_only_delayed
+
+
+def is_refusal(baseline: Baseline, outcome: Outcome) -> bool:
+    """Whether a fault has made a write fail permanently. An application may then give up."""
+    is_unwritten = baseline.has_fewer_writes(outcome.trace)
+    return any(
+        fault.kind == "refuse" or ((fault.kind, step.api) == ("outage", "Produce") and is_unwritten)
+        for fault, step, *_ in outcome.trace.fired
+    )
+
+
+def has_ignored_refusal(baseline: Baseline, outcome: Outcome, *, is_application: bool) -> bool:
+    """Whether the application has continued as if a write that it never repeated had succeeded.
+
+    ``is_application`` is whether the writer is known to be the code under test, and not the writer of its input.
+    """
+    trace = outcome.trace
+    if not baseline.has_fewer_writes(trace):
+        return False
+    if baseline.has_committed_input(trace):
+        return True
+    topics = {fired.step.name for fired in trace.fired if fired.step.api == "Produce"}
+    is_consumer = any(step.api == "Fetch" and step.name not in topics for step in trace.steps)
+    has_raised = outcome.application_errors or (outcome.failure is not None and outcome.failure.kind == "error")
+    if has_raised or (is_consumer and baseline.fewer_commits(trace)):
+        return False
+    # The test has got as far as looking for the record.
+    has_reader = any(step.api in ("Fetch", "ListOffsets") and step.name in topics for step in trace.steps)
+    return bool(topics & outcome.topics_read) or (is_application and has_reader)
+
+
+def _name_cause(kind: str, baseline: Baseline, trace: Trace) -> str:
+    """Names a failure by what the client saw, because many faults look the same to it."""
+    steps = trace.steps_since_fault()
+    repeat = next((step for step in steps if step.repeated), None)
+    if repeat is not None and kind in ("duplicates", "other") and baseline.has_more_redelivery(trace):
+        event, step = "redelivery", repeat
+    else:
+        step = next((step for step in steps if step.error or step.is_lost), trace.fired[0].step)
+        event = step.api
+    name = baseline.names.of(trace, namespace_of(step.api), step.name)
+    subject = f":{quote(name, safe='')}" if isinstance(name, str) else ""
+    return f"{'failure' if kind == 'other' else kind}@{event}{subject}"
 
 
 def _operand_differences(failure: Failure) -> list[Difference]:
-    """Reads the failed comparison, the only evidence about results outside Kafka. The result is on its left."""
+    """Reads the failed comparison, the only evidence about results outside Kafka. Either side may be the result."""
     if failure.operands is None:
         return []
-    actual, expected = failure.operands
-    if isinstance(actual, list) and isinstance(expected, list):
-        shape = compare(actual, expected)
-        if shape in ("short", "gap", None) and compare(expected, actual) == "repeats":
-            shape = "repeats"
-        texts = {
-            "gap": "the result lacks an item that the test expects",
-            "short": f"the result has {len(actual):,} of the {len(expected):,} items that the test expects",
-            "order": "the result has the items that the test expects, in another order",
-            "repeats": "the result repeats items that the test expects once",
-            "more": f"the result has {len(actual):,} items; the test expects {len(expected):,}",
-        }
-        return [] if shape is None else [Difference(shape, texts[shape])]
-    assert not isinstance(actual, list) and not isinstance(expected, list)  # noqa: PT018
-    # A number cannot show that nothing is missing, so it is never accepted as repeats.
-    return [
-        Difference("short" if actual < expected else "more", f"the result is {actual:,}; the test expects {expected:,}")
-    ]
+    shape = compare(*sorted(failure.operands, key=len, reverse=True))
+    texts = {
+        "order": "the compared lists have the same items in another order",
+        "repeats": "one of the compared lists repeats items of the other",
+    }
+    return [] if shape is None else [Difference(shape, texts.get(shape, "the compared items differ"))]

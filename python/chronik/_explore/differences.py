@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Hashable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from typing import Literal, NamedTuple, TypeAlias
 
 from .._cluster.summaries import format_count
-from .catalogue import COMMITS
-from .tokens import Name
-from .trace import Outcome, StableNames, Trace
+from .roles import COMMITS
+from .trace import Failure, Outcome, StableNames, Trace
 
-Shape: TypeAlias = Literal["gap", "short", "order", "repeats", "more"]
-"""How a sequence differs: an item is missing before a later one, or at the end; the order; repeats; other items."""
+Shape: TypeAlias = Literal["missing", "order", "repeats", "other"]
 
 
 class Difference(NamedTuple):
@@ -23,17 +21,15 @@ class Difference(NamedTuple):
 
 
 def compare(actual: Sequence[Hashable], expected: Sequence[Hashable]) -> Shape | None:
-    """Returns how a sequence differs from the expected one, or None if it is equal or differs in another way."""
+    """Returns how a sequence differs from the expected one, or None if it is equal."""
     has, wants = Counter(actual), Counter(expected)
     if has.keys() - wants.keys():
-        return "more" if len(actual) > len(expected) else None
-    if missing := wants - has:
-        first_missing = min(expected.index(item) for item in missing)
-        if any(item not in missing for item in expected[first_missing:]):
-            return "gap"
+        return "other"
+    if wants - has:
         # A test that waits for a number of records ends early if some of them are repeats.
-        return "repeats" if len(actual) >= len(expected) else "short"
-    if list(dict.fromkeys(actual)) != list(dict.fromkeys(expected)):
+        is_cut_off = len(actual) >= len(expected) and list(has) == list(wants)[: len(has)]
+        return "repeats" if is_cut_off else "missing"
+    if list(has) != list(wants):
         return "order"
     return "repeats" if has != wants else "order" if list(actual) != list(expected) else None
 
@@ -46,67 +42,59 @@ class Baseline:
         self.names = StableNames(first.trace, second.trace)
         self._recordings = (first, second)
 
+    def failure_of(self, outcome: Outcome) -> Failure | None:
+        """Returns the first crash that the recordings do not have, or else the test's own failure."""
+        usual = {crash.signature for recording in self._recordings for crash in recording.crashes}
+        return next((crash for crash in outcome.crashes if crash.signature not in usual), outcome.failure)
+
     def topic_differences(self, outcome: Outcome) -> Iterator[Difference]:
-        """Yields how the topics that clients wrote to differ."""
-        first, second, run = (
-            {self.names.of(each.trace, "topic", topic): (topic, records) for topic, records in each.topics.items()}
-            for each in (*self._recordings, outcome)
+        """Yields how the topics differ that all three runs could read."""
+        first, second = (
+            {self.names.of(each.trace, "topic", topic): records for topic, records in each.topics.items()}
+            for each in self._recordings
         )
-        written = {
-            self.names.of(outcome.trace, "topic", step.name) for step in outcome.trace.steps if step.api == "Produce"
-        }
-        for name in first.keys() & second.keys():
-            (topic, expected), (_, again) = first[name], second[name]
-            # A topic that the run wrote to has no entry if it was too large to read.
-            if len(expected) != len(again) or (name in written and name not in run):
+        for topic, records in outcome.topics.items():
+            name = self.names.of(outcome.trace, "topic", topic)
+            if name not in first or name not in second or len(first[name]) != len(second[name]):
                 continue
-            topic, records = run.get(name, (topic, []))
-            shape = _compare_topic(records, expected, again)
-            if shape == "order":
-                yield Difference(shape, f"{topic!r} has the same records as without the fault, in another order")
-            elif shape is not None and len(records) == len(expected):
-                problem = "repeats a record" if shape == "repeats" else "lacks a record that it has without the fault"
-                yield Difference(shape, f"{topic!r} {problem}")
-            elif shape is not None:
+            shape = _compare_topic(records, first[name], second[name])
+            if shape is not None and len(records) != len(first[name]):
                 count = format_count(len(records), "record")
-                yield Difference(shape, f"{topic!r} has {count}; without the fault it has {len(expected):,}")
+                yield Difference(shape, f"{topic!r} has {count}; without the fault it has {len(first[name]):,}")
+            elif shape is not None:
+                problem = {
+                    "missing": "lacks a record that it has without the fault",
+                    "order": "has the same records as without the fault, in another order",
+                    "repeats": "repeats a record",
+                    "other": "has a record that it does not have without the fault",
+                }
+                yield Difference(shape, f"{topic!r} {problem[shape]}")
 
-    def delivery_differences(self, trace: Trace) -> Iterator[Difference]:
-        """Yields the partitions of which fewer records were delivered: skipped as a gap, or not reached."""
-        first, second, run = (self._deliveries(each) for each in (*(o.trace for o in self._recordings), trace))
-        positions = {
-            (self.names.of(trace, "topic", topic), n): offset for (topic, n), offset in trace.positions.items()
-        }
-        # Records without a key go to other partitions in every run, so the partitions of a topic are added up.
-        for name in dict.fromkeys(name for name, _ in first):
-            counts = [
-                sum(count for key, (_, count, _) in each.items() if key[0] == name) for each in (first, second, run)
-            ]
-            if counts[2] < min(counts[:2]):
-                keys = [key for key in first if key[0] == name]
-                is_past = all(positions.get(key, 0) >= first[key][2] for key in keys)
-                topic = next((label for key, (label, _, _) in run.items() if key[0] == name), first[keys[0]][0])
-                received = f"{counts[2]:,} of the {format_count(min(counts[:2]), 'record')} of {topic!r}"
-                text = f"the consumer received {received}" + (
-                    ", and its position is past the others" if is_past else ""
-                )
-                yield Difference("gap" if is_past else "short", text)
+    def fewer_deliveries(self, trace: Trace) -> list[str]:
+        """Returns a sentence for each topic of which the clients have received fewer records."""
+        return [
+            f"clients received {format_count(count, 'record')} of {topic}; without the fault they receive {usual:,}"
+            for topic, count, usual in self._totals(trace, lambda each: each.delivered)
+            if count < usual
+        ]
 
-    def commit_lag(self, trace: Trace) -> str | None:
-        """Returns a sentence about a group that has committed less than in both recordings."""
-        first, second, run = (self._commits(each) for each in (*(o.trace for o in self._recordings), trace))
-        for key in first.keys() & second.keys():
-            expected = min(first[key][1], second[key][1])
-            label, committed = run.get(key, (first[key][0], 0))
-            if committed < expected:
-                return (
-                    f"{label} committed {format_count(committed, 'offset')}; without the fault it commits {expected:,}"
-                )
-        return None
+    def fewer_commits(self, trace: Trace) -> list[str]:
+        """Returns a sentence for each topic of which the groups have committed less."""
+        return [
+            f"the committed offsets of {topic} add up to {count:,}; without the fault to {usual:,}"
+            for topic, count, usual in self._totals(trace, _committed)
+            if count < usual
+        ]
 
-    def has_commits(self) -> bool:
-        """Whether a group has committed offsets in both recordings."""
-        return all(self._commits(outcome.trace) for outcome in self._recordings)
+    def has_fewer_writes(self, trace: Trace) -> bool:
+        """Whether the brokers have acknowledged fewer records of a topic."""
+        return any(count < usual for _, count, usual in self._totals(trace, _acknowledged))
+
+    def has_committed_input(self, trace: Trace) -> bool:
+        """Whether the recordings commit offsets, and the run has committed as many, and all that it has received."""
+        totals = self._totals(trace, _committed)
+        is_complete = all(offsets >= trace.delivered[topic] for topic, offsets in _committed(trace).items())
+        return bool(totals) and is_complete and all(count >= usual for _, count, usual in totals)
 
     def has_more_redelivery(self, trace: Trace) -> bool:
         """Whether more records were delivered twice than in either recording."""
@@ -115,26 +103,45 @@ class Baseline:
         )
         return run > max(first, second)
 
-    def _deliveries(self, trace: Trace) -> dict[tuple[Name, int], tuple[str, int, int]]:
-        """Returns for each partition its topic, the number of first deliveries, and the offset after the last one."""
-        found: dict[tuple[Name, int], tuple[str, int, int]] = {}
-        for step in trace.steps:
-            if step.api == "Fetch" and step.points and step.partition is not None:
-                key = (self.names.of(trace, "topic", step.name), step.partition)
-                _, count, end = found.get(key, ("", 0, 0))
-                found[key] = step.name, count + max(0, step.points - len(step.repeated)), max(end, step.offsets.stop)
-        return found
+    def _totals(self, trace: Trace, measure: Callable[[Trace], Mapping[str, int]]) -> list[tuple[str, int, int]]:
+        """Returns the label of each topic of the recordings, its total in the run, and the smaller of theirs.
 
-    def _commits(self, trace: Trace) -> dict[Name, tuple[str, int]]:
-        """Returns for each group a label, and the sum of its committed offsets."""
-        groups: dict[str, dict[tuple[str, int], int]] = {}
-        for step in trace.steps:
-            if step.api in COMMITS and step.is_served and step.error is None:
-                groups.setdefault(step.name, {}).update(step.commits)
-        return {
-            self.names.of(trace, "group", group): (f"group {group!r}", sum(offsets.values()))
-            for group, offsets in groups.items()
-        }
+        Records without a key go to other partitions in every run, so the partitions of a topic are added up.
+        """
+        first, second, run = (
+            Counter({self.names.of(each, "topic", topic): total for topic, total in measure(each).items()})
+            for each in (*(outcome.trace for outcome in self._recordings), trace)
+        )
+        own = {self.names.of(trace, "topic", topic): repr(topic) for topic in trace.names.get("topic", ())}
+        return [
+            (repr(name) if isinstance(name, str) else own.get(name, "a topic"), run[name], usual)
+            for name, usual in (first & second).items()
+        ]
+
+
+def _acknowledged(trace: Trace) -> Counter[str]:
+    totals = Counter[str]()
+    for step in trace.steps:
+        if step.api == "Produce" and step.is_served and not (step.error or step.is_lost):
+            totals[step.name] += step.points
+    return totals
+
+
+def _committed(trace: Trace) -> Counter[str]:
+    offsets: dict[tuple[str, str, int], int] = {}
+    # The offsets of a transaction count only when it commits.
+    pending: dict[str, dict[tuple[str, str, int], int]] = {}
+    for step in (step for step in trace.steps if step.is_served and step.error is None):
+        if step.api in COMMITS:
+            table = offsets if step.api == "OffsetCommit" else pending.setdefault(step.client, {})
+            table.update({(step.name, *partition): offset for partition, offset in step.commits.items()})
+        elif step.api in ("EndTxn", "InitProducerId"):
+            ended = pending.pop(step.client, {})
+            offsets.update(ended if step.api == "EndTxn" and not step.aborts else {})
+    totals = Counter[str]()
+    for (_, topic, _), offset in offsets.items():
+        totals[topic] += offset
+    return totals
 
 
 def _compare_topic(
@@ -143,24 +150,14 @@ def _compare_topic(
     """Compares as much as the recordings agree on: the order within partitions, the records, or only their number."""
     values, first, second = ([digest for _, digest in each] for each in (records, expected, again))
     if sorted(first) != sorted(second):
-        has_repeats = len(values) - len(set(values)) > len(first) - len(set(first))
-        return (
-            "short"
-            if len(values) < len(first)
-            else "repeats"
-            if has_repeats
-            else "more"
-            if len(values) > len(first)
-            else None
-        )
+        if len(values) >= len(first) and len(values) - len(set(values)) > len(first) - len(set(first)):
+            return "repeats"
+        return None if len(values) == len(first) else "other"
     if expected == again and set(records) <= set(expected):
-        partitions = sorted({partition for partition, _ in expected})
         shapes = [
             compare([entry for entry in records if entry[0] == n], [entry for entry in expected if entry[0] == n])
-            for n in partitions
+            for n in {partition for partition, _ in expected}
         ]
-        order: tuple[Shape, ...] = ("gap", "short", "order", "repeats")
+        order: tuple[Shape, ...] = ("missing", "order", "repeats")
         return next((shape for shape in order if shape in shapes), None)
-    # Without a common order, a missing record cannot be placed before or after the others.
-    shape = compare(sorted(values), sorted(first))
-    return "short" if shape == "gap" else shape
+    return compare(sorted(values), sorted(first))

@@ -21,6 +21,7 @@ class Member:
     client: str
     partitions: frozenset[Partition] = frozenset()
     application: int | None = None
+    is_classic: bool = True
 
 
 class Groups:
@@ -38,11 +39,12 @@ class Groups:
             elif message.assignment is not None:
                 for other in self.members_of(message.subject):
                     other.partitions -= message.assignment
-                self._members[key] = Member(*key, message.client, message.assignment, message.application)
+                is_classic = message.api == "SyncGroup"
+                self._members[key] = Member(*key, message.client, message.assignment, message.application, is_classic)
 
-    def remove(self, member: Member) -> None:
+    def remove(self, group: str, id: str) -> None:
         """Forgets a member."""
-        self._members.pop((member.group, member.id), None)
+        self._members.pop((group, id), None)
 
     def members_of(self, group: str) -> list[Member]:
         """Returns the members of a group."""
@@ -52,14 +54,15 @@ class Groups:
         """Returns the members that run in an application."""
         return [member for member in self._members.values() if member.application == application]
 
-    def reader_of(self, message: Message, partition: Partition) -> Member | None:
-        """Returns the member that sent a Fetch request for a partition."""
+    def member_of(self, message: Message, partition: Partition | None) -> Member | None:
+        """Returns the member that has fetched a partition, or that a request to a group coordinator is for."""
+        if message.api != "Fetch":
+            return self._sender_of(message)
         sender = (message.client, message.application)
         readers = (member for member in self._members.values() if partition in member.partitions)
         return next((member for member in readers if (member.client, member.application) == sender), None)
 
-    def sender_of(self, message: Message) -> Member | None:
-        """Returns the member that a request to a group coordinator is for."""
+    def _sender_of(self, message: Message) -> Member | None:
         for id in message.members:
             if message.api == "SyncGroup":
                 return self._members.get((message.subject, id)) or Member(message.subject, id, message.client)

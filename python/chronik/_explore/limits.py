@@ -1,18 +1,29 @@
-"""The durations and bounds of an exploration. docs/testing/explore.md lists those that users can reach."""
+"""The durations and bounds of an exploration. docs/reference/explore.md lists those that users can reach."""
 
 from typing import Final
 
-RUNS_DEFAULT: Final = 60
+RUNS_DEFAULT: Final = 100
 RUNS_MAX: Final = 10_000
 JOBS_MAX: Final = 64
 FAULTS_PER_TOKEN_MAX: Final = 16
 
 # How long `lag` and `slow` last.
 DELAY_SECONDS: Final = 2.0
-# How long records are withheld from a group that does not rejoin.
+# Longer than any fixed number of retries that clients make by default, and than a timeout of 5 s.
+OUTAGE_SECONDS: Final = 7.0
+# How long a rebalance keeps the partitions that it has taken away.
+AWAY_SECONDS: Final = 0.5
+# How long `kill_busy` waits for a commit. A write waits for longer than the default `auto.commit.interval.ms`.
+BUSY_WRITE_SECONDS: Final = 6.0
+BUSY_FETCH_SECONDS: Final = 0.1
+# A client counts as waiting for this long after a request that a fault has denied. The default maximum backoff is 1 s.
+BACKOFF_SECONDS: Final = 1.5
+# The same after a change that a client notices only at its next heartbeat or metadata refresh.
+DISCOVERY_SECONDS: Final = 4.0
+# How long records are withheld from a client that does not rejoin or recover.
 REJOIN_SECONDS_MAX: Final = 10.0
-# How long a fetch waits if all its records are withheld. Without a wait, the client would fetch in a busy loop.
-EMPTY_FETCH_SECONDS: Final = 0.1
+# How long a denied request waits. Without a wait, some clients would repeat it in a busy loop.
+DENIAL_SECONDS: Final = 0.1
 # Just above the default `fetch.max.wait.ms` of all clients.
 EARLIER_FETCH_SECONDS: Final = 0.6
 
@@ -20,9 +31,12 @@ EARLIER_FETCH_SECONDS: Final = 0.6
 FIRST_RUN_SECONDS_MAX: Final = 300.0
 HANG_SECONDS_BASE: Final = 30.0
 HANG_DURATION_FACTOR: Final = 5
+# How long a run that is ended early gets to tear down its fixtures.
+TEARDOWN_SECONDS_MAX: Final = 30.0
 
 # How often a failure must repeat, and how many runs without faults must pass afterwards.
 CONFIRMATIONS: Final = 2
+HANG_CONFIRMATIONS: Final = 1
 CONTROL_RUNS: Final = 3
 # How many schedules with the same failure are tried before that failure counts as not repeatable.
 CONFIRMED_SCHEDULES_MAX: Final = 2

@@ -10,22 +10,12 @@ from typing import Any, Final
 from .. import _chronik
 from .._kafka.protocol.messages import FieldDict
 from ..errors import ChronikError
-from .catalogue import COMMITS, Trait
+from .roles import POINT_APIS, TRANSACTION_APIS, Trait
 from .trace import Partition
 
 # The APIs at which a fault can act before the request is served.
-HELD_BEFORE: Final = (
-    *COMMITS,
-    "Produce",
-    "ListOffsets",
-    "OffsetFetch",
-    "JoinGroup",
-    "SyncGroup",
-    "ConsumerGroupHeartbeat",
-    "InitProducerId",
-    "EndTxn",
-)
-HELD_AFTER: Final = (*HELD_BEFORE, "Fetch", "Heartbeat", "LeaveGroup", "ApiVersions", "ShareGroupHeartbeat")
+HELD_BEFORE: Final = (*POINT_APIS, "Heartbeat")
+HELD_AFTER: Final = (*HELD_BEFORE, "LeaveGroup", "ApiVersions", "ShareGroupHeartbeat")
 
 # Fields of the header of a batch.
 _SEQUENCE: Final = slice(43, 57)
@@ -57,6 +47,9 @@ class Message:
         joins: Whether a member joins its group.
         leaves: Whether the members leave their group.
         aborts: Whether a transaction aborts.
+        version: The version of the API.
+        assignor: The assignor that a JoinGroup response has chosen.
+        assigns: Whether a SyncGroup request has the assignments of its group.
     """
 
     id: int
@@ -77,13 +70,17 @@ class Message:
     joins: bool = False
     leaves: bool = False
     aborts: bool = False
+    version: int = 0
+    assignor: str = ""
+    assigns: bool = False
 
 
 def read_message(held: _chronik.HeldRequest) -> Message:
     """Decodes a held request."""
-    message = Message(held.id, held.connection, held.api, held.client_id, held.is_served)
+    message = Message(held.id, held.connection, held.api, held.client_id, held.is_served, version=held.version)
     request, response = held.request(), held.response() or {}
-    message.subject = request.get("group_id") or request.get("transactional_id") or ""
+    names = ("transactional_id", "v3_and_below_transactional_id") if held.api in TRANSACTION_APIS else ("group_id",)
+    message.subject = next(filter(None, map(request.get, names)), "")
     if member := response.get("member_id") or request.get("member_id"):
         message.members = [member]
     _note_error(message, None, response)
@@ -95,6 +92,11 @@ def read_message(held: _chronik.HeldRequest) -> Message:
 def _note_error(message: Message, partition: Partition | None, result: FieldDict) -> None:
     if result.get("error_code", 0) not in (0, _MEMBER_ID_REQUIRED):
         message.errors[partition] = _chronik.error_name(result["error_code"])
+
+
+def _note_leader_epochs(message: Message, request: FieldDict) -> None:
+    if all(entry.get("current_leader_epoch", -1) >= 0 for topic in request["topics"] for entry in topic["partitions"]):
+        message.traits |= Trait.LEADER_EPOCH
 
 
 def _partitions(
@@ -125,6 +127,7 @@ def _read_produce(message: Message, request: FieldDict, response: FieldDict, hel
 def _read_fetch(message: Message, request: FieldDict, response: FieldDict, held: _chronik.HeldRequest) -> None:
     for partition, requested in _partitions(request["topics"], "partitions", "partition", held):
         message.offsets[partition] = requested["fetch_offset"]
+    _note_leader_epochs(message, request)
     for partition, result in _partitions(response.get("responses"), "partitions", "partition_index", held):
         _note_error(message, partition, result)
         # A batch that cannot be decoded has no points, and the client receives it as it is.
@@ -136,6 +139,7 @@ def _read_fetch(message: Message, request: FieldDict, response: FieldDict, held:
 def _read_list_offsets(message: Message, request: FieldDict, response: FieldDict, held: _chronik.HeldRequest) -> None:
     for partition, _ in _partitions(request["topics"], "partitions", "partition_index", held):
         message.partitions[partition] = range(1)
+    _note_leader_epochs(message, request)
     for partition, result in _partitions(response.get("topics"), "partitions", "partition_index", held):
         _note_error(message, partition, result)
 
@@ -150,15 +154,30 @@ def _read_commit(message: Message, request: FieldDict, response: FieldDict, held
 def _read_offset_fetch(message: Message, request: FieldDict, response: FieldDict, _: object) -> None:
     for group in request.get("groups", ())[:1]:
         message.subject = group["group_id"]
-    for result in response.get("groups", ())[:1]:
+    for result in response.get("groups", [response])[:1]:
+        _note_error(message, None, result)
+        for entry in (entry for topic in result.get("topics", ()) for entry in topic["partitions"]):
+            _note_error(message, None, entry)
+
+
+def _read_find_coordinator(message: Message, request: FieldDict, response: FieldDict, _: object) -> None:
+    message.subject = next(iter(request.get("coordinator_keys", ())), request.get("key", ""))
+    for result in response.get("coordinators", ())[:1]:
         _note_error(message, None, result)
 
 
-def _read_join(message: Message, *_: object) -> None:
-    message.joins = True
+def _read_add_partitions(message: Message, _: FieldDict, response: FieldDict, __: object) -> None:
+    for topic in response.get("results_by_topic_v3_and_below", ()):
+        for result in topic["results_by_partition"]:
+            _note_error(message, None, {"error_code": result["partition_error_code"]})
 
 
-def _read_sync(message: Message, _: FieldDict, response: FieldDict, __: object) -> None:
+def _read_join(message: Message, _: FieldDict, response: FieldDict, __: object) -> None:
+    message.joins, message.assignor = True, response.get("protocol_name") or ""
+
+
+def _read_sync(message: Message, request: FieldDict, response: FieldDict, _: object) -> None:
+    message.assigns = bool(request["assignments"])
     if response and not message.errors:
         # Other protocol types, such as Kafka Connect's, have assignments of their own format.
         with contextlib.suppress(ChronikError):
@@ -196,6 +215,8 @@ _READERS: Final[dict[str, Callable[[Message, FieldDict, FieldDict, Any], None]]]
     "OffsetCommit": _read_commit,
     "TxnOffsetCommit": _read_commit,
     "OffsetFetch": _read_offset_fetch,
+    "FindCoordinator": _read_find_coordinator,
+    "AddPartitionsToTxn": _read_add_partitions,
     "JoinGroup": _read_join,
     "SyncGroup": _read_sync,
     "LeaveGroup": _read_leave,

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import os
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final, NamedTuple
 
 from .._cluster.summaries import format_count, printable
-from .catalogue import COMMITS, KINDS
+from .catalogue import KINDS
+from .roles import COMMITS, ERRORS, TRAIT_TEXTS
 from .search import Finding, Phase, Result, Verdict
 from .tokens import ANY_PARTITION, Fault, Schedule, format_token
 from .trace import Fired, Step, Trace, namespace_of
@@ -21,7 +23,19 @@ _REQUEST_NAMES: Final = {
     "Heartbeat": "a heartbeat",
     "ConsumerGroupHeartbeat": "a heartbeat",
 }
-_LETTERS: Final = {"passed": ".", "failed": "F", "not reached": "-", "accepted": "d", "client defect": "w"}
+# The letter of each verdict, and its words in the summary.
+_VERDICTS: Final[dict[Verdict, tuple[str, str]]] = {
+    "passed": (".", "passed"),
+    "failed": ("F", "failed"),
+    "accepted": ("a", "failed in an accepted way"),
+    "gave up": ("t", "outlasted the test's wait"),
+    "refused": ("r", "failed only by a refused write"),
+    "client defect": ("w", "failed by a known defect of the client"),
+    "not reached": ("-", "did not reach the point"),
+    "not noticed": ("-", "had no effect on the client"),
+}
+_SUGGESTED_JOBS: Final = 8
+_SUGGESTED_SAVING_SECONDS_MIN: Final = 5
 
 
 class Wording(NamedTuple):
@@ -29,13 +43,11 @@ class Wording(NamedTuple):
 
     Attributes:
         replay: Returns the command that replays a token.
-        without: Returns the option that leaves out these kinds of faults.
-        duplicates: The option that accepts repeats.
+        accept: Returns the option that accepts a finding by its name.
     """
 
     replay: Callable[[str], str]
-    without: Callable[[Sequence[str]], str]
-    duplicates: str
+    accept: Callable[[str], str]
 
 
 class ProgressLine:
@@ -46,19 +58,16 @@ class ProgressLine:
         self._write, self._title, self._is_verbose = write, printable(title), is_verbose
         self._has_begun = False
 
-    def begin_phase(self, phase: Phase, runs: int | None) -> None:
+    def begin_phase(self, phase: Phase) -> None:
         """Names the phase."""
-        if phase == "recording":
-            return
-        label = phase if runs is None else format_count(runs, phase.removesuffix("s"))
         prefix = f"exploring {self._title}:" if not self._has_begun else " " if self._is_verbose else ","
-        self._write(f"{prefix} {label}" + ("\n" if self._is_verbose else " "))
+        self._write(f"{prefix} {phase}" + ("\n" if self._is_verbose else " "))
         self._has_begun = True
 
     def end_run(self, schedule: Schedule, verdict: Verdict) -> None:
         """Shows the verdict."""
         line = f"    {format_token(schedule) or 'without faults'} {verdict}\n"
-        self._write(line if self._is_verbose else _LETTERS[verdict])
+        self._write(line if self._is_verbose else _VERDICTS[verdict][0])
 
     def close(self) -> None:
         """Ends the line."""
@@ -68,30 +77,33 @@ class ProgressLine:
 
 def describe_effect(fired: Fired) -> str:
     """Returns a sentence about what a fault did."""
-    return KINDS[fired.fault.kind].effect.format(event=_describe_event(fired), group=repr(fired.step.group))
+    effect = KINDS[fired.fault.kind].effect
+    return effect.format(event=_describe_event(fired), group=repr(fired.step.group), error=fired.fault.error)
 
 
-def describe_finding(finding: Finding, result: Result, title: str, wording: Wording) -> list[str]:
+def describe_finding(finding: Finding, title: str, wording: Wording) -> list[str]:
     """Returns a headline and the indented lines that explain a confirmed finding."""
     faults = format_count(len(finding.schedule), "fault")
     them = "it" if len(finding.schedule) == 1 else "them"
-    counts = f"run {finding.run} of {len(result.verdicts)}; failed {finding.failures} of {finding.attempts} times"
+    counts = f"run {finding.run}; failed {finding.failures} of {finding.attempts} times"
+    kind, evidence, cause = finding.diagnosis
     lines = [
         *describe_faults(finding.outcome.trace),
-        f"{finding.diagnosis.kind.capitalize()}: {finding.diagnosis.evidence}.",
+        f"{'Crash' if kind == 'crash' else 'Failure'}: {_summary(finding)}",
     ]
+    if evidence:
+        lines.append(f"{'Difference' if kind == 'other' else kind.capitalize()}: {'; '.join(evidence)}.")
     if finding.similar:
-        lines.append(f"Fails in the same way: {_join_some(map(format_token, finding.similar))}")
+        lines.append(f"Also under: {_join_some(map(format_token, finding.similar))}")
     lines.append(f"Replay: {wording.replay(format_token(finding.schedule))}")
-    kinds = sorted({schedule[-1].kind for schedule in (finding.schedule, *finding.similar)})
-    lines.append(f"Accept: {wording.duplicates if finding.diagnosis.has_only_repeats else wording.without(kinds)}")
+    lines.append(f"Accept: {wording.accept(cause)}")
     headline = f"FAILED {title} under {faults} ({counts}; passes without {them})"
     return [printable(headline), *(f"  {printable(line)}" for line in lines)]
 
 
 def describe_faults(trace: Trace) -> list[str]:
     """Returns what each fault did and why Kafka can do that, and then what the clients saw."""
-    lines = [f"{describe_effect(fired)} {KINDS[fired.fault.kind].cause}" for fired in trace.fired]
+    lines = [f"{describe_effect(fired)} {_describe_cause(fired.fault)}" for fired in trace.fired]
     steps = trace.steps_since_fault()
     errors = dict.fromkeys(
         f"{_REQUEST_NAMES.get(step.api, step.api)} failed with {step.error}"
@@ -101,7 +113,9 @@ def describe_faults(trace: Trace) -> list[str]:
     redelivered = _describe_redelivery(steps)
     more = len(redelivered) - _LISTED_MAX
     others = [f"so were records of {format_count(more, 'more partition')}"] if more > 0 else []
-    consequences = [*list(errors)[:_LISTED_MAX], *redelivered[:_LISTED_MAX], *others]
+    revoked = sorted({f"{topic}/{number}" for step in steps for topic, number in step.revoked})
+    taken = [f"a member had to give up {_join_some(revoked)}"] if revoked else []
+    consequences = [*list(errors)[:_LISTED_MAX], *taken, *redelivered[:_LISTED_MAX], *others]
     if consequences:
         text = ", ".join(consequences[:-1]) + (", and " if len(consequences) > 1 else "") + consequences[-1]
         lines.append(f"Then {text}.")
@@ -121,24 +135,34 @@ def summarize(result: Result) -> str:
     if result.skipped is not None:
         return printable(f"not explored: {result.skipped}")
     counts = Counter(result.verdicts.values())
-    parts = [f"{format_count(counts['passed'], 'schedule')} passed"]
-    labels: dict[Verdict, str] = {
-        "failed": "failed",
-        "accepted": "failed only by accepted duplicates",
-        "client defect": "failed by a known defect of the client",
-        "not reached": f"did not reach {'its' if counts['not reached'] == 1 else 'their'} point",
-    }
-    parts += [f"{counts[verdict]:,} {label}" for verdict, label in labels.items() if counts[verdict]]
+    parts = [f"{format_count(counts.pop('passed', 0), 'schedule')} passed"]
+    parts += [f"{counts[verdict]:,} {label}" for verdict, (_, label) in _VERDICTS.items() if counts[verdict]]
     return ", ".join(parts) + (f"; not tried: {', '.join(result.not_tried)}" if result.not_tried else "")
 
 
-def describe_unconfirmed(finding: Finding, result: Result, wording: Wording) -> str:
+def describe_unconfirmed(finding: Finding, wording: Wording) -> str:
     """Returns the warning about a failure that is not a finding."""
     token = format_token(finding.schedule)
     counts = f"failed {finding.failures} of {format_count(finding.attempts, 'time')}"
-    reason = ", but the test also fails without faults, so it is flaky" if result.is_flaky else ""
-    evidence = f"{finding.diagnosis.kind}: {finding.diagnosis.evidence}"
-    return printable(f"{token} {counts} ({evidence}){reason}; replay: {wording.replay(token)}")
+    others = f"; also under {_join_some(map(format_token, finding.similar))}" if finding.similar else ""
+    text = f"{token} {counts} ({_summary(finding)}), but {finding.doubt}{others}"
+    return printable(f"{text}; replay: {wording.replay(token)}")
+
+
+def suggest_jobs(option: str, seconds: float, cpu_seconds: float) -> list[str]:
+    """Returns a line about what concurrent runs would save of this serial time, unless that is little."""
+    saved = seconds - max(seconds / _SUGGESTED_JOBS, cpu_seconds / (os.cpu_count() or 1))
+    text = f"{option} {_SUGGESTED_JOBS} would save up to {saved:,.0f} s, if the runs share no port, file or database"
+    return [text] if saved >= _SUGGESTED_SAVING_SECONDS_MIN else []
+
+
+def _summary(finding: Finding) -> str:
+    assert finding.outcome.failure is not None
+    return finding.outcome.failure.summary
+
+
+def _describe_cause(fault: Fault) -> str:
+    return KINDS[fault.kind].cause or f"Kafka does this {ERRORS[fault.error].cause}."
 
 
 def _describe_event(fired: Fired) -> str:
@@ -196,15 +220,8 @@ def _why_unreached(trace: Trace, fault: Fault) -> str:
         )
     if (count := sum(step.points for step in own)) < point.number:
         return f"the run ended after #{count}; {remedy}"
-    needs = {
-        "evict": "a member of a consumer group",
-        "rebalance": "a member of a consumer group",
-        "kill_before": "a process of cluster.application()",
-        "kill_after": "a process of cluster.application()",
-        "move_leader": "a partition with several replicas",
-        "move_coordinator": "a cluster with several nodes",
-    }
-    return f"{fault.kind} needs {needs.get(fault.kind, 'a producer with acks=all')} at that point"
+    needs = " and ".join(text for trait, text in TRAIT_TEXTS.items() if trait in fault.needs)
+    return f"{fault.kind} needs {needs or 'the whole input'} at that point"
 
 
 def _join_some(texts: Iterable[str]) -> str:

@@ -5,19 +5,28 @@ from __future__ import annotations
 import itertools
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
-from typing import Literal, Protocol, TypeAlias
+from typing import Final, Literal, Protocol, TypeAlias
 
 from .._cluster.summaries import format_count
+from .._common import clock
 from . import candidates, diagnosis, limits
 from .catalogue import KINDS
 from .defects import Defect, find_defect
 from .diagnosis import Diagnosis
 from .differences import Baseline
+from .novelty import Novelty
 from .tokens import Schedule
 from .trace import Outcome, Trace
 
-Phase: TypeAlias = Literal["recording", "faults", "pairs", "confirming"]
-Verdict: TypeAlias = Literal["passed", "failed", "not reached", "accepted", "client defect"]
+Phase: TypeAlias = Literal["faults", "pairs", "confirming"]
+Verdict: TypeAlias = Literal[
+    "passed", "failed", "not reached", "not noticed", "accepted", "gave up", "refused", "client defect"
+]
+
+_NOT_TRIED: Final = ("not reached", "not noticed")
+# Bounds the runs of a test whose faults mostly do not count.
+_RUNS_PER_COUNTED_MAX: Final = 2
+NO_REQUESTS: Final = "no Kafka client sent a request to a chronik cluster"
 
 
 @dataclass(frozen=True)
@@ -26,19 +35,23 @@ class Settings:
 
     Attributes:
         depth: The number of faults per schedule, 1 or 2.
-        runs: The most schedules to try. Recordings and confirmations do not count.
+        runs: The most schedules to try, or None for those that show a client something new.
         without: Kinds of faults to leave out.
-        also: Optional kinds to include.
+        also: Optional kinds to include. With ``refuse``, any failure after a refused write is a finding.
         clients: Shell patterns for the IDs of the clients that faults may hit, or None for all clients.
         duplicates: Whether a failed check is accepted if the data differs only by repeats.
+        accept: The names of the findings that are accepted.
+        stops_at_first: Whether the search ends at its first finding.
     """
 
     depth: int = 1
-    runs: int = limits.RUNS_DEFAULT
+    runs: int | None = None
     without: Sequence[str] = ()
     also: Sequence[str] = ()
     clients: Sequence[str] | None = None
     duplicates: bool = False
+    accept: Sequence[str] = ()
+    stops_at_first: bool = False
 
 
 class Runner(Protocol):
@@ -51,8 +64,8 @@ class Runner(Protocol):
 class Observer(Protocol):
     """Shows the progress of a search."""
 
-    def begin_phase(self, phase: Phase, runs: int | None) -> None:
-        """Announces a phase, with the number of its runs if that is known."""
+    def begin_phase(self, phase: Phase) -> None:
+        """Announces a phase."""
 
     def end_run(self, schedule: Schedule, verdict: Verdict) -> None:
         """Reports a run."""
@@ -69,7 +82,8 @@ class Finding:
         run: Its position among the schedules that were tried, from 1.
         attempts: How often the schedule has run.
         failures: How many of those runs failed in the same way.
-        similar: The other schedules that failed in the same way.
+        similar: The other schedules whose failures have the same name.
+        doubt: Why the failure is only a warning.
     """
 
     schedule: Schedule
@@ -79,6 +93,7 @@ class Finding:
     attempts: int = 1
     failures: int = 1
     similar: list[Schedule] = field(default_factory=list)
+    doubt: str = ""
 
 
 @dataclass
@@ -86,167 +101,226 @@ class Result:
     """What a search has found so far.
 
     Attributes:
-        recording: The first run without faults.
+        recording: The test's ordinary run.
         skipped: Why the test was not explored.
         verdicts: The verdict of each schedule that was tried.
         suspects: The failures that have not been confirmed or rejected yet.
         findings: The confirmed failures, the gravest first.
-        unconfirmed: The failures that did not repeat, or that belong to a flaky test.
-        is_flaky: Whether the test has also failed without a fault.
+        unconfirmed: The failures that are only warnings.
         defects: The defects of clients that explain failures, each with a schedule that shows it.
         not_tried: What the search left out.
+        seconds: How long the schedules took, without the recordings and confirmations, which are always serial.
     """
 
-    recording: Outcome | None = None
+    recording: Outcome
     skipped: str | None = None
     verdicts: dict[Schedule, Verdict] = field(default_factory=dict)
     suspects: list[Finding] = field(default_factory=list)
     findings: list[Finding] = field(default_factory=list)
     unconfirmed: list[Finding] = field(default_factory=list)
-    is_flaky: bool = False
     defects: dict[Defect, Schedule] = field(default_factory=dict)
     not_tried: list[str] = field(default_factory=list)
+    seconds: float = 0
+
+
+def obstacle_of(recording: Outcome) -> str | None:
+    """Returns why a test with this run without faults cannot be explored."""
+    if recording.obstacle is None and recording.failure is not None:
+        return f"it {'hangs' if recording.failure.kind == 'hang' else 'fails'} without faults"
+    return recording.obstacle or (None if recording.trace.has_requests else NO_REQUESTS)
 
 
 class Search:
     """Explores one test. ``result`` is meaningful even if :meth:`run` is interrupted."""
 
-    def __init__(self, runner: Runner, observer: Observer, settings: Settings) -> None:
-        """Runs nothing yet."""
-        self.result = Result()
+    def __init__(self, runner: Runner, observer: Observer, settings: Settings, ordinary: Outcome) -> None:
+        """``ordinary`` is a run of the test without faults."""
+        self.result = Result(ordinary, obstacle_of(ordinary))
         self._runner, self._observer, self._settings = runner, observer, settings
         self._seconds = limits.FIRST_RUN_SECONDS_MAX
         self._passed: dict[Schedule, Trace] = {}
+        self._started: set[Schedule] = set()
+        # The signatures of the failures without a fault.
+        self._flaky: set[str | None] = set()
         kinds = [kind for kind in KINDS.values() if not kind.is_optional or kind.name in settings.also]
         self._selection = candidates.Selection(
-            [kind for kind in kinds if kind.name not in settings.without], settings.clients
+            [kind for kind in kinds if kind.name not in settings.without], settings.clients, settings.without
         )
 
-    def run(self, earlier_failures: Sequence[Schedule] = (), obstacle: str | None = None) -> Result:
+    def run(self, earlier_failures: Sequence[Schedule] = (), *, is_recorded: bool = True) -> Result:
         """Records the test, tries the schedules and confirms the failures.
 
-        ``earlier_failures`` are tried first. With an ``obstacle``, the test runs once and is skipped for that reason.
+        ``earlier_failures`` are tried first. ``is_recorded`` is whether the ordinary run began in a new process.
         """
-        recordings = self._record(obstacle)
-        if recordings is None:
-            return self.result
+        result, settings = self.result, self._settings
+        recordings = self._record([result.recording] if is_recorded else [])
+        if result.skipped is not None:
+            return result
         self._baseline = baseline = Baseline(*recordings)
-        trace, settings = recordings[0].trace, self._settings
+        self._novelty, trace = Novelty(baseline.names), recordings[0].trace
         singles = candidates.single_faults(trace, baseline.names, self._selection)
         if not singles:
-            self.result.skipped = self._why_no_points(trace)
-            return self.result
-        allowed = {kind.name for kind in self._selection.kinds}
+            result.skipped = self._why_no_points(trace)
+            return result
         earlier = [
             schedule
             for schedule in earlier_failures
-            if schedule in singles or (settings.clients is None and all(fault.kind in allowed for fault in schedule))
+            if schedule in singles or (settings.clients is None and all(map(self._selection.allows, schedule)))
         ]
+        runs, pairs = settings.runs or limits.RUNS_DEFAULT, []
+        ordered = itertools.chain(earlier, self._novelty.order(singles, only_new=settings.runs is None))
         # Pairs get at least a third of the runs.
-        budget = settings.runs if settings.depth == 1 else settings.runs - settings.runs // 3
-        left_out = self._try("faults", [*earlier, *singles], budget)
+        self._try("faults", ordered, runs if settings.depth == 1 else runs - runs // 3)
         if settings.depth > 1:
             passed = [(schedule, self._passed[schedule]) for schedule in singles if schedule in self._passed]
             pairs = candidates.pairs(passed, baseline.names, self._selection)
-            left_out += self._try("pairs", pairs, settings.runs - len(self.result.verdicts))
-        self.result.not_tried = self._describe_not_tried(trace, left_out)
+            self._try("pairs", iter(pairs), runs)
+        result.not_tried = self._describe_not_tried(trace, len({*singles, *pairs} - self._started))
         self._confirm()
-        return self.result
+        if all(verdict in _NOT_TRIED for verdict in result.verdicts.values()):
+            result.skipped = f"no fault reached a client in {format_count(len(result.verdicts), 'run')}"
+        return result
 
-    def _record(self, obstacle: str | None) -> tuple[Outcome, Outcome] | None:
-        self._observer.begin_phase("recording", None)
-        first = self.result.recording = self._run_one(())
-        if obstacle or first.obstacle:
-            self.result.skipped = obstacle or first.obstacle
-        elif first.failure is not None:
-            self.result.skipped = f"it {'hangs' if first.failure.kind == 'hang' else 'fails'} without faults"
-        elif not first.trace.has_requests:
-            self.result.skipped = "no Kafka client sent a request to a chronik cluster"
-        else:
-            self._seconds = limits.HANG_SECONDS_BASE + limits.HANG_DURATION_FACTOR * first.seconds
-            second = self._run_one(())
-            if second.failure is None:
-                return first, second
-            self.result.skipped = (
-                f"its second run without faults failed ({second.failure.summary}); it is flaky, or it leaves state "
-                "behind, such as rows in a database"
-            )
-        return None
+    def _record(self, recordings: list[Outcome]) -> list[Outcome]:
+        while len(recordings) < 2 and self.result.skipped is None:
+            if recordings:
+                self._seconds = limits.HANG_SECONDS_BASE + limits.HANG_DURATION_FACTOR * recordings[0].seconds
+            recordings.append(outcome := self._run_one(()))
+            self.result.skipped = obstacle_of(outcome)
+            if outcome.failure is not None:
+                self.result.skipped = (
+                    f"its second run without faults failed ({outcome.failure.summary}); it is flaky, needs another "
+                    "test, or leaves state behind, such as rows in a database"
+                )
+        return recordings
 
-    def _try(self, phase: Phase, schedules: Iterable[Schedule], budget: int) -> int:
-        """Runs the first ``budget`` of the schedules that are new, and returns how many are left out."""
-        new = [schedule for schedule in dict.fromkeys(schedules) if schedule not in self.result.verdicts]
-        if chosen := new[:budget]:
-            self._observer.begin_phase(phase, len(chosen))
-        for schedule, outcome in self._runner.run_all(chosen, self._seconds):
-            verdict = self.result.verdicts[schedule] = self._evaluate(schedule, outcome)
-            self._observer.end_run(schedule, verdict)
-        return len(new) - len(chosen)
+    def _try(self, phase: Phase, schedules: Iterator[Schedule], budget: int) -> None:
+        """Runs schedules until ``budget`` of all runs have counted."""
+        result, is_announced = self.result, False
+        # Runs that did not count, and a first failure that was not confirmed, leave room for another batch.
+        while not result.findings and (first := next(batch := self._take(schedules, budget), None)):
+            if not is_announced:
+                self._observer.begin_phase(phase)
+            began, is_announced = clock.monotonic(), True
+            for schedule, outcome in self._runner.run_all(itertools.chain([first], batch), self._seconds):
+                verdict = result.verdicts[schedule] = self._evaluate(schedule, outcome)
+                if verdict in _NOT_TRIED:
+                    self._novelty.forget(schedule)
+                self._observer.end_run(schedule, verdict)
+            result.seconds += clock.monotonic() - began
+            if self._settings.stops_at_first and result.suspects:
+                self._confirm()
+                is_announced = False
+
+    def _take(self, schedules: Iterator[Schedule], budget: int) -> Iterator[Schedule]:
+        while len(self._started) < budget * _RUNS_PER_COUNTED_MAX:
+            counted = sum(self.result.verdicts.get(schedule) not in _NOT_TRIED for schedule in self._started)
+            if counted >= budget or (self._settings.stops_at_first and self.result.suspects):
+                return
+            if (schedule := next((each for each in schedules if each not in self._started), None)) is None:
+                return
+            self._started.add(schedule)
+            yield schedule
 
     def _evaluate(self, schedule: Schedule, outcome: Outcome) -> Verdict:
-        if outcome.trace.unreached(schedule):
-            self.result.is_flaky |= outcome.failure is not None and not outcome.trace.fired
+        trace = outcome.trace
+        outcome.failure = self._baseline.failure_of(outcome)
+        if not trace.fired:
+            self._flaky.add(_signature(outcome))
+        if trace.unreached(schedule) or (outcome.failure is None and outcome.obstacle is not None):
             return "not reached"
-        if outcome.failure is None and outcome.obstacle is not None:
-            return "not reached"
-        if outcome.failure is None:
-            self._passed[schedule] = outcome.trace
-            return "passed"
-        found = diagnosis.diagnose(self._baseline, outcome)
-        if found.has_only_repeats and self._settings.duplicates:
+        if outcome.failure is not None:
+            found = diagnosis.diagnose(self._baseline, outcome)
+            return self._classify(Finding(schedule, outcome, found, len(self.result.verdicts) + 1))
+        if not trace.is_noticed:
+            return "not noticed"
+        self._passed[schedule] = trace
+        self._novelty.observe(trace)
+        return "passed"
+
+    def _classify(self, failed: Finding) -> Verdict:
+        baseline, settings, outcome, found = self._baseline, self._settings, failed.outcome, failed.diagnosis
+        if found.cause in settings.accept or (found.kind == "duplicates" and settings.duplicates):
             return "accepted"
+        if diagnosis.has_given_up(baseline, outcome):
+            self._warn(failed, "the test ended while the fault still held a client back; let it wait for 15 s")
+            return "gave up"
+        may_give_up = "refuse" not in settings.also and diagnosis.is_refusal(baseline, outcome)
+        if may_give_up and not diagnosis.has_ignored_refusal(baseline, outcome, is_application=bool(settings.clients)):
+            return "refused"
         if defect := find_defect(outcome, found.kind):
-            self.result.defects.setdefault(defect, schedule)
+            self.result.defects.setdefault(defect, failed.schedule)
             return "client defect"
-        self.result.suspects.append(Finding(schedule, outcome, found, len(self.result.verdicts) + 1))
+        self.result.suspects.append(failed)
         return "failed"
 
+    def _warn(self, failed: Finding, doubt: str) -> None:
+        """Adds a warning, unless there is one for the same reason and failure."""
+        for known in self.result.unconfirmed:
+            if (known.doubt, _signature(known.outcome)) == (doubt, _signature(failed.outcome)):
+                known.similar += [failed.schedule, *failed.similar]
+                return
+        failed.doubt = doubt
+        self.result.unconfirmed.append(failed)
+
     def _confirm(self) -> None:
-        """Confirms one schedule for each way of failing. The runs are serial, because load causes timeouts."""
+        """Confirms one schedule for each cause. The runs are serial, because load causes timeouts."""
         result = self.result
         if not result.suspects:
             return
-        self._observer.begin_phase("confirming", None)
-        groups: dict[tuple[str, str], list[Finding]] = {}
+        self._observer.begin_phase("confirming")
+        groups: dict[str, list[Finding]] = {}
         for suspect in sorted(result.suspects, key=lambda suspect: (len(suspect.schedule), suspect.run)):
-            groups.setdefault((_signature(suspect.outcome) or "", suspect.diagnosis.kind), []).append(suspect)
+            groups.setdefault(suspect.diagnosis.cause, []).append(suspect)
         confirmed: list[Finding] = []
         for group in groups.values():
             tried = group[: limits.CONFIRMED_SCHEDULES_MAX]
             finding = next((suspect for suspect in tried if self._repeats(self._shrink(suspect))), None)
             chosen = finding or group[0]
             chosen.similar = [other.schedule for other in group if other is not chosen]
-            (result.unconfirmed if finding is None else confirmed).append(chosen)
-        controls = (self._run_again((), None) for _ in range(limits.CONTROL_RUNS))
-        result.is_flaky = result.is_flaky or not all(controls)
-        confirmed.sort(key=lambda finding: (diagnosis.KINDS.index(finding.diagnosis.kind), finding.run))
-        (result.unconfirmed if result.is_flaky else result.findings).extend(confirmed)
+            if finding is None:
+                self._warn(chosen, "the failure does not always repeat")
+                continue
+            confirmed.append(chosen)
+            if self._settings.stops_at_first:
+                break
+        self._flaky.update(_signature(self._run_again(())) for _ in range(limits.CONTROL_RUNS if confirmed else 0))
+        for finding in sorted(confirmed, key=lambda each: (diagnosis.KINDS.index(each.diagnosis.kind), each.run)):
+            if _signature(finding.outcome) in self._flaky:
+                self._warn(finding, "the test also fails in this way without faults, so it is flaky")
+            else:
+                result.findings.append(finding)
         result.suspects = []
 
     def _shrink(self, suspect: Finding) -> Finding:
         """Drops a fault of the suspect's schedule, if the failure stays the same without it."""
         for smaller in itertools.combinations(suspect.schedule, len(suspect.schedule) - 1):
-            if smaller and smaller not in self._passed:
-                outcome = self._run_one(smaller)
-                self._observer.end_run(smaller, "passed" if outcome.failure is None else "failed")
-                if not outcome.trace.unreached(smaller) and _signature(outcome) == _signature(suspect.outcome):
-                    suspect.schedule, suspect.outcome = smaller, outcome
-                    suspect.diagnosis = diagnosis.diagnose(self._baseline, outcome)
-                    break
+            if smaller and smaller not in self._passed and (outcome := self._reproduce(suspect, smaller)):
+                suspect.schedule, suspect.outcome = smaller, outcome
+                suspect.diagnosis = diagnosis.diagnose(self._baseline, outcome)
+                break
         return suspect
 
     def _repeats(self, suspect: Finding) -> bool:
-        while suspect.failures == suspect.attempts <= limits.CONFIRMATIONS:
+        """Whether the failure happens often enough. One run may differ, because the test may have other failures."""
+        is_hang = suspect.outcome.failure is not None and suspect.outcome.failure.kind == "hang"
+        required = 1 + (limits.HANG_CONFIRMATIONS if is_hang else limits.CONFIRMATIONS)
+        while suspect.failures < required and suspect.attempts - suspect.failures <= 1:
             suspect.attempts += 1
-            suspect.failures += self._run_again(suspect.schedule, _signature(suspect.outcome))
-        return suspect.failures == suspect.attempts
+            suspect.failures += self._reproduce(suspect, suspect.schedule) is not None
+        return suspect.failures >= required
 
-    def _run_again(self, schedule: Schedule, signature: str | None) -> bool:
-        """Returns whether a run ends with this signature, or for None whether it passes."""
+    def _reproduce(self, suspect: Finding, schedule: Schedule) -> Outcome | None:
+        outcome = self._run_again(schedule)
+        is_same = _signature(outcome) == _signature(suspect.outcome)
+        return outcome if is_same and not outcome.trace.unreached(schedule) else None
+
+    def _run_again(self, schedule: Schedule) -> Outcome:
         outcome = self._run_one(schedule)
+        outcome.failure = self._baseline.failure_of(outcome)
         is_reached = not outcome.trace.unreached(schedule)
         self._observer.end_run(schedule, "failed" if outcome.failure else "passed" if is_reached else "not reached")
-        return is_reached and _signature(outcome) == signature
+        return outcome
 
     def _run_one(self, schedule: Schedule) -> Outcome:
         ((_, outcome),) = self._runner.run_all([schedule], self._seconds)
@@ -270,8 +344,7 @@ class Search:
         texts += [name for name in applicable if name not in tried]
         texts += ["share groups"] if trace.has_share_groups else []
         texts += ["pairs"] if self._settings.depth == 1 else []
-        more = f"{format_count(left_out, 'more schedule')} (the limit is {self._settings.runs:,})"
-        return texts + ([more] if left_out else [])
+        return texts + ([format_count(left_out, "more schedule")] if left_out else [])
 
 
 def _signature(outcome: Outcome) -> str | None:

@@ -9,7 +9,8 @@ from urllib.parse import quote, unquote
 from .._common.suggestions import did_you_mean
 from ..errors import InvalidTypeError, InvalidValueError
 from . import limits
-from .catalogue import KINDS, PARTITION_APIS
+from .catalogue import KINDS, KINDS_WITH_ERROR
+from .roles import ERRORS, LEADER_APIS, Trait
 
 Name: TypeAlias = str | int
 """A name, or for one that differs between runs its position in the order of first use, written ``$1``."""
@@ -19,7 +20,7 @@ ANY_PARTITION: Final = -1
 
 _NAME: Final = r"\$[1-9]\d{0,8}|(?:[\w.~-]|%[0-9A-Fa-f]{2})*"
 _FAULT: Final = re.compile(
-    rf"(?P<kind>\w+)@(?P<api>\w+):(?P<name>{_NAME})(?:/(?P<partition>\d{{1,9}}|\*))?"
+    rf"(?P<kind>\w+)(?:\.(?P<error>\w+))?@(?P<api>\w+):(?P<name>{_NAME})(?:/(?P<partition>\d{{1,9}}|\*))?"
     rf"(?:\[(?P<client>{_NAME})\])?#(?P<number>[1-9]\d{{0,17}})",
     re.ASCII,
 )
@@ -54,13 +55,24 @@ class Point(NamedTuple):
 
 
 class Fault(NamedTuple):
-    """A kind of ``catalogue.KINDS`` at a point."""
+    """A kind of ``catalogue.KINDS`` at a point. ``error`` and ``outage`` also name one of ``roles.ERRORS``."""
 
     kind: str
     point: Point
+    named_error: str = ""
+
+    @property
+    def error(self) -> str:
+        """The error that the fault causes, or ``""``."""
+        return self.named_error or KINDS[self.kind].error
+
+    @property
+    def needs(self) -> Trait:
+        """The traits that the request must have."""
+        return KINDS[self.kind].needs | (ERRORS[self.named_error].needs if self.named_error else Trait.NONE)
 
     def __str__(self) -> str:
-        return f"{self.kind}@{self.point}"
+        return f"{self.kind}{self.named_error and '.'}{self.named_error}@{self.point}"
 
 
 Schedule: TypeAlias = tuple[Fault, ...]
@@ -105,12 +117,17 @@ def _parse_fault(origin: str, text: str) -> Fault:
         raise InvalidValueError(
             f"{origin}: {kind} cannot fall at the API in {shown}; expected one of {', '.join(KINDS[kind].apis)}"
         )
-    if (match["partition"] is not None) != (api in PARTITION_APIS):
-        subject = "TOPIC/PARTITION" if api in PARTITION_APIS else "a name without a partition"
+    errors = [name for name, error in ERRORS.items() if api in error.versions] if kind in KINDS_WITH_ERROR else [None]
+    if match["error"] not in errors:
+        expected = ", ".join(kind if name is None else f"{kind}.{name}" for name in errors)
+        raise InvalidValueError(f"{origin}: {shown} has the wrong error for {api}; expected {expected}")
+    if (match["partition"] is not None) != (api in LEADER_APIS):
+        subject = "TOPIC/PARTITION" if api in LEADER_APIS else "a name without a partition"
         raise InvalidValueError(f"{origin}: {shown} has the wrong subject for {api}; expected {subject}")
     partition = None if match["partition"] is None else int(match["partition"].replace("*", str(ANY_PARTITION)))
     client = None if match["client"] is None else _parse_name(match["client"])
-    return Fault(kind, Point(api, _parse_name(match["name"]), partition, client, int(match["number"])))
+    point = Point(api, _parse_name(match["name"]), partition, client, int(match["number"]))
+    return Fault(kind, point, match["error"] or "")
 
 
 def _format_name(name: Name) -> str:

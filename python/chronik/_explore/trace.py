@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Final, Literal, NamedTuple, TypeAlias
 
-from .catalogue import PARTITION_APIS, Trait
+from .roles import LEADER_APIS, TRANSACTION_APIS, Trait
 from .tokens import ANY_PARTITION, Fault, Name, Schedule
 
 Partition: TypeAlias = tuple[str, int]
-Namespace: TypeAlias = Literal["topic", "group", "producer", "client"]
+Namespace: TypeAlias = Literal["topic", "group", "producer", "client", "coordinator key"]
 
-_PRODUCER_APIS: Final = ("InitProducerId", "EndTxn")
 # Part of a UUID, a random suffix, a process ID or a timestamp. Such a name may be the same in two recordings, if it was
 # chosen when a module was imported, and still differ in a replay.
 _GENERATED: Final = re.compile(r"\d{4}|(?=[a-f]{0,5}\d)[0-9a-f]{6}")
@@ -21,7 +21,9 @@ _GENERATED: Final = re.compile(r"\d{4}|(?=[a-f]{0,5}\d)[0-9a-f]{6}")
 
 def namespace_of(api: str) -> Namespace:
     """Returns what the subjects of an API name."""
-    return "topic" if api in PARTITION_APIS else "producer" if api in _PRODUCER_APIS else "group"
+    if api == "FindCoordinator":
+        return "coordinator key"
+    return "topic" if api in LEADER_APIS else "producer" if api in TRANSACTION_APIS else "group"
 
 
 @dataclass
@@ -46,6 +48,8 @@ class Step:
         error: The error in the response.
         is_served: Whether the broker has produced a response.
         is_lost: Whether a fault dropped that response.
+        version: The version of the API.
+        revoked: The partitions that the response took away from the member.
     """
 
     request: int
@@ -65,6 +69,13 @@ class Step:
     error: str | None = None
     is_served: bool = False
     is_lost: bool = False
+    version: int = 0
+    revoked: frozenset[Partition] = frozenset()
+
+    @property
+    def partition_key(self) -> Partition | None:
+        """The topic and the partition, if the step has one."""
+        return None if self.partition is None else (self.name, self.partition)
 
 
 class Fired(NamedTuple):
@@ -91,19 +102,23 @@ class Trace:
         steps: The steps, up to a limit.
         fired: The faults that have happened.
         names: The names that the clients have used, each with its position in the order of first use.
-        positions: The offset from which each partition was last fetched.
+        delivered: The number of records of each topic that a group or client received for the first time.
         has_requests: Whether any client has connected.
         has_applications: Whether any request came from an application that can be killed.
         has_share_groups: Whether a client has used a share group, which has no points.
+        is_noticed: Whether the last fault has changed anything that a client receives.
+        is_held_back: Whether the run ended while a fault still kept a client waiting.
     """
 
     steps: list[Step] = field(default_factory=list)
     fired: list[Fired] = field(default_factory=list)
     names: dict[Namespace, dict[str, int]] = field(default_factory=dict)
-    positions: dict[Partition, int] = field(default_factory=dict)
+    delivered: Counter[str] = field(default_factory=Counter)
     has_requests: bool = False
     has_applications: bool = False
     has_share_groups: bool = False
+    is_noticed: bool = False
+    is_held_back: bool = False
 
     def note_names(self, namespace: Namespace, names: Iterable[str]) -> None:
         """Records the names in one request. They are sorted, because clients list them in any order."""
@@ -167,16 +182,16 @@ class Failure(NamedTuple):
         kind: ``check`` is a failed assertion or an exit status, and ``error`` any other exception.
         signature: The exception's type and line, or the exit status. Failures with the same signature are the same.
         summary: One line for the report.
-        operands: The two sides of the comparison that failed: numbers, or the items of collections as text.
-        is_group_behind: Whether the test timed out waiting for a group, which may have caught up since.
+        operands: The two collections of the comparison that failed, with their items as text.
+        origin: For an error, its type and the function that raised it.
         stacks: Where the threads and tasks of a run were when it hung.
     """
 
     kind: Literal["check", "timeout", "error", "hang"]
     signature: str
     summary: str
-    operands: tuple[float, float] | tuple[list[str], list[str]] | None = None
-    is_group_behind: bool = False
+    operands: tuple[list[str], list[str]] | None = None
+    origin: str = ""
     stacks: str = ""
 
 
@@ -189,7 +204,8 @@ class Outcome:
         seconds: How long the run took.
         failure: None if the run passed.
         topics: The partition and a digest of each committed record, for the topics that clients wrote to.
-        crashes: One line for each thread that an exception ended.
+        topics_read: The topics that the test has read with the methods of its cluster.
+        crashes: The exceptions that ended threads or asyncio tasks.
         application_errors: One line for each application that exited with an error.
         obstacle: Why the test cannot be explored, such as a fault that it injects itself.
         details: Whatever the caller needs to show the run.
@@ -199,7 +215,8 @@ class Outcome:
     seconds: float
     failure: Failure | None = None
     topics: dict[str, list[tuple[int, bytes]]] = field(default_factory=dict)
-    crashes: list[str] = field(default_factory=list)
+    topics_read: set[str] = field(default_factory=set)
+    crashes: list[Failure] = field(default_factory=list)
     application_errors: list[str] = field(default_factory=list)
     obstacle: str | None = None
     details: object = None

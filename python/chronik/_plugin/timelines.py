@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import weakref
 from collections import deque
-from functools import cached_property
+from functools import cache, cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -111,7 +111,7 @@ class Timelines:
     def _mode(self) -> str:
         return str(self._config.getoption("chronik_timeline") or self._config.getini("chronik_timeline"))
 
-    @cached_property
+    @property
     def _directory(self) -> Path:
         return directory_of(self._config)
 
@@ -125,13 +125,18 @@ def directory_of(config: pytest.Config) -> Path:
     return temporary_directory(config) / "chronik"
 
 
-def temporary_directory(config: pytest.Config) -> Path:
-    """Returns pytest's temporary directory, which pytest cleans up, or a new one if that plugin is disabled."""
+@cache
+def _fallback_directory() -> str:
     import tempfile
 
+    return tempfile.mkdtemp(prefix="chronik-")
+
+
+def temporary_directory(config: pytest.Config) -> Path:
+    """Returns pytest's temporary directory, which pytest cleans up, or a new one if that plugin is disabled."""
     # Hooks have no public API to access it.
     factory = getattr(config, "_tmp_path_factory", None)
-    return Path(tempfile.mkdtemp(prefix="chronik-") if factory is None else factory.getbasetemp())
+    return Path(_fallback_directory() if factory is None else factory.getbasetemp())
 
 
 def list_files(terminal: pytest.TerminalReporter, properties: list[tuple[str, str]]) -> None:

@@ -2,8 +2,8 @@
 
 - ``replay``: runs a test under a schedule, in the current process;
 - ``session``: explores the tests. Its process runs none of them, so that it can fork and holds none of their resources;
-- ``runner``: starts a process for each run, and waits for it;
-- ``child``: runs the test once in such a process;
+- ``runner``, ``forking`` and ``jobs``: start the processes of the runs, and wait for them;
+- ``child``: runs tests in such a process, with the help of ``crashes``, ``interruption`` and ``coverage_data``;
 - ``exclusion``: keeps the clients of the exploring process away from a run's clusters;
 - ``presentation``: turns the result of a search into reports;
 - ``failures``: reduces an exception or a hang to a ``Failure``;
@@ -17,8 +17,9 @@ from collections.abc import Callable
 import pytest
 
 from ...cluster import Cluster
-from . import child, options
-from .replay import ReplayPlugin
+from . import jobs, options
+from .replay import CrashPlugin, ReplayPlugin
+from .runner import SpawnedPytest
 from .session import ExplorePlugin
 
 _NAME = "chronik-replay"
@@ -31,7 +32,9 @@ def register(config: pytest.Config, is_left_behind: Callable[[Cluster], bool]) -
     chosen = options.read_options(config)
     replay = ReplayPlugin(chosen.replay, is_left_behind)
     config.pluginmanager.register(replay, _NAME)
-    if (job := child.take_job_from_environment()) is not None:
-        config.pluginmanager.register(child.SpawnedRun(job, replay), "chronik-explore-run")
+    if chosen.depth or chosen.replay:
+        config.pluginmanager.register(CrashPlugin(replay))
+    if (jobs_file := jobs.take_jobs_file()) is not None:
+        config.pluginmanager.register(SpawnedPytest(jobs_file, replay), "chronik-explore-run")
     elif chosen.depth is not None:
         config.pluginmanager.register(ExplorePlugin(config, chosen, replay), "chronik-explore")

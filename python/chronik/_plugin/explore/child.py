@@ -1,6 +1,6 @@
-"""One run of an exploration, in a process that runs one test and then exits without any cleanup.
+"""Runs tests in a process that then exits without waiting for their threads.
 
-Clients that hang cannot be stopped, and neither can all fixtures be reset, so no process is used twice.
+Clients that hang cannot be stopped, and neither can all fixtures be reset, so each run with faults has its own process.
 """
 
 from __future__ import annotations
@@ -8,16 +8,14 @@ from __future__ import annotations
 import faulthandler
 import json
 import os
-import pickle
 import sys
 import tempfile
 import threading
 import traceback
 import warnings
-from collections.abc import Generator
-from dataclasses import dataclass, field
+from collections.abc import Callable, Generator, Sequence
 from pathlib import Path
-from typing import Any, Final, NamedTuple, NoReturn
+from typing import Final, NoReturn
 
 import pytest
 from _pytest.runner import runtestprotocol
@@ -27,113 +25,41 @@ from ..._cluster.base import runtime_of
 from ..._cluster.summaries import output_lines
 from ..._common import clock
 from ..._explore.conductor import Conductor
-from ..._explore.tokens import Schedule
-from ..._explore.trace import Failure, Outcome
+from ..._explore.trace import Outcome
 from ..timelines import file_stem
-from . import failures
+from . import coverage_data, failures, jobs
+from .interruption import Interrupter
+from .jobs import Details, Job
 from .replay import ReplayPlugin
 
-JOB_VARIABLE: Final = "PYTEST_CHRONIK_RUN"
 _WARNINGS_MAX: Final = 100
-_CRASHES_MAX: Final = 10
+_POLL_SECONDS: Final = 0.1
 
 
-class Job(NamedTuple):
-    """What to run.
-
-    Attributes:
-        nodeid: The test.
-        path: Its file.
-        schedule: The faults.
-        seconds: When the run counts as hanging.
-        directory: An empty directory for the run's files.
-    """
-
-    nodeid: str
-    path: str
-    schedule: Schedule
-    seconds: float
-    directory: Path
-
-    @property
-    def outcome_file(self) -> Path:
-        """Where the run leaves its ``Outcome``."""
-        return self.directory / "outcome"
-
-    @property
-    def trace_file(self) -> Path:
-        """Where the run leaves its ``Trace`` before each fault, in case the fault crashes the process."""
-        return self.directory / "trace"
-
-    @property
-    def output_file(self) -> Path:
-        """Where the run's uncaptured output goes."""
-        return self.directory / "output"
-
-
-@dataclass
-class Details:
-    """What pytest needs to show a run.
-
-    Attributes:
-        directory: The run's directory.
-        reports: The reports of its phases, serialized.
-        sections: Further sections for a failure.
-        warnings: The name of the category, the text, the file and the line of each warning.
-    """
-
-    directory: Path
-    reports: list[dict[str, Any]] = field(default_factory=list)
-    sections: list[tuple[str, str]] = field(default_factory=list)
-    warnings: list[tuple[str, str, str, int]] = field(default_factory=list)
-
-
-def path_of(item: pytest.Item) -> str:
-    """Returns the file from which a test was collected."""
-    # pytest 6 has no `path`.
-    return str(getattr(item, "path", None) or item.fspath)
-
-
-def take_job_from_environment() -> Job | None:
-    """Returns the job if this process is a run. The variable is removed, because the test may start pytest itself."""
-    path = os.environ.pop(JOB_VARIABLE, None)
-    job: Job | None = None if path is None else pickle.loads(Path(path).read_bytes())
-    return job
-
-
-class SpawnedRun:
-    """Makes a new pytest process collect only the job's file, and run only its test."""
-
-    def __init__(self, job: Job, replay: ReplayPlugin) -> None:
-        """Runs nothing yet."""
-        self._job, self._replay = job, replay
-
-    @pytest.hookimpl(tryfirst=True)
-    def pytest_collection(self, session: pytest.Session) -> None:
-        """Replaces the paths of the command line."""
-        session.config.args = [self._job.path]
-        _use_directory(session.config, self._job.directory)
-
-    @pytest.hookimpl(tryfirst=True)
-    def pytest_runtestloop(self, session: pytest.Session) -> NoReturn:
-        """Runs the test, and exits."""
-        for item in session.items:
-            if item.nodeid == self._job.nodeid:
-                _Run(item, self._job, self._replay).run_and_exit()
-        _exit_with_error(f"another collection has no test {self._job.nodeid}; give its parameters constant IDs")
-
-
-def run_forked(item: pytest.Item, job: Job, replay: ReplayPlugin) -> NoReturn:
-    """Runs the test in the child of a fork, and exits."""
+def run_and_exit(
+    session: pytest.Session, batch: Sequence[Job], replay: ReplayPlugin, prepare: Callable[[], None] = lambda: None
+) -> NoReturn:
+    """Runs the tests in order, with shared fixtures as in any session, and stores the outcome of each."""
     try:
-        _redirect_output(item.config, job.output_file)
-        _use_directory(item.config, job.directory)
-        _Run(item, job, replay).run_and_exit()
+        use_directory(session.config, batch[0].directory)
+        prepare()
+        items = {item.nodeid: item for item in session.items}
+        plugins, interrupter = session.config.pluginmanager, Interrupter()
+        plugins.register(interrupter)
+        for job, following in zip(batch, [*(items.get(job.nodeid) for job in batch[1:]), None], strict=True):
+            if job.nodeid not in items:
+                _exit_with_error(f"another collection has no test {job.nodeid}; give its parameters constant IDs")
+            session.config.option.chronik_timeline_dir = str(job.directory)
+            details = Details(job.directory, is_first=job is batch[0], is_last=following is None)
+            plugins.register(run := _Run(items[job.nodeid], job, details, replay, interrupter))
+            run.run(following, batch[0].stop_file)
+            plugins.unregister(run)
+        raise AssertionError("the last run exits")
     except BaseException:
         _exit_with_error(traceback.format_exc())
 
 
-def _redirect_output(config: pytest.Config, path: Path) -> None:
+def redirect_output(config: pytest.Config, path: Path) -> None:
     """Detaches a fork from the terminal, and from the files of pytest's capture, which all forks would share.
 
     The descriptors are replaced under the existing file objects, because log handlers keep those from their import.
@@ -152,9 +78,8 @@ def _redirect_output(config: pytest.Config, path: Path) -> None:
                 os.dup2(own.fileno(), capture.tmpfile.fileno())
 
 
-def _use_directory(config: pytest.Config, directory: Path) -> None:
-    """Gives the run its own ``tmp_path`` and timelines. pytest has no public API for the first."""
-    config.option.chronik_timeline_dir = str(directory)
+def use_directory(config: pytest.Config, directory: Path) -> None:
+    """Gives the process its own ``tmp_path``. pytest has no public API for that."""
     if (factory := getattr(config, "_tmp_path_factory", None)) is not None:
         vars(factory).update(_given_basetemp=directory / "tmp", _basetemp=None)
 
@@ -164,41 +89,37 @@ def _exit_with_error(text: str) -> NoReturn:
     os._exit(1)
 
 
-def _write_atomically(path: Path, value: object) -> None:
-    partial = path.with_suffix(".partial")
-    partial.write_bytes(pickle.dumps(value))
-    partial.replace(path)
-
-
 class _Run:
-    """The pytest plugin that observes the test."""
+    """The pytest plugin that observes one test."""
 
-    def __init__(self, item: pytest.Item, job: Job, replay: ReplayPlugin) -> None:
-        self._item, self._job = item, job
-        self._details = Details(job.directory)
-        self._conductor = Conductor(job.schedule, self._save_trace)
+    def __init__(
+        self, item: pytest.Item, job: Job, details: Details, replay: ReplayPlugin, interrupter: Interrupter
+    ) -> None:
+        self._item, self._job, self._details = item, job, details
+        self._replay, self._interrupter = replay, interrupter
+        replay.run = self._conductor = Conductor(job.schedule, self._save_trace, is_exact=details.is_first)
         self._began = clock.monotonic()
         self._outcome: Outcome | None = None
         self._operands: failures.Operands = None
-        self._crashes: list[str] = []
-        # Held by the thread that ends the process.
-        self._exit_lock = threading.Lock()
-        replay.run = self._conductor
+        # Taken, and never released, by the thread that ends the run.
+        self._ending = threading.Lock()
 
-    def run_and_exit(self) -> NoReturn:
-        threading.Thread(target=self._end_if_hanging, name="chronik-watchdog", daemon=True).start()
-        try:
-            self._item.config.pluginmanager.register(self, "chronik-explore-observer")
-            self._item.ihook.pytest_runtest_protocol(item=self._item, nextitem=None)
-        except BaseException:
-            _exit_with_error(traceback.format_exc())
-        with self._exit_lock:
-            self._exit(self._outcome or self._conductor.finish(None))
+    def run(self, following: pytest.Item | None, stop_file: Path) -> None:
+        watchdog = threading.Thread(target=self._watch, args=(stop_file,), name="chronik-watchdog", daemon=True)
+        watchdog.start()
+        self._item.ihook.pytest_runtest_protocol(item=self._item, nextitem=following)
+        if not self._ending.acquire(blocking=False):
+            self._interrupter.tear_down(self._item)
+            watchdog.join()
+        elif stop_file.exists():
+            self._details.is_last = True
+            self._interrupter.tear_down(self._item)
+        self._finish(self._outcome or self._conductor.finish(None))
 
     @pytest.hookimpl(tryfirst=True)
-    def pytest_runtest_protocol(self, item: pytest.Item) -> bool:
+    def pytest_runtest_protocol(self, item: pytest.Item, nextitem: pytest.Item | None) -> bool:
         """Keeps the reports from other plugins, which would show them, write them to files or repeat the test."""
-        for report in runtestprotocol(item, log=False, nextitem=None):
+        for report in runtestprotocol(item, log=False, nextitem=nextitem):
             data = item.config.hook.pytest_report_to_serializable(config=item.config, report=report)
             self._details.reports.append(json.loads(json.dumps(data, default=repr)))
         return True
@@ -216,6 +137,8 @@ class _Run:
             failure = failures.describe_exception(item, call.excinfo, self._operands)
         if self._outcome is None and (call.when == "call" or call.excinfo is not None):
             self._outcome = self._conductor.finish(failure)
+            if failure is None and self._job.schedule and self._replay.watch.crashes:
+                self._save_clusters()
         if self._outcome is not None:
             self._outcome.failure = self._outcome.failure or failure
             self._outcome.obstacle = "it is skipped" if is_skipped else self._outcome.obstacle
@@ -225,57 +148,50 @@ class _Run:
         if len(self._details.warnings) < _WARNINGS_MAX:
             self._details.warnings.append((category, text, warning_message.filename, warning_message.lineno))
 
-    @pytest.hookimpl(tryfirst=True)
-    def pytest_runtest_call(self) -> None:
-        """Observes the exceptions of threads. Older versions of pytest replace the hook at the start of each phase."""
-        earlier = threading.excepthook
-
-        def on_exception(raised: threading.ExceptHookArgs) -> None:
-            if raised.exc_type is not SystemExit and len(self._crashes) < _CRASHES_MAX:
-                summary = failures.summarize(f"{raised.exc_type.__name__}: {raised.exc_value}")
-                self._crashes.append(f"a thread ended with {summary}")
-                text = "".join(traceback.format_exception(raised.exc_type, raised.exc_value, raised.exc_traceback))
-                self._details.sections.append(("chronik exception in a thread", text))
-            earlier(raised)
-
-        threading.excepthook = on_exception
-
     def _save_trace(self) -> None:
-        _write_atomically(self._job.trace_file, self._conductor.trace)
+        jobs.write(self._job.trace_file, self._conductor.trace)
 
-    def _end_if_hanging(self) -> None:
-        clock.sleep(self._job.seconds)
-        with self._exit_lock:
-            hang = failures.describe_hang(self._item, self._job.seconds)
-            self._details.sections.append(("chronik threads and tasks", hang.stacks))
-            # A test that hangs in its teardown may have failed before.
-            outcome = self._outcome or self._conductor.finish(None)
-            outcome.failure = outcome.failure or hang
-            for number, cluster in enumerate(self._conductor.clusters, start=1):
-                runtime = runtime_of(cluster)
-                for application in runtime.applications:
-                    lines = output_lines(application.output())
-                    self._details.sections.append((f"chronik application {application.name}", "\n".join(lines)))
-                if runtime.options.timeline:
-                    name = f"{file_stem(self._job.nodeid)}-hang-{number}.html"
-                    timeline.write(cluster, self._job.directory / name, title=self._job.nodeid)
-            self._exit(outcome)
+    def _watch(self, stop_file: Path) -> None:
+        deadline = clock.wait_time() + self._job.seconds
+        clock.sleep(_POLL_SECONDS)
+        # `os.access`, because tests mock `Path.exists`.
+        while not (self._ending.locked() or clock.wait_time() >= deadline or os.access(stop_file, os.F_OK)):
+            clock.sleep(_POLL_SECONDS)
+        if not self._ending.acquire(blocking=False):
+            return
+        hang = failures.describe_hang(self._item, self._job.seconds)
+        self._details.is_last = True
+        self._details.sections.append(("chronik threads and tasks", hang.stacks))
+        # A test that hangs in its teardown may have failed before.
+        self._outcome = outcome = self._outcome or self._conductor.finish(hang)
+        outcome.failure = outcome.failure or hang
+        reports, crashes = list(self._details.reports), list(self._replay.watch.crashes)
+        self._save_clusters()
+        self._interrupter.end_test(self._item)
+        # What the interruption has caused is no evidence.
+        self._details.reports, self._replay.watch.crashes = reports, crashes
+        self._finish(outcome)
 
-    def _exit(self, outcome: Outcome) -> NoReturn:
-        outcome.seconds, outcome.crashes, outcome.details = (
-            clock.monotonic() - self._began,
-            self._crashes,
-            self._details,
-        )
-        _write_atomically(self._job.outcome_file, outcome)
-        for stream in (sys.stdout, sys.stderr):
-            stream.flush()
-        os._exit(0)
+    def _save_clusters(self) -> None:
+        for number, cluster in enumerate(self._conductor.clusters, start=1):
+            runtime = runtime_of(cluster)
+            for application in runtime.applications:
+                lines = output_lines(application.output())
+                self._details.sections.append((f"chronik application {application.name}", "\n".join(lines)))
+            if runtime.options.timeline:
+                name = f"{file_stem(self._job.nodeid)}-{number}.html"
+                timeline.write(cluster, self._job.directory / name, title=self._job.nodeid)
+        # Only the timelines directly in the run's directory are reported.
+        self._item.config.option.chronik_timeline_dir = str(self._job.directory / "later")
 
-
-def failure_of_lost_process(status: int | None) -> Failure:
-    """Returns the failure of a run that has left no outcome. ``status`` is None if it had to be killed."""
-    if status is None:
-        return Failure("hang", "hang", "the test's process hung, and did not respond")
-    how = f"was killed by signal {-status}" if status < 0 else f"exited with status {status}"
-    return Failure("error", f"process {how}", f"the test's process {how}")
+    def _finish(self, outcome: Outcome) -> None:
+        outcome.seconds, outcome.crashes = clock.monotonic() - self._began, self._replay.watch.crashes
+        outcome.details = details = self._details
+        details.sections += self._replay.watch.sections
+        if details.is_last and self._job.is_ordinary:
+            details.coverage = coverage_data.collect()
+        jobs.write(self._job.outcome_file, outcome)
+        if details.is_last:
+            for stream in (sys.stdout, sys.stderr):
+                stream.flush()
+            os._exit(0)

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import gc
 import io
+import os
+import re
 import sys
 import threading
 import traceback
@@ -13,31 +15,39 @@ from typing import Final
 
 import pytest
 
-from ..._cluster import group_waits
 from ..._explore import limits
 from ..._explore.trace import Failure
 
 _SUMMARY_CHARACTERS_MAX: Final = 120
 
-Operands = tuple[float, float] | tuple[list[str], list[str]] | None
+_TIMED_OUT: Final = re.compile(r"^\w*Timeout|^Empty:|^Failed: Timeout|code=_TIMED_OUT")
+
+Operands = tuple[list[str], list[str]] | None
 
 
 def describe_exception(item: pytest.Item, excinfo: pytest.ExceptionInfo[BaseException], operands: Operands) -> Failure:
     """``operands`` are those of the last comparison that failed."""
-    error = excinfo.value
-    # A task group reports the failure of a task inside an exception of its own.
-    while isinstance(getattr(error, "exceptions", None), tuple) and error.exceptions:  # type: ignore[attr-defined]
-        error = error.exceptions[0]  # type: ignore[attr-defined]
-    name = type(error).__name__
-    summary = summarize(f"{name}: {error}")
-    frames = list(traceback.walk_tb(excinfo.tb))
-    signature = f"{name} at {_location(item, frames)}"
-    if "Timeout" in name or name == "Empty" or isinstance(error, TimeoutError) or str(error).startswith("Timeout"):
-        is_group_behind = any(frame.f_globals is vars(group_waits) for frame, _ in frames)
-        return Failure("timeout", signature, summary, is_group_behind=is_group_behind)
-    if isinstance(error, (AssertionError, pytest.fail.Exception)):
+    error = _unwrap(excinfo.value)
+    name, text = type(error).__name__, f"{type(error).__name__}: {error}"
+    location = _location(item, list(traceback.walk_tb(excinfo.tb)))
+    signature, summary = f"{name} at {location}", f"{summarize(text)} ({location})"
+    if isinstance(error, TimeoutError) or _TIMED_OUT.search(text):
+        return Failure("timeout", signature, summary)
+    frame, _ = _raised_at(error)
+    # A test also checks its result by using it, as in `consumer.poll(5).value()`.
+    is_in_body = frame.f_code.co_name == getattr(item, "originalname", None) and type(error).__module__ == "builtins"
+    if is_in_body or isinstance(error, (AssertionError, pytest.fail.Exception, StopIteration)):
         return Failure("check", signature, summary, operands)
-    return Failure("error", signature, summary)
+    return describe_crash(error)
+
+
+def describe_crash(error: BaseException) -> Failure:
+    """Identifies an exception by where it was raised, which is the same in all tests that it ends."""
+    error = _unwrap(error)
+    name, (frame, line) = type(error).__name__, _raised_at(error)
+    file = os.path.basename(frame.f_code.co_filename)
+    summary = f"{summarize(f'{name}: {error}')} ({file}:{line})"
+    return Failure("error", f"{name} at {file}:{line}", summary, origin=f"{name}@{file}:{frame.f_code.co_name}")
 
 
 def describe_hang(item: pytest.Item, seconds: float) -> Failure:
@@ -55,11 +65,24 @@ def summarize(text: str) -> str:
 
 
 def reduce_operands(left: object, right: object) -> Operands:
-    """Returns two numbers, or the items of two collections as text, or None for anything else."""
-    if type(left) in (int, float) and type(right) in (int, float):
-        return left, right  # type: ignore[return-value]
+    """Returns the items of two collections as text, or None for anything else."""
     first, second = _items(left), _items(right)
     return None if first is None or second is None else (first, second)
+
+
+def _unwrap(error: BaseException) -> BaseException:
+    """A task group reports the failure of a task inside an exception of its own."""
+    while isinstance(inner := getattr(error, "exceptions", None), tuple) and inner:
+        error = inner[0]
+    return error
+
+
+def _raised_at(error: BaseException) -> tuple[FrameType, int]:
+    """Returns the innermost frame outside the standard library, whose futures only pass exceptions on."""
+    frames = list(traceback.walk_tb(error.__traceback__)) or [next(traceback.walk_stack(None))]
+    packages = (str(frame.f_globals.get("__name__")).partition(".")[0] for frame, _ in frames)
+    own = [entry for entry, package in zip(frames, packages, strict=True) if package not in sys.stdlib_module_names]
+    return (own or frames)[-1]
 
 
 def _dump_stacks() -> str:
@@ -106,4 +129,12 @@ def _location(item: pytest.Item, frames: list[tuple[FrameType, int]]) -> str:
     path = str(item.reportinfo()[0])
     own = [entry for entry in frames if entry[0].f_code.co_filename == path]
     frame, line = (own or frames)[-1]
-    return f"{frame.f_code.co_filename.replace(chr(92), '/').rpartition('/')[2]}:{line}"
+    return f"{os.path.basename(frame.f_code.co_filename)}:{line}"
+
+
+def failure_of_lost_process(status: int | None) -> Failure:
+    """Returns the failure of a run that has left no outcome. ``status`` is None if it had to be killed."""
+    if status is None:
+        return Failure("hang", "hang", "the test's process hung, and did not respond")
+    how = f"was killed by signal {-status}" if status < 0 else f"exited with status {status}"
+    return Failure("error", f"process {how}", f"the test's process {how}")

@@ -13,7 +13,7 @@ from ..._explore.tokens import Schedule, check_kind, parse_token
 from ...errors import ChronikError
 
 _MARKER: Final = "@pytest.mark.chronik_explore"
-_LISTS: Final = ("without", "also", "clients")
+_LISTS: Final = ("without", "also", "clients", "accept")
 _KEYWORDS: Final = (*_LISTS, "duplicates")
 
 
@@ -21,7 +21,7 @@ class Options(NamedTuple):
     """The command-line options. ``depth`` is None without ``--chronik-explore``."""
 
     depth: int | None
-    runs: int
+    runs: int | None
     jobs: int
     report: str | None
     replay: Schedule | None
@@ -48,37 +48,50 @@ def read_options(config: pytest.Config) -> Options:
         replay = None if token is None else parse_token("--chronik-replay", token)
     except ChronikError as error:
         raise pytest.UsageError(str(error)) from None
-    runs = _count(config, "runs", limits.RUNS_DEFAULT, limits.RUNS_MAX)
-    jobs = _count(config, "jobs", 1, limits.JOBS_MAX)
+    runs = _count(config, "runs", limits.RUNS_MAX)
+    jobs = _count(config, "jobs", limits.JOBS_MAX) or 1
     return Options(depth, runs, jobs, config.getoption("chronik_explore_report"), replay)
 
 
 def read_settings(item: pytest.Item, options: Options) -> Settings:
-    """Combines the options with the test's markers. For each keyword, the closest marker that has it decides."""
+    """Combines the options, the ini keys and the markers. The closest has precedence, but all of ``accept`` apply."""
     keywords: dict[str, Any] = {}
-    for marker in item.iter_markers("chronik_explore"):
+
+    def add(origin: str, name: str, value: Any) -> None:
+        _validate(origin, name, value)
+        keywords[name] = [*keywords.get(name, ()), *value] if name == "accept" else value
+
+    for name in _KEYWORDS:
+        try:
+            if value := item.config.getini(f"chronik_explore_{name}"):
+                add(f"chronik_explore_{name}", name, value)
+        except (TypeError, ValueError) as error:
+            raise pytest.UsageError(f"chronik_explore_{name}: {error}") from None
+    for marker in reversed(list(item.iter_markers("chronik_explore"))):
         if marker.args:
             raise pytest.UsageError(f"{item.nodeid}: {_MARKER} takes keywords only, such as without=['lag']")
-        keywords = {**marker.kwargs, **keywords}
-    for name, value in keywords.items():
-        origin = f"{item.nodeid}: {_MARKER}({name}=...)"
-        if name not in _KEYWORDS:
-            remedy = did_you_mean(name, _KEYWORDS) or f"; expected one of {', '.join(_KEYWORDS)}"
-            raise pytest.UsageError(f"{item.nodeid}: {_MARKER} has no option {name!r}{remedy}")
-        if name == "duplicates" and not isinstance(value, bool):
-            raise pytest.UsageError(f"{origin}: {value!r} must be True or False")
-        if name in _LISTS and not (isinstance(value, (list, tuple, set)) and all(isinstance(v, str) for v in value)):
-            raise pytest.UsageError(f"{origin}: {value!r} must be a list of names")
-        try:
-            for kind in value if name in ("without", "also") else ():
-                check_kind(origin, kind)
-        except ChronikError as error:
-            raise pytest.UsageError(str(error)) from None
-    return Settings(options.depth or 1, options.runs, **keywords)
+        for name, value in marker.kwargs.items():
+            if name not in _KEYWORDS:
+                remedy = did_you_mean(name, _KEYWORDS) or f"; expected one of {', '.join(_KEYWORDS)}"
+                raise pytest.UsageError(f"{item.nodeid}: {_MARKER} has no option {name!r}{remedy}")
+            add(f"{item.nodeid}: {_MARKER}({name}=...)", name, value)
+    return Settings(options.depth or 1, options.runs, stops_at_first=item.config.getoption("maxfail") == 1, **keywords)
 
 
-def _count(config: pytest.Config, name: str, default: int, most: int) -> int:
+def _validate(origin: str, name: str, value: Any) -> None:
+    if name == "duplicates" and not isinstance(value, bool):
+        raise pytest.UsageError(f"{origin}: {value!r} must be True or False")
+    if name in _LISTS and not (isinstance(value, (list, tuple, set)) and all(isinstance(v, str) for v in value)):
+        raise pytest.UsageError(f"{origin}: {value!r} must be a list of names")
+    try:
+        for kind in value if name in ("without", "also") else ():
+            check_kind(origin, kind)
+    except ChronikError as error:
+        raise pytest.UsageError(str(error)) from None
+
+
+def _count(config: pytest.Config, name: str, most: int) -> int | None:
     value: int | None = config.getoption(f"chronik_explore_{name}")
     if value is not None and not 1 <= value <= most:
         raise pytest.UsageError(f"--chronik-explore-{name} {value} is out of range; expected 1 to {most:,}")
-    return value or default
+    return value

@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
-import argparse
 import contextlib
 import json
 import os
+import re
 import shlex
 import shutil
 import subprocess
-from collections.abc import Sequence
+import sys
+from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, Final, NamedTuple
 
 import pytest
 from _pytest.reports import TestReport  # pytest 6 does not export it
@@ -21,23 +22,27 @@ from ..._explore.search import Finding, Result
 from ..._explore.tokens import format_token
 from ..._explore.trace import Outcome
 from .. import timelines
-from .child import Details, path_of
+from .jobs import Details, details_of, path_of
 
 Section = tuple[str, str]
+# The options that a replay leaves out: those of the search, of the selection, and of files that it would overwrite.
+_OMITTED_FLAG: Final = re.compile(r"--chronik-explore(=\d)?|-[xqv]+|--exitfirst|--lf|--last-failed|--sw|--cov(=.*)?")
+_OMITTED_WITH_VALUE: Final = re.compile(
+    r"--chronik-explore-\w+|-k|--maxfail|--deselect|--basetemp|--junit-?xml|--cov-(fail-under|report)"
+)
 
 
 class Presentation:
     """The reports and warnings of one explored test."""
 
-    def __init__(self, item: pytest.Item, result: Result) -> None:
-        """The search has at least recorded the test."""
-        self._item, self._result = item, result
+    def __init__(self, item: pytest.Item, result: Result, earlier: Mapping[str, Sequence[str]]) -> None:
+        """``earlier`` has the tests in which each finding has already been reported."""
+        self._item, self._result, self._earlier = item, result, earlier
         self.wording = wording_for(item)
 
     def reports(self) -> list[pytest.TestReport]:
-        """Returns the reports of the first run. With findings, its call has failed."""
+        """Returns the reports of the ordinary run. With findings, its call has failed."""
         recording = self._result.recording
-        assert recording is not None
         reports = self._load_reports(recording, "")
         if recording.failure is not None and not any(each.failed or hasattr(each, "wasxfail") for each in reports):
             # The run hung, or its process died.
@@ -58,20 +63,27 @@ class Presentation:
             links = [
                 f"; timeline: {path.as_uri()}" for path in self._keep_timelines(finding.outcome, f"-warning-{number}")
             ]
-            texts.append(report.describe_unconfirmed(finding, self._result, self.wording) + "".join(links))
+            texts.append(report.describe_unconfirmed(finding, self.wording) + "".join(links))
         return texts
 
     def _failed_call(self, passed: pytest.TestReport) -> pytest.TestReport:
         """Explains every finding. Only the first has its full details, and a replay shows those of the others."""
         findings, blocks = self._result.findings, []
-        for number, finding in enumerate(findings, start=1):
-            lines = report.describe_finding(finding, self._result, title_of(self._item), self.wording)
+        new = [finding for finding in findings if finding.diagnosis.cause not in self._earlier]
+        for number, finding in enumerate(new, start=1):
+            lines = report.describe_finding(finding, title_of(self._item), self.wording)
             paths = self._keep_timelines(finding.outcome, f"-finding-{number}")
             blocks.append("\n".join([*lines, *(f"  Timeline: {path.as_uri()}" for path in paths)]))
-        text, sections = self._describe_run(findings[0].outcome, "-finding-1")
-        token = format_token(findings[0].schedule)
-        whole = "\n\n".join([*blocks, f"Under {token}:\n{text}"])
-        failed = self._new_report("call", _Explanation(whole, f"{findings[0].diagnosis.kind} under {token}"), sections)
+        for finding in findings:
+            if tests := self._earlier.get(cause := finding.diagnosis.cause):
+                replay = self.wording.replay(format_token(finding.schedule))
+                blocks.append(f"The finding {cause} of {tests[0]} also fails this test.\n  Replay: {replay}")
+        sections: list[Section] = []
+        if new:
+            text, sections = self._describe_run(new[0].outcome, "-finding-1")
+            blocks.append(f"Under {format_token(new[0].schedule)}:\n{text}")
+        message = f"{findings[0].diagnosis.cause} under {format_token(findings[0].schedule)}"
+        failed = self._new_report("call", _Explanation("\n\n".join(blocks), message), sections)
         failed.duration = passed.duration
         failed.user_properties = [*passed.user_properties, *(_property(finding) for finding in findings)]
         return failed
@@ -83,11 +95,12 @@ class Presentation:
         sections = list(details.sections)
         if not suffix:
             sections += [("chronik timeline", path.as_uri()) for path in self._keep_timelines(outcome, suffix)]
-        for failed in (each for each in self._load_reports(outcome, suffix) if each.failed):
+        reports = self._load_reports(outcome, suffix)
+        for failed in (each for each in reports if each.failed):
             return failed.longreprtext, sections + [
                 entry for entry in failed.sections if entry[0] != "chronik timeline"
             ]
-        return outcome.failure.summary, sections
+        return outcome.failure.summary, sections + (reports[-1].sections if reports else [])
 
     def _load_reports(self, outcome: Outcome, suffix: str) -> list[pytest.TestReport]:
         config, details = self._item.config, details_of(outcome)
@@ -126,12 +139,19 @@ class Presentation:
         return TestReport(item.nodeid, item.location, keywords, outcome, text, when, list(sections))  # type: ignore[arg-type]
 
 
+class _Message(NamedTuple):
+    message: str
+
+    def __str__(self) -> str:
+        return self.message
+
+
 class _Explanation:
     """The text of a failure, in the form in which pytest and its JUnit report look for a message of one line."""
 
     def __init__(self, text: str, message: str) -> None:
         self._text = text
-        self.reprcrash = argparse.Namespace(message=message)
+        self.reprcrash = _Message(message)
 
     def toterminal(self, writer: Any) -> None:
         for line in self._text.splitlines():
@@ -141,20 +161,37 @@ class _Explanation:
         return self._text
 
 
-def details_of(outcome: Outcome) -> Details:
-    """Returns what ``child`` has added to an outcome."""
-    assert isinstance(outcome.details, Details)
-    return outcome.details
-
-
 def wording_for(item: pytest.Item) -> report.Wording:
     """Returns the commands and options that a report offers for a test."""
     quote = subprocess.list2cmdline if os.name == "nt" else shlex.join
     return report.Wording(
-        replay=lambda token: quote(["pytest", title_of(item), "--chronik-replay", token]),
-        without=lambda kinds: f"@pytest.mark.chronik_explore(without={json.dumps(list(kinds))})",
-        duplicates="@pytest.mark.chronik_explore(duplicates=True)",
+        replay=lambda token: quote(
+            [*_program(), title_of(item), *_kept_options(item.config), "--chronik-replay", token]
+        ),
+        accept=lambda cause: f"@pytest.mark.chronik_explore(accept={json.dumps([cause])})",
     )
+
+
+def _program() -> list[str]:
+    """Returns the command that started pytest. Only ``python -m`` lets the tests import from the current directory."""
+    if os.path.basename(sys.argv[0]) == "__main__.py":
+        return ["python" if shutil.which("python") == sys.executable else sys.executable, "-m", "pytest"]
+    is_script = Path(sys.argv[0]).stem == "pytest"
+    return [sys.argv[0] if is_script and os.name != "nt" and shutil.which("pytest") != sys.argv[0] else "pytest"]
+
+
+def _kept_options(config: pytest.Config) -> list[str]:
+    words, kept = list(map(str, reversed(config.invocation_params.args))), []
+    # The last occurrence, because an earlier one may be the value of an option.
+    for path in {*config.option.file_or_dir, "--"}.intersection(words):
+        words.remove(path)
+    while words:
+        word = words.pop()
+        if _OMITTED_WITH_VALUE.fullmatch(word) or (word == "--cov" and words and not words[-1].startswith("-")):
+            del words[-1:]
+        elif not (_OMITTED_FLAG.fullmatch(word) or _OMITTED_WITH_VALUE.fullmatch(word.partition("=")[0])):
+            kept.append(word)
+    return kept
 
 
 def title_of(item: pytest.Item) -> str:

@@ -15,6 +15,7 @@ from ..._explore.tokens import Schedule, parse_token
 from ...cluster import Cluster
 from ...errors import ChronikError
 from ..marker import combine_markers
+from .crashes import CrashWatch
 
 if TYPE_CHECKING:
     import pluggy
@@ -34,7 +35,8 @@ class ReplayPlugin:
     """Injects the faults of ``--chronik-replay``, of the marker, or of a run of an exploration.
 
     Attributes:
-        run: The conductor of the only test of this process, if the process is a run of an exploration.
+        run: The conductor of the next test, if the process belongs to an exploration.
+        watch: The crashes of the current test.
     """
 
     def __init__(self, schedule: Schedule | None, is_left_behind: Callable[[Cluster], bool]) -> None:
@@ -42,6 +44,7 @@ class ReplayPlugin:
         self.run: Conductor | None = None
         self._schedule, self._is_left_behind = schedule, is_left_behind
         self._conductor: Conductor | None = None
+        self.watch = CrashWatch()
 
     @pytest.hookimpl(trylast=True)
     def pytest_collection_finish(self, session: pytest.Session) -> None:
@@ -52,6 +55,7 @@ class ReplayPlugin:
     @pytest.hookimpl(hookwrapper=True)
     def pytest_runtest_protocol(self, item: pytest.Item) -> Generator[None]:
         """Ends the faults also if the test is interrupted."""
+        self.watch = CrashWatch()
         yield
         self._end()
 
@@ -87,6 +91,8 @@ class ReplayPlugin:
         if is_over:
             self._end()
         outcome = yield
+        if self._schedule is not None and call.when != "setup" and outcome.excinfo is None:
+            self._fail_if_crashed(outcome.get_result())
         if not is_over or conductor is None or conductor is self.run or outcome.excinfo is not None:
             return
         result, unreached = outcome.get_result(), report.describe_unreached(conductor.trace, conductor.schedule)
@@ -98,8 +104,31 @@ class ReplayPlugin:
             lines = [*report.describe_faults(conductor.trace), *([unreached] if unreached else [])]
             result.sections.insert(0, ("chronik faults", "\n".join(lines)))
 
+    def _fail_if_crashed(self, result: pytest.TestReport) -> None:
+        """Makes the replay of a finding fail as its run did."""
+        watch, self.watch = self.watch, CrashWatch()
+        result.sections += watch.sections
+        if watch.crashes and result.passed:
+            result.outcome, result.longrepr = "failed", watch.crashes[0].summary
+
     def _end(self) -> None:
         conductor, self._conductor = self._conductor, None
         if conductor is not None:
             hooks.on_start.remove(conductor.attach)
             conductor.close()
+
+
+class CrashPlugin:
+    """Watches for crashes in each phase of a test. Its wrappers run inside those of pytest."""
+
+    def __init__(self, replay: ReplayPlugin) -> None:
+        """The crashes go to the current watch of ``replay``."""
+        self._replay = replay
+
+    @pytest.hookimpl(hookwrapper=True, trylast=True)
+    def pytest_runtest_call(self) -> Generator[None]:
+        """Installs the hooks."""
+        with self._replay.watch.watching():
+            yield
+
+    pytest_runtest_setup = pytest_runtest_teardown = pytest_runtest_call

@@ -1,147 +1,255 @@
-"""Starts a process for each run of a test, and waits for the outcomes."""
+"""Starts the processes of the runs, and waits for their outcomes.
+
+A run is a fork of the exploring process, or else a new pytest. The forks of a process that has suspended a cluster all
+use its ports, so each further concurrent run is a fork of a *worker*: another pytest with a cluster of its own.
+"""
 
 from __future__ import annotations
 
 import contextlib
 import itertools
 import os
-import pickle
 import shutil
 import sys
-from collections.abc import Callable, Iterable, Iterator
+from collections import deque
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, NoReturn
 
 import pytest
 
 from ..._cluster.summaries import output_lines
 from ..._common import clock, hooks
+from ..._explore import limits
 from ..._explore.tokens import Schedule
 from ..._explore.trace import Outcome, Trace
 from ..._platform import processes
-from . import child
-from .child import Details, Job
+from . import child, failures, forking, jobs
+from .forking import Forking
+from .jobs import Details, Job, details_of
 from .replay import ReplayPlugin
 
-_POLL_SECONDS: Final = 0.01
-# How long a run may take beyond its own limit: to start, to collect its test, and to describe its hang.
-_GRACE_SECONDS: Final = 30.0
+_POLL_SECONDS: Final = 0.02
+# How long a run may take beyond its own limit: to start, to collect its test, for its faults, and for its teardown.
+_GRACE_SECONDS: Final = 60.0 + limits.TEARDOWN_SECONDS_MAX
 _OUTPUT_BYTES_MAX: Final = 1 << 16
+_WORKER_FILE: Final = "worker-jobs"
 
 
-def can_fork() -> bool:
-    """Whether a fork is a complete copy of this process. Only the calling thread exists in the child."""
-    return sys.platform == "linux" and len(os.listdir("/proc/self/task")) == 1
+class _Child(NamedTuple):
+    """A process. ``poll`` returns its exit status if it has one, and ``kill`` ends all that it has left running."""
+
+    poll: Callable[[], int | None]
+    kill: Callable[[], object]
 
 
-class Launch(NamedTuple):
-    """How runs start.
+class _Batch:
+    """The jobs of one process."""
 
-    Attributes:
-        jobs: How many run concurrently.
-        forked_replay: If it is set, the runs are forks of this process. Otherwise each is a new pytest.
-        shares_ports: Whether their clusters have the addresses that clients in this process know.
-    """
+    def __init__(self, batch: Sequence[Job], process: _Child) -> None:
+        self.waiting, self.first, self._process = deque(batch), batch[0], process
+        self.is_closed = False
+        self._since = clock.monotonic()
 
-    jobs: int
-    forked_replay: ReplayPlugin | None
-    shares_ports: bool
-
-
-class _Process:
-    """A run in progress."""
-
-    def __init__(self, job: Job, group: processes.ProcessGroup, wait: Callable[[bool], int | None]) -> None:
-        """``wait`` returns the exit status. Its argument is whether to block until there is one."""
-        self.job, self._group, self._wait = job, group, wait
-        self._deadline = clock.monotonic() + job.seconds + _GRACE_SECONDS
-        self._status: int | None = None
-
-    def is_over(self) -> bool:
-        self._status = self._wait(False)
-        return self._status is not None or clock.monotonic() >= self._deadline
+    def poll(self) -> Outcome | None:
+        """Returns the outcome of the next job if it has ended. After the last one, the batch is closed."""
+        job, status = self.waiting[0], self._process.poll()
+        outcome: Outcome | None = jobs.read(job.outcome_file)
+        if outcome is None and status is None and clock.monotonic() < self._since + job.seconds + _GRACE_SECONDS:
+            return None
+        outcome = outcome or self._describe_loss(job, status)
+        self.waiting.popleft()
+        self._since = clock.monotonic()
+        if details_of(outcome).is_last:
+            self.close()
+        return outcome
 
     def close(self) -> None:
-        """Kills whatever the run has left running."""
-        self._group.close()
-        if self._status is None:
-            self._wait(True)
+        if not self.is_closed:
+            self.is_closed = True
+            self._process.kill()
 
-    def outcome(self) -> Outcome:
-        with contextlib.suppress(FileNotFoundError):
-            outcome: Outcome = pickle.loads(self.job.outcome_file.read_bytes())
-            return outcome
-        trace = pickle.loads(self.job.trace_file.read_bytes()) if self.job.trace_file.exists() else Trace()
-        with self.job.output_file.open("rb") as file:
-            file.seek(max(0, self.job.output_file.stat().st_size - _OUTPUT_BYTES_MAX))
+    def _describe_loss(self, job: Job, status: int | None) -> Outcome:
+        with self.first.output_file.open("rb") as file:
+            file.seek(max(0, file.seek(0, os.SEEK_END) - _OUTPUT_BYTES_MAX))
             output = "\n".join(output_lines(file.read().decode(errors="replace")))
-        details = Details(self.job.directory, sections=[("chronik output of the process", output)])
-        return Outcome(trace, self.job.seconds, child.failure_of_lost_process(self._status), details=details)
+        details = Details(job.directory, sections=[("chronik output of the process", output)])
+        trace = jobs.read(job.trace_file) or Trace()
+        return Outcome(trace, job.seconds, failures.failure_of_lost_process(status), details=details)
 
 
-class ProcessRunner:
-    """Runs one test. Only the directories of failed runs are kept."""
+def _stop(batches: Sequence[_Batch]) -> None:
+    """Lets the runs tear down their fixtures, unless the user interrupts that too."""
+    with contextlib.ExitStack() as stack:
+        for batch in (batch for batch in batches if not batch.is_closed):
+            stack.callback(batch.close)
+            batch.first.stop_file.touch()
+        deadline = clock.monotonic() + limits.TEARDOWN_SECONDS_MAX
+        for batch in batches:
+            while not batch.is_closed and clock.monotonic() < deadline:
+                clock.sleep(0 if batch.poll() else _POLL_SECONDS)
 
-    def __init__(self, item: pytest.Item, directory: Path, launch: Launch) -> None:
+
+class Launcher:
+    """Runs the tests of a session in other processes."""
+
+    def __init__(self, session: pytest.Session, replay: ReplayPlugin, how: Forking, directory: Path) -> None:
         """The runs get their directories inside ``directory``."""
-        self._item, self._directory, self._launch = item, directory, launch
+        self._session, self._replay, self._how, self._directory = session, replay, how, directory
         self._numbers = itertools.count(1)
+        self._workers: dict[int, tuple[Path, _Child]] = {}
 
-    def run_all(self, schedules: Iterable[Schedule], seconds: float) -> Iterator[tuple[Schedule, Outcome]]:
-        """Yields the outcomes as the runs end. No process remains when the generator is closed."""
-        waiting, running = iter(schedules), list[_Process]()
+    def run_ordinarily(self, items: Sequence[pytest.Item]) -> Generator[Outcome]:
+        """Yields the outcome of each test. They share one process, unless one of them ends it."""
+        waiting = deque(self._job(item, (), limits.FIRST_RUN_SECONDS_MAX)._replace(is_ordinary=True) for item in items)
+        while waiting:
+            batch = self.start(list(waiting))
+            try:
+                while not batch.is_closed:
+                    if (outcome := batch.poll()) is None:
+                        clock.sleep(_POLL_SECONDS)
+                    else:
+                        yield outcome
+            finally:
+                _stop([batch])
+            waiting = batch.waiting
+
+    def run_all(
+        self, item: pytest.Item, concurrency: int, schedules: Iterable[Schedule], seconds: float
+    ) -> Iterator[tuple[Schedule, Outcome]]:
+        """Yields the outcomes as the runs end. Only the directories of failed runs are kept."""
+        waiting, running = iter(schedules), dict[int, _Batch]()
         try:
             while True:
-                for schedule in itertools.islice(waiting, self._launch.jobs - len(running)):
-                    running.append(self._start(schedule, seconds))
+                for slot, schedule in zip(sorted(range(concurrency) - running.keys()), waiting, strict=False):
+                    running[slot] = self.start([self._job(item, schedule, seconds)], slot)
                 if not running:
                     return
                 clock.sleep(_POLL_SECONDS)
-                for process in [process for process in running if process.is_over()]:
-                    running.remove(process)
-                    process.close()
-                    outcome = process.outcome()
-                    if outcome.failure is None and not any(process.job.directory.glob("*.html")):
-                        shutil.rmtree(process.job.directory, ignore_errors=True)
-                    yield process.job.schedule, outcome
+                for slot, batch in list(running.items()):
+                    if (outcome := batch.poll()) is not None:
+                        del running[slot]
+                        if outcome.failure is None and not outcome.crashes:
+                            shutil.rmtree(batch.first.directory, ignore_errors=True)
+                        yield batch.first.schedule, outcome
         finally:
-            for process in running:
-                process.close()
+            _stop(list(running.values()))
 
-    def _start(self, schedule: Schedule, seconds: float) -> _Process:
+    def start(self, batch: Sequence[Job], slot: int = 0) -> _Batch:
+        """Starts a process. Concurrent ones have different slots."""
+        batch[0].output_file.touch()
+        if self._how.obstacle is not None:
+            jobs.write(batch[0].directory / "jobs", batch)
+            return _Batch(batch, self._spawn(batch[0].directory / "jobs", batch[0].output_file))
+        return _Batch(batch, self._delegate(batch[0], slot) if slot and self._how.clusters else self._fork(batch))
+
+    def close(self) -> None:
+        """Ends the workers."""
+        for _, worker in self._workers.values():
+            worker.kill()
+
+    def _job(self, item: pytest.Item, schedule: Schedule, seconds: float) -> Job:
+        return Job(item.nodeid, jobs.path_of(item), schedule, seconds, self._new_directory())
+
+    def _new_directory(self) -> Path:
         directory = self._directory / f"run-{next(self._numbers)}"
         directory.mkdir(parents=True)
-        job = Job(self._item.nodeid, child.path_of(self._item), schedule, seconds, directory)
-        job.output_file.touch()
-        replay = self._launch.forked_replay
-        return self._spawn(job) if replay is None else self._fork(job, replay)
+        return directory
 
-    def _spawn(self, job: Job) -> _Process:
-        job_file = job.directory / "job"
-        job_file.write_bytes(pickle.dumps(job))
-        invocation = self._item.config.invocation_params
+    def _delegate(self, job: Job, slot: int) -> _Child:
+        if slot not in self._workers:
+            file = self._new_directory() / _WORKER_FILE
+            self._workers[slot] = file, self._spawn(file, job.output_file)
+        file, worker = self._workers[slot]
+        jobs.write(file, job)
+        return _Child(worker.poll, lambda: None)
+
+    def _spawn(self, jobs_file: Path, output_file: Path) -> _Child:
+        invocation = self._session.config.invocation_params
         argv = [sys.executable, "-m", "pytest", *map(str, invocation.args)]
-        environment = {**os.environ, child.JOB_VARIABLE: str(job_file)}
-        if self._launch.shares_ports:
-            environment[hooks.EXCLUDED_PROCESS_VARIABLE] = str(os.getpid())
-        with job.output_file.open("ab") as output:
-            process, group = processes.spawn_group(argv, environment, str(invocation.dir), output)
-        return _Process(job, group, lambda blocks: process.wait() if blocks else process.poll())
+        # pytest-cov erases its data file when it starts.
+        own = {jobs.JOBS_VARIABLE: str(jobs_file), "COVERAGE_FILE": str(jobs_file.with_name("coverage"))}
+        if self._how.fixed_ports:
+            own[hooks.EXCLUDED_PROCESS_VARIABLE] = str(os.getpid())
+        with output_file.open("ab") as output:
+            process, group = processes.spawn_group(argv, {**os.environ, **own}, str(invocation.dir), output)
 
-    def _fork(self, job: Job, replay: ReplayPlugin) -> _Process:
+        def kill() -> None:
+            with process:
+                group.close()
+
+        return _Child(process.poll, kill)
+
+    def _fork(self, batch: Sequence[Job]) -> _Child:
         if sys.platform != "linux":
             raise AssertionError("runs are forked only on Linux")
+
+        def prepare() -> None:
+            child.redirect_output(self._session.config, batch[0].output_file)
+            for cluster in self._how.clusters:
+                forking.resume(cluster)
+
         for stream in (sys.stdout, sys.stderr):
             stream.flush()
-        pid = os.fork()
+        pid = forking.fork()
         # Both processes set the group, because either may be the first to need it.
         with contextlib.suppress(OSError):
             os.setpgid(pid, 0)
         if pid == 0:
-            child.run_forked(self._item, job, replay)
+            child.run_and_exit(self._session, batch, self._replay, prepare)
+        group = processes.ProcessGroup(pid)
 
-        def wait(blocks: bool) -> int | None:
-            ended, status = os.waitpid(pid, 0 if blocks else os.WNOHANG)
-            return os.waitstatus_to_exitcode(status) if ended else None
+        def poll() -> int | None:
+            ended = os.waitid(os.P_PID, pid, os.WEXITED | os.WNOHANG | os.WNOWAIT)
+            return None if ended is None else ended.si_status * (1 if ended.si_code == os.CLD_EXITED else -1)
 
-        return _Process(job, processes.ProcessGroup(pid), wait)
+        def kill() -> None:
+            group.close()
+            os.waitpid(pid, 0)
+
+        return _Child(poll, kill)
+
+
+class ItemRunner(NamedTuple):
+    """The ``Runner`` of one test's search."""
+
+    launcher: Launcher
+    item: pytest.Item
+    concurrency: int
+
+    def run_all(self, schedules: Iterable[Schedule], seconds: float) -> Iterator[tuple[Schedule, Outcome]]:
+        """Yields the outcomes as the runs end."""
+        return self.launcher.run_all(self.item, self.concurrency, schedules, seconds)
+
+
+class SpawnedPytest:
+    """The plugin of a new pytest, which runs the jobs in a file or is a worker."""
+
+    def __init__(self, jobs_file: Path, replay: ReplayPlugin) -> None:
+        """Runs nothing yet."""
+        self._file, self._replay = jobs_file, replay
+        self._batch: list[Job] = [] if jobs_file.name == _WORKER_FILE else jobs.read(jobs_file)
+
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_collection(self, session: pytest.Session) -> None:
+        """Collects only one file for one test."""
+        if len(self._batch) == 1:
+            session.config.args = [self._batch[0].path]
+        child.use_directory(session.config, self._file.parent)
+
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_runtestloop(self, session: pytest.Session) -> NoReturn:
+        """Runs the jobs and exits. A worker runs until the exploring process kills it."""
+        if self._batch:
+            child.run_and_exit(session, self._batch, self._replay)
+        with forking.suspend_clusters(session.config) as how:
+            launcher = Launcher(session, self._replay, how, self._file.parent)
+            while True:
+                while (job := jobs.read(self._file)) is None:
+                    clock.sleep(_POLL_SECONDS)
+                self._file.unlink()
+                # The exploring process must not see the outcome before the fork has released its ports.
+                batch = launcher.start([job._replace(outcome_name="outcome-for-worker")])
+                while (outcome := batch.poll()) is None:
+                    clock.sleep(_POLL_SECONDS)
+                jobs.write(job.outcome_file, outcome)

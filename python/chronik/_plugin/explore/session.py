@@ -1,29 +1,34 @@
-"""Replaces pytest's loop over the tests with one that explores each of them."""
+"""Replaces pytest's loop: runs all tests once, and then explores those that use Kafka."""
 
 from __future__ import annotations
 
 import contextlib
 import json
 import warnings
-from collections.abc import Iterator
 from typing import Final
 
 import pytest
 
-from ..._cluster.base import runtime_of
-from ..._common import clock, hooks
+from ..._cluster.summaries import format_count
+from ..._common import clock
 from ..._explore import report
-from ..._explore.search import Phase, Result, Search, Verdict
+from ..._explore.search import NO_REQUESTS, Phase, Result, Search, Verdict, obstacle_of
 from ..._explore.tokens import Schedule, format_token, parse_token
+from ..._explore.trace import Outcome
 from ...errors import ChronikError, ChronikWarning
 from .. import timelines
-from . import runner
+from . import coverage_data, forking
+from .jobs import details_of
 from .options import Options, read_settings
-from .presentation import Presentation, details_of, title_of, wording_for
+from .presentation import Presentation, title_of, wording_for
 from .replay import ReplayPlugin, schedule_of_marker
+from .runner import ItemRunner, Launcher
 
 _CACHE_KEY: Final = "chronik/explore"
 _CACHED_TOKENS_MAX: Final = 10
+# The summary only counts the tests without Kafka if there are more.
+_LISTED_WITHOUT_KAFKA_MAX: Final = 5
+_NOTHING_EXPLORED: Final = "--chronik-explore has explored no test; the section 'chronik explore' has the reasons"
 
 
 class _Observer(report.ProgressLine):
@@ -47,13 +52,13 @@ class _Observer(report.ProgressLine):
             self._capture.suspend_global_capture()
             self._capture.read_global_capture()
 
-    def begin_phase(self, phase: Phase, runs: int | None) -> None:
-        if phase == "faults" and self._terminal is not None and self._writer is not None:
+    def begin_phase(self, phase: Phase) -> None:
+        if not self._has_begun and self._terminal is not None and self._writer is not None:
             with self._uncaptured():
                 self._terminal.ensure_newline()
             # With -q, pytest does not know that its letters have left a line open.
             self._show("\n" if self._writer.width_of_current_line else "")
-        super().begin_phase(phase, runs)
+        super().begin_phase(phase)
 
     def end_run(self, schedule: Schedule, verdict: Verdict) -> None:
         if verdict == "failed":
@@ -76,6 +81,10 @@ class ExplorePlugin:
         """``replay`` injects the faults in runs that are forks."""
         self._config, self._options, self._replay = config, options, replay
         self._lines: list[str] = []
+        self._without_kafka: list[str] = []
+        self._tests_by_finding: dict[str, list[str]] = {}
+        self._has_explored = False
+        self._search_seconds = 0.0
         self._defects: set[str] = set()
         self._report_file = None if options.report is None else config.invocation_params.dir / options.report
 
@@ -88,58 +97,75 @@ class ExplorePlugin:
         for item in session.items:
             read_settings(item, self._options)
         self._write_report("", "w")
-        # The threads of a cluster that an import or `chronik_listen` has started would be missing in a fork.
-        is_forking = runner.can_fork() and not any(cluster.is_running for cluster in hooks.started)
         directory = timelines.temporary_directory(self._config) / "chronik-explore"
-        with self._releasing_ports() as shares_ports:
-            launch = runner.Launch(self._options.jobs, self._replay if is_forking else None, shares_ports)
-            for number, item in enumerate(session.items, start=1):
-                self._explore(item, runner.ProcessRunner(item, directory / str(number), launch), is_quiet=shares_ports)
-                if session.shouldfail:
-                    raise session.Failed(session.shouldfail)
-                if session.shouldstop:
-                    raise session.Interrupted(session.shouldstop)
+        with contextlib.ExitStack() as stack:
+            how = stack.enter_context(forking.suspend_clusters(self._config))
+            if how.fixed_ports and self._options.jobs > 1:
+                raise pytest.UsageError(
+                    f"concurrent runs cannot share the fixed ports {how.fixed_ports}; omit --chronik-explore-jobs, or "
+                    "use chronik_listen = auto with chronik_env"
+                )
+            if how.obstacle is not None:
+                self._lines.append(f"each run starts a new pytest, which is slower than a fork: {how.obstacle}")
+            launcher = stack.enter_context(contextlib.closing(Launcher(session, self._replay, how, directory)))
+            explorable, cpu_before = self._run_ordinarily(session, launcher, stack), clock.cpu_seconds()
+            for item, outcome in explorable:
+                self._explore(item, outcome, launcher, is_quiet=bool(how.fixed_ports and how.obstacle))
+        if self._options.jobs == 1 and not how.fixed_ports:
+            cpu_seconds = clock.cpu_seconds() - cpu_before
+            self._lines += report.suggest_jobs("--chronik-explore-jobs", self._search_seconds, cpu_seconds)
+        if session.items and not self._has_explored:
+            session.shouldfail = _NOTHING_EXPLORED
+            raise session.Failed(_NOTHING_EXPLORED)
         return True
 
     def pytest_terminal_summary(self, terminalreporter: pytest.TerminalReporter) -> None:
-        """Lists what was tried for each test, and what was not."""
-        if self._lines:
+        """Lists what was tried for each test and what was not, and the findings."""
+        others = self._without_kafka
+        if len(others) > _LISTED_WITHOUT_KAFKA_MAX:
+            others = [format_count(len(others), "test")]
+        lines = [*(f"{name}: not explored: {NO_REQUESTS}" for name in others), *self._lines]
+        for cause, (first, *more) in self._tests_by_finding.items():
+            lines.append(
+                f"finding {cause} in {first}" + (f" and {format_count(len(more), 'more test')}" if more else "")
+            )
+        if lines:
             terminalreporter.section("chronik explore")
-        for line in self._lines:
+        for line in lines:
             terminalreporter.line(line)
 
-    @contextlib.contextmanager
-    def _releasing_ports(self) -> Iterator[bool]:
-        """Stops the clusters whose fixed ports the runs need, and yields whether there are any.
+    def _run_ordinarily(
+        self, session: pytest.Session, launcher: Launcher, at_end: contextlib.ExitStack
+    ) -> list[tuple[pytest.Item, Outcome]]:
+        """Runs all tests, reports those that cannot be explored, and returns the others."""
+        explorable = []
+        with contextlib.closing(launcher.run_ordinarily(session.items)) as outcomes:
+            for item, outcome in zip(session.items, outcomes, strict=True):
+                if (coverage := details_of(outcome).coverage) is not None:
+                    at_end.callback(coverage_data.merge, coverage)
+                obstacle = "it replays the faults of its marker" if schedule_of_marker(item) else obstacle_of(outcome)
+                if obstacle is None:
+                    explorable.append((item, outcome))
+                else:
+                    self._report(item, Result(outcome, obstacle), _Observer(item, is_quiet=False))
+        return explorable
 
-        They start again afterwards, because ``atexit`` handlers may flush their clients.
-        """
-        clusters = [c for c in hooks.started if c.is_running and any(runtime_of(c).options.ports or ())]
-        if clusters and self._options.jobs > 1:
-            raise pytest.UsageError(
-                f"concurrent runs cannot share the fixed ports {clusters[0].bootstrap_servers}; omit "
-                "--chronik-explore-jobs, or use chronik_listen = auto with chronik_env"
-            )
-        for cluster in clusters:
-            cluster.stop()
-        try:
-            yield bool(clusters)
-        finally:
-            for cluster in clusters:
-                with contextlib.suppress(ChronikError):
-                    cluster.start()
-
-    def _explore(self, item: pytest.Item, processes: runner.ProcessRunner, *, is_quiet: bool) -> None:
-        observer = _Observer(item, is_quiet=is_quiet)
-        search = Search(processes, observer, read_settings(item, self._options))
-        obstacle = "it replays the faults of its marker" if schedule_of_marker(item) else None
+    def _explore(self, item: pytest.Item, ordinary: Outcome, launcher: Launcher, *, is_quiet: bool) -> None:
+        observer, runner = _Observer(item, is_quiet=is_quiet), ItemRunner(launcher, item, self._options.jobs)
+        search = Search(runner, observer, read_settings(item, self._options), ordinary)
         try:
             with contextlib.closing(observer):
-                result = search.run(self._cached_failures(item), obstacle)
+                result = search.run(self._cached_failures(item), is_recorded=details_of(ordinary).is_first)
         except KeyboardInterrupt:
             self._note_interruption(item, search.result)
             raise
-        presentation = Presentation(item, result)
+        self._has_explored |= result.skipped is None
+        self._search_seconds += result.seconds
+        self._cache_failures(item, [finding.schedule for finding in (*result.findings, *result.unconfirmed)])
+        self._report(item, result, observer)
+
+    def _report(self, item: pytest.Item, result: Result, observer: _Observer) -> None:
+        presentation = Presentation(item, result, self._tests_by_finding)
         texts = presentation.warnings()
         for defect, schedule in result.defects.items():
             if defect.text not in self._defects:
@@ -149,25 +175,35 @@ class ExplorePlugin:
                 )
         item.ihook.pytest_runtest_logstart(nodeid=item.nodeid, location=item.location)
         for each in presentation.reports():
+            if result.skipped not in (None, NO_REQUESTS):
+                each.user_properties.append(("chronik_not_explored", result.skipped))
             item.ihook.pytest_runtest_logreport(report=each)
         item.ihook.pytest_runtest_logfinish(nodeid=item.nodeid, location=item.location)
         self._warn(item, result, texts)
-        self._lines.append(f"{item.nodeid}: {report.summarize(result)}")
-        self._cache_failures(item, [finding.schedule for finding in (*result.findings, *result.unconfirmed)])
+        if result.skipped == NO_REQUESTS:
+            self._without_kafka.append(item.nodeid)
+        else:
+            self._lines.append(f"{item.nodeid}: {report.summarize(result)}")
+        for finding in result.findings:
+            self._tests_by_finding.setdefault(finding.diagnosis.cause, []).append(item.nodeid)
         self._write_report(json.dumps(_as_json(item, result, observer, texts)) + "\n", "a")
+        if item.session.shouldfail:
+            raise item.session.Failed(item.session.shouldfail)
+        if item.session.shouldstop:
+            raise item.session.Interrupted(item.session.shouldstop)
 
     def _note_interruption(self, item: pytest.Item, result: Result) -> None:
         self._lines.append(f"{item.nodeid}: interrupted after {len(result.verdicts):,} schedules")
         for suspect in result.suspects:
             replay = wording_for(item).replay(format_token(suspect.schedule))
-            self._lines.append(f"  {suspect.diagnosis.kind}, not confirmed yet: {replay}")
+            self._lines.append(f"  {suspect.diagnosis.cause}, not confirmed yet: {replay}")
         if result.suspects:
             self._cache_failures(item, [suspect.schedule for suspect in result.suspects])
 
     def _warn(self, item: pytest.Item, result: Result, texts: list[str]) -> None:
         """Shows the warnings of the first run, which pytest has filtered there, and those of the search."""
         path, line, _ = item.reportinfo()
-        recorded = [] if result.recording is None else details_of(result.recording).warnings
+        recorded = details_of(result.recording).warnings
         messages = [
             warnings.WarningMessage(text, type(name, (Warning,), {}), file, number)
             for name, text, file, number in recorded
@@ -212,6 +248,8 @@ def _as_json(item: pytest.Item, result: Result, observer: _Observer, texts: list
         {
             "token": format_token(finding.schedule),
             "kind": finding.diagnosis.kind,
+            "name": finding.diagnosis.cause,
+            "same": list(map(format_token, finding.similar)),
             "run": finding.run,
             "seconds": round(observer.failed_after[finding.schedule], 3),
         }

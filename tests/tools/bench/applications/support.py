@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-TIMEOUT = 10
+TIMEOUT = 15
 
 both_versions = pytest.mark.parametrize("fixed", [False, True], ids=["buggy", "fixed"])
 

@@ -26,7 +26,7 @@ TOLD_APART_PERCENT_MIN, FIRST_REPORT_SECONDS_MAX = 75, 15
 CPU_SECONDS_MAX = 0.38
 
 # A run is mostly idle, so more pytest processes than cores can work concurrently.
-PYTEST_PROCESSES_MAX = 6
+PYTEST_PROCESSES_MAX = 10
 # The runs of a corrected version share no state, and their order is not reported.
 CORRECTED_JOBS = 2
 

@@ -1,0 +1,70 @@
+"""Orders single faults so that each run shows the client something that earlier runs have not."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from typing import Final, NamedTuple
+
+from .catalogue import KINDS
+from .roles import COMMITS
+from .tokens import Fault, Point, Schedule
+from .trace import StableNames, Trace, namespace_of
+
+# A fault that varies with the state is tried at its second, first and last point before any other fault is repeated.
+_POINTS_PER_TURN: Final = 3
+# The first and the last of these requests have code paths of their own in an application, such as its shutdown.
+_WRITES: Final = ("Produce", *COMMITS, "EndTxn")
+
+
+class _Symptom(NamedTuple):
+    """What a client sees: an error or another event, at a point. The number 0 stands for any point of the subject."""
+
+    event: str
+    point: Point
+
+
+class Novelty:
+    """Remembers what the runs of a test have shown."""
+
+    def __init__(self, names: StableNames) -> None:
+        """Nothing has been shown yet."""
+        self._names = names
+        self._shown: set[_Symptom] = set()
+        self._runs: Counter[tuple[str, str]] = Counter()
+
+    def order(self, schedules: Sequence[Schedule], *, only_new: bool) -> Iterator[Schedule]:
+        """Yields the schedules. Each choice takes the runs into account that have ended by then."""
+        symptoms = {schedule: _predict(schedule[-1]) for schedule in schedules}
+        while symptoms:
+            schedule = min(symptoms, key=lambda schedule: self._rank(schedule[-1], symptoms[schedule]))
+            symptom = symptoms.pop(schedule)
+            if only_new and symptom in self._shown:
+                return
+            self._shown.add(symptom)
+            self._runs[symptom.event, symptom.point.api] += 1
+            yield schedule
+
+    def observe(self, trace: Trace) -> None:
+        """Adds the errors of a run that has passed, including those during its recovery."""
+        for step in trace.steps_since_fault():
+            # A retry after a timeout has another result, depending on whether the records were stored.
+            if step.error and step.error != "REQUEST_TIMED_OUT" and not step.is_lost:
+                name = self._names.of(trace, namespace_of(step.api), step.name)
+                self._shown.add(_Symptom(step.error, Point(step.api, name, None, None, 0)))
+
+    def forget(self, schedule: Schedule) -> None:
+        """Lets another point show what a schedule has not."""
+        self._shown.discard(_predict(schedule[-1]))
+
+    def _rank(self, fault: Fault, symptom: _Symptom) -> tuple[bool, int]:
+        per_turn = _POINTS_PER_TURN if KINDS[fault.kind].varies_with_state else 1
+        return symptom in self._shown, self._runs[symptom.event, symptom.point.api] // per_turn
+
+
+def _predict(fault: Fault) -> _Symptom:
+    point = fault.point
+    if KINDS[fault.kind].varies_with_state or (fault.kind == "lose_response" and point.api in _WRITES):
+        return _Symptom(fault.kind, point)
+    is_only_error = fault.kind in ("error", "too_few_replicas")
+    return _Symptom(fault.error if is_only_error else fault.kind, point._replace(partition=None, number=0))

@@ -1,0 +1,86 @@
+"""Ends a test from another thread, so that its fixtures are still torn down."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import signal
+import sys
+import threading
+from collections.abc import Generator
+from typing import Final
+
+import pytest
+
+from ..._common import clock
+from ..._explore import limits
+
+# A `finally` block may wait again, and an event loop may swallow the exception.
+_INTERRUPTS_MAX: Final = 4
+_INTERRUPT_SECONDS: Final = 1.0
+# How long one fixture may take before it is interrupted in favour of the others.
+_FIXTURE_SECONDS_MAX: Final = 10.0
+
+
+class Interrupter:
+    """A pytest plugin that knows the phase of the current test."""
+
+    def __init__(self) -> None:
+        """Must be called on the main thread."""
+        self._is_in_phase = False
+        self._tearing_down, self._torn_down = threading.Event(), threading.Event()
+        if sys.platform != "win32":
+            # Applications and pytest-timeout install handlers for the more common signals.
+            signal.signal(signal.SIGVTALRM, self._on_signal)
+
+    def end_test(self, item: pytest.Item) -> None:
+        """Returns when the fixtures of all scopes have been torn down, or after a bounded time."""
+        deadline = clock.monotonic() + limits.TEARDOWN_SECONDS_MAX
+        for _ in range(_INTERRUPTS_MAX):
+            if not self._tearing_down.is_set():
+                self._interrupt()
+                self._tearing_down.wait(_INTERRUPT_SECONDS)
+        while self._tearing_down.is_set() and not self._torn_down.wait(_FIXTURE_SECONDS_MAX):
+            if clock.monotonic() + _FIXTURE_SECONDS_MAX > deadline:
+                break
+            self._interrupt()
+        if not self._torn_down.is_set():
+            # The main thread is in native code, which a signal does not interrupt.
+            threading.Thread(target=self.tear_down, args=(item,), name="chronik-teardown", daemon=True).start()
+            self._torn_down.wait(max(0, deadline - clock.monotonic()))
+
+    def tear_down(self, item: pytest.Item) -> None:
+        """Tears down the fixtures that remain. pytest has no public API for that."""
+        state = item.session._setupstate  # noqa: SLF001
+        with contextlib.suppress(BaseException):
+            # pytest 6 has `teardown_all`.
+            getattr(state, "teardown_all", lambda: state.teardown_exact(None))()
+        self._torn_down.set()
+
+    @pytest.hookimpl(hookwrapper=True, trylast=True)
+    def pytest_runtest_call(self) -> Generator[None]:
+        """Allows interrupts, which pytest handles only inside a phase."""
+        self._tearing_down.clear()
+        yield from self._phase()
+
+    pytest_runtest_setup = pytest_runtest_call
+
+    @pytest.hookimpl(hookwrapper=True, trylast=True)
+    def pytest_runtest_teardown(self) -> Generator[None]:
+        """Notes that the test's body has ended."""
+        self._tearing_down.set()
+        yield from self._phase()
+
+    def _phase(self) -> Generator[None]:
+        self._is_in_phase = True
+        yield
+        self._is_in_phase = False
+
+    def _interrupt(self) -> None:
+        if sys.platform != "win32":
+            # Linux delivers it to the main thread. `pthread_kill` would crash with the thread IDs of gevent.
+            os.kill(os.getpid(), signal.SIGVTALRM)
+
+    def _on_signal(self, *_: object) -> None:
+        if self._is_in_phase:
+            pytest.fail("chronik has interrupted the test")
