@@ -310,3 +310,12 @@ def test_the_timeline_ends_an_interception_when_it_is_used_up(cluster, connectio
         assert timeline_events(cluster, "fault") == [drawn]
         runtime_of(cluster).begin_timeline()
         assert timeline_events(cluster, "fault") == []
+
+
+@pytest.mark.parametrize("version", [7, 8])
+def test_an_unstable_offset_is_an_error_of_its_partition(cluster, connection, version):
+    fields = {"group_id": "billing", "topics": [{"name": "bills", "partition_indexes": [0]}]}
+    with cluster.intercept(api="OffsetFetch", error="UNSTABLE_OFFSET_COMMIT"):
+        response = connection.ask("OffsetFetch", version, **(fields if version == 7 else {"groups": [fields]}))
+    (group,) = response.get("groups", [response])
+    assert (group["error_code"], group["topics"][0]["partitions"][0]["error_code"]) == (0, 88)

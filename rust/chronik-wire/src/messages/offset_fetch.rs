@@ -119,19 +119,35 @@ impl ErrorResponse for OffsetFetchRequest {
     }
 
     fn error_response(self, version: i16, error_code: ErrorCode) -> Self::Response {
-        let group = |requested: OffsetFetchRequestGroup| OffsetFetchResponseGroup {
-            group_id: requested.group_id,
-            topics: Vec::new(),
-            error_code,
-        };
+        // Version 1 has no top-level error code. Clients expect an unstable offset only at its partition (KIP-447).
+        let is_per_partition = version == 1 || error_code == ErrorCode::UNSTABLE_OFFSET_COMMIT;
         if version >= FETCH_GROUPS_FROM {
+            let partition = |partition_index: i32| OffsetFetchResponsePartitions {
+                partition_index,
+                committed_offset: -1,
+                metadata: Some(String::new()),
+                error_code,
+                ..OffsetFetchResponsePartitions::default()
+            };
+            let topic = |requested: OffsetFetchRequestTopics| OffsetFetchResponseTopics {
+                name: requested.name,
+                topic_id: requested.topic_id,
+                partitions: requested.partition_indexes.into_iter().map(partition).collect(),
+            };
+            let group = |requested: OffsetFetchRequestGroup| {
+                let topics = requested.topics.filter(|_| is_per_partition);
+                OffsetFetchResponseGroup {
+                    group_id: requested.group_id,
+                    error_code: if topics.is_some() { ErrorCode::NONE } else { error_code },
+                    topics: topics.into_iter().flatten().map(topic).collect(),
+                }
+            };
             let groups = self.groups.into_iter().map(group).collect();
             return OffsetFetchResponse { groups, ..OffsetFetchResponse::default() };
         }
-        if version > 1 {
+        let Some(topics) = self.topics.filter(|_| is_per_partition) else {
             return OffsetFetchResponse { error_code, ..OffsetFetchResponse::default() };
-        }
-        // Version 1 has no top-level error code, so the error is reported for each partition.
+        };
         let partition = |partition_index: i32| OffsetFetchResponsePartition {
             partition_index,
             committed_offset: -1,
@@ -144,8 +160,8 @@ impl ErrorResponse for OffsetFetchRequest {
             partitions: requested.partition_indexes.into_iter().map(partition).collect(),
         };
         OffsetFetchResponse {
-            topics: self.topics.unwrap_or_default().into_iter().map(topic).collect(),
-            error_code,
+            topics: topics.into_iter().map(topic).collect(),
+            error_code: if version == 1 { error_code } else { ErrorCode::NONE },
             ..OffsetFetchResponse::default()
         }
     }
