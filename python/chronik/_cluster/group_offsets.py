@@ -46,7 +46,8 @@ def read_existing_group(brokers: Brokers, group: str) -> GroupState:
     state = read_group(brokers, group)
     if state.group.state != "Dead" or state.offsets:
         return state
-    names = summaries.group_names(brokers)
+    # The first member may have joined since the group was read.
+    names = [name for name in summaries.group_names(brokers) if name != group]
     known = f"; the groups are {', '.join(map(repr, names))}" if 0 < len(names) <= _GROUPS_SHOWN_MAX else ""
     remedy = did_you_mean(group, names) or f"{known}; use wait_for_members() to wait until a consumer has joined it"
     raise NotFoundError(f"group {group!r} does not exist{remedy}")
