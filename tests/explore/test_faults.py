@@ -140,6 +140,15 @@ def test_a_rebalance_takes_one_of_two_partitions_away_and_returns_it(chronik_clu
     assert [len(step.revoked) for step in conductor.trace.steps if step.revoked] == [1]
 
 
+@pytest.mark.parametrize(("kind", "moves"), [("rebalance", False), ("revoke", True)])
+def test_an_eager_member_gets_its_only_partition_back_in_the_first_or_second_round(chronik_cluster, inject, kind, moves):
+    conductor = inject(f"{kind}@Fetch:orders/0#1")
+    chronik_cluster.produce("orders", "a")
+    with member("confluent-kafka", chronik_cluster.bootstrap_servers, "billing", "orders") as consumer:
+        wait_for(lambda: consumer.records, SECONDS)
+    assert any(step.revoked for step in conductor.trace.steps) == moves
+
+
 def test_a_busy_application_is_killed_when_it_commits_during_its_write():
     injector = Injector(Progress(parse_token("test", "kill_busy@Produce:bills/0#1")), Groups(), lambda _: 2)
     write = Message(1, (1, 1), "Produce", "app", is_served=False, application=0, partitions={("bills", 0): [0]})

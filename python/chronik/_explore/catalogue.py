@@ -38,6 +38,7 @@ _KILLED_APIS: Final = (*COMMITS, "Produce")
 _HOST_FAILS: Final = "A host can fail at any moment."
 _ROLLING_RESTART: Final = "A rolling restart causes this in Kafka."
 
+_MEMBER_VISITS: Final = "Another member that joins and leaves causes this in Kafka."
 _NODE_FAILS: Final = "Kafka continues with the other brokers."
 # The token of these kinds names an error, as in `error.NOT_COORDINATOR`.
 KINDS_WITH_ERROR: Final = ("error", "outage")
@@ -67,7 +68,7 @@ KINDS: Final = {
             ("Fetch", *COMMITS),
             Trait.MEMBER,
             "Group {group} began a rebalance just before {event}.",
-            "Another member that joins and leaves causes this in Kafka.",
+            _MEMBER_VISITS,
             varies_with_state=True,
         ),
         Kind(
@@ -148,6 +149,14 @@ KINDS: Final = {
             "The broker rejected {event}.",
             error="MESSAGE_TOO_LARGE",
             varies_with_state=True,
+        ),
+        Kind(
+            "revoke",
+            ("Fetch",),
+            Trait.CLASSIC,
+            "Group {group} began to move the partition to another member just before {event}.",
+            _MEMBER_VISITS,
+            part_of="rebalance",
         ),
         Kind("error", POINT_APIS, Trait.NONE, "The broker returned {error} once, at {event}."),
         Kind(

@@ -39,8 +39,8 @@ def effect_of(fault: Fault, step: Step, message: Message, groups: Groups, now: f
     member = groups.member_of(message, step.partition_key)
     if member is not None and fault.kind == "evict":
         return _evict(member, groups, now)
-    if member is not None and (fault.kind == "rebalance" or fault.error == "REBALANCE_IN_PROGRESS"):
-        return _rebalance(member, step, groups, now)._replace(error=fault.error)
+    if member is not None and (fault.kind in ("rebalance", "revoke") or fault.error == "REBALANCE_IN_PROGRESS"):
+        return _rebalance(fault, member, step, groups, now)._replace(error=fault.error)
     if message.application is not None and fault.kind.startswith("kill_"):
         return _kill(fault, step, message.application, now)
     if fault.kind in ("lag", "slow"):
@@ -87,18 +87,21 @@ def _evict(member: Member, groups: Groups, now: float) -> Effect:
     return Effect(actions.Evict(member.group, member.id), _withholding(pause, members) if member.partitions else None)
 
 
-def _rebalance(member: Member, step: Step, groups: Groups, now: float) -> Effect:
+def _rebalance(fault: Fault, member: Member, step: Step, groups: Groups, now: float) -> Effect:
     members, change = groups.members_of(member.group), actions.Rebalance(member.group)
     if not member.partitions:
         return Effect(change)
     # Joins rely on the partitions with the same number staying together.
-    _, number = min(member.partitions & {*_fetched(step), *step.commits} or member.partitions)
+    _, current = min(member.partitions & {*_fetched(step), *step.commits} or member.partitions)
+    others = {number for _, number in member.partitions} - {current}
+    number = current if fault.kind == "revoke" else min(others, default=current)
     pause = Rebalancing(
         now + limits.REJOIN_SECONDS_MAX,
         group=member.group,
         awaited=frozenset(partition for other in members for partition in other.partitions),
         is_alone=len(members) == 1,
         taken=frozenset(partition for partition in member.partitions if partition[1] == number),
+        spares_eager=fault.kind != "revoke" and not others,
         give_back=change if member.is_classic else None,
     )
     _withholding(pause, members)

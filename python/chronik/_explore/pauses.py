@@ -16,7 +16,8 @@ from .roles import COMMITS, HEARTBEATS
 from .trace import Partition
 
 # Other assignors, such as those of Kafka Streams and Faust, repeat the partitions in a format of their own.
-_PLAIN_ASSIGNORS: Final = ("range", "roundrobin", "sticky", "cooperative-sticky")
+_EAGER_ASSIGNORS: Final = ("range", "roundrobin", "sticky")
+_COOPERATIVE_ASSIGNOR: Final = "cooperative-sticky"
 
 
 @dataclass
@@ -147,10 +148,12 @@ class Rebalancing(Rejoining):
 
     Attributes:
         taken: The partitions to remove from the next assignment of a classic group.
+        spares_eager: Whether a member of the eager protocol keeps them. It revokes all partitions to rejoin anyway.
         give_back: The change that returns the partitions, until it has been made.
     """
 
     taken: frozenset[Partition]
+    spares_eager: bool
     give_back: Change | None
     _returns_at: float | None = None
 
@@ -163,7 +166,7 @@ class Rebalancing(Rejoining):
         """Lets the remaining partitions deliver their records as soon as the others are gone."""
         if message.subject != self.group:
             return
-        if message.assignor and message.assignor not in _PLAIN_ASSIGNORS:
+        if message.assignor not in ("", _COOPERATIVE_ASSIGNOR, *(() if self.spares_eager else _EAGER_ASSIGNORS)):
             self.taken = frozenset()
         if revoked and self._returns_at is None:
             self.awaited = self.partitions = revoked
