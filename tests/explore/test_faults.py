@@ -141,7 +141,9 @@ def test_a_rebalance_takes_one_of_two_partitions_away_and_returns_it(chronik_clu
 
 
 @pytest.mark.parametrize(("kind", "moves"), [("rebalance", False), ("revoke", True)])
-def test_an_eager_member_gets_its_only_partition_back_in_the_first_or_second_round(chronik_cluster, inject, kind, moves):
+def test_an_eager_member_gets_its_only_partition_back_in_the_first_or_second_round(
+    chronik_cluster, inject, kind, moves
+):
     conductor = inject(f"{kind}@Fetch:orders/0#1")
     chronik_cluster.produce("orders", "a")
     with member("confluent-kafka", chronik_cluster.bootstrap_servers, "billing", "orders") as consumer:

@@ -11,7 +11,9 @@ import importlib.util
 import os
 import sys
 import threading
-from types import FrameType, ModuleType
+from types import ModuleType
+
+from . import stacks
 
 
 def _private_time_module() -> ModuleType:
@@ -69,18 +71,19 @@ def watch_debugger() -> float:
     if now - sampled_at >= _SAMPLE_SECONDS:
         # The debuggers of VS Code and PyCharm suspend all threads, so a breakpoint shows as a gap between samples.
         was_suspended = "pydevd" in sys.modules and now - sampled_at > _SUSPENDED_SECONDS
-        if was_suspended or any(map(_is_at_prompt, sys._current_frames().values())):  # noqa: SLF001
+        if was_suspended or any(map(_is_at_prompt, stacks.of_all_threads().values())):
             total += now - sampled_at
         _debugged = total, now
     return total
 
 
-def _is_at_prompt(frame: FrameType | None) -> bool:
-    # A command that the user has typed may be a wait, which must be able to time out.
-    while frame is not None and frame.f_code.co_name not in _COMMANDS:
-        if frame.f_code.co_name in _PROMPTS and frame.f_globals.get("__name__") in _PROMPTS[frame.f_code.co_name]:
+def _is_at_prompt(calls: list[stacks.Call]) -> bool:
+    for code, _, module in calls:
+        # A command that the user has typed may be a wait, which must be able to time out.
+        if code.co_name in _COMMANDS:
+            return False
+        if module in _PROMPTS.get(code.co_name, ()):
             return True
-        frame = frame.f_back
     return False
 
 

@@ -10,11 +10,12 @@ import sys
 import threading
 import traceback
 from collections.abc import Collection, Mapping, Set
-from types import FrameType
+from types import CodeType, FrameType
 from typing import Final
 
 import pytest
 
+from ..._common import stacks
 from ..._explore import limits
 from ..._explore.trace import Failure
 
@@ -29,7 +30,7 @@ def describe_exception(item: pytest.Item, excinfo: pytest.ExceptionInfo[BaseExce
     """``operands`` are those of the last comparison that failed."""
     error = _unwrap(excinfo.value)
     name, text = type(error).__name__, f"{type(error).__name__}: {error}"
-    location = _location(item, list(traceback.walk_tb(excinfo.tb)))
+    location = _location(item, [(frame.f_code, line) for frame, line in traceback.walk_tb(excinfo.tb)])
     signature, summary = f"{name} at {location}", f"{summarize(text)} ({location})"
     if isinstance(error, TimeoutError) or _TIMED_OUT.search(text):
         return Failure("timeout", signature, summary)
@@ -52,10 +53,12 @@ def describe_crash(error: BaseException) -> Failure:
 
 def describe_hang(item: pytest.Item, seconds: float) -> Failure:
     """Called on another thread than the test's."""
-    frame = sys._current_frames().get(threading.main_thread().ident or 0)  # noqa: SLF001
-    location = _location(item, list(traceback.walk_stack(frame))[::-1])
+    threads = stacks.of_all_threads()
+    # Under gevent, the main thread has the ID of its greenlet.
+    calls = threads.get(threading.main_thread().ident or 0) or next(iter(threads.values()))
+    location = _location(item, [(code, line) for code, line, _ in reversed(calls)])
     summary = f"the test hung at {location}, and was ended after {seconds:.0f} s"
-    return Failure("hang", f"hang at {location}", summary, stacks=_dump_stacks())
+    return Failure("hang", f"hang at {location}", summary, stacks=_dump_stacks(threads))
 
 
 def summarize(text: str) -> str:
@@ -85,13 +88,15 @@ def _raised_at(error: BaseException) -> tuple[FrameType, int]:
     return (own or frames)[-1]
 
 
-def _dump_stacks() -> str:
+def _dump_stacks(threads: dict[int, list[stacks.Call]]) -> str:
     """Returns where each thread and each asyncio task is."""
     out = io.StringIO()
-    frames = sys._current_frames()  # noqa: SLF001
     for thread in threading.enumerate():
-        if not thread.name.startswith("chronik-") and thread.ident in frames:
-            stack = traceback.extract_stack(frames[thread.ident])
+        if not thread.name.startswith("chronik-") and thread.ident in threads:
+            stack = [
+                traceback.FrameSummary(code.co_filename, line, code.co_name)
+                for code, line, _ in threads[thread.ident][::-1]
+            ]
             own = [entry for entry in stack if "_pytest" not in entry.filename and "pluggy" not in entry.filename]
             out.write(f"Thread {thread.name}:\n{''.join(traceback.format_list(own))}")
     if (asyncio := sys.modules.get("asyncio")) is not None:
@@ -124,12 +129,12 @@ def _items(value: object) -> list[str] | None:
     return texts if isinstance(value, (list, tuple)) else sorted(texts)
 
 
-def _location(item: pytest.Item, frames: list[tuple[FrameType, int]]) -> str:
+def _location(item: pytest.Item, frames: list[tuple[CodeType, int]]) -> str:
     """Returns the innermost line in the test's file. Lines in libraries depend on the moment of the failure."""
     path = str(item.reportinfo()[0])
-    own = [entry for entry in frames if entry[0].f_code.co_filename == path]
-    frame, line = (own or frames)[-1]
-    return f"{os.path.basename(frame.f_code.co_filename)}:{line}"
+    own = [entry for entry in frames if entry[0].co_filename == path]
+    code, line = (own or frames)[-1]
+    return f"{os.path.basename(code.co_filename)}:{line}"
 
 
 def failure_of_lost_process(status: int | None) -> Failure:
