@@ -65,7 +65,7 @@ def test_a_kill_of_the_application_is_found_and_its_replay_command_works(chronik
     without = ("--explore-without=lose_response", "--explore-without=lag")
     output = chronik_run(*with_application("--explore", *without, "--explore-runs=2", "--explore-jobs=2"), code=1)
     assert "Duplicates: 'bills' has 2 records; without the fault it has 1." in output
-    assert "Accept: --explore-accept duplicates@Produce:" in output
+    assert "Accept: --explore-accept duplicates@kill" in output
     assert "AssertionError: billed twice" in output
     assert "writing\n[chronik: killed]\nwriting\n" in output
     replay = shlex.split(re.search("Replay: chronik run (.*)", output)[1])

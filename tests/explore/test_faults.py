@@ -345,6 +345,14 @@ def test_the_topics_of_a_cluster_that_the_test_stops_are_compared_too():
     assert len(conductor.finish(None).topics["orders"]) == 2
 
 
+def test_a_topic_that_the_test_deletes_is_compared_too(chronik_cluster, inject):
+    conductor = inject("timeout_after_append@Produce:orders/0#1")
+    with connect(chronik_cluster) as connection:
+        connection.produce("orders", [b"a", b"b"])
+        connection.ask("DeleteTopics", 3, topic_names=["orders"], timeout_ms=SECONDS * 1000)
+    assert len(conductor.finish(TIMEOUT).topics["orders"]) == 2
+
+
 # The known defects. Each test fails when a new version of the library has fixed its defect.
 
 

@@ -23,7 +23,7 @@ from tests.support.tiers import slow
 # A producer that retries without idempotence. It needs no client library, which would take longer to import than a
 # run takes.
 PRODUCER = """
-import os, pathlib, sys, time
+import os, pathlib, sys, threading, time
 import pytest
 import chronik
 from chronik.testing import Connection
@@ -51,6 +51,7 @@ TABLE = """
 def table():
     pathlib.Path("table").touch(exist_ok=False)
     yield
+    assert os.name == "nt" or threading.current_thread() is threading.main_thread()
     os.remove("table")
 """
 LOST = "lose_response@Produce:orders/0#1"
@@ -323,15 +324,19 @@ def test_hanging(chronik_cluster, table):
     wait_for(lambda: not any(is_alive(int(pid)) for pid in (pytester.path / "pids").read_text().split()), 60)
 
 
-def test_ctrl_c_ends_the_run_and_its_application(pytester):
+@pytest.mark.parametrize("is_native", [False, pytest.param(True, marks=[needs_fork, slow("waits for four signals")])])
+def test_ctrl_c_ends_the_run_and_its_application(pytester, is_native):
     tests = """
 def test_waiting(chronik_cluster, table):
     application = chronik_cluster.application([sys.executable, "-S", "-c", "import time; time.sleep(600)"])
     if publish(chronik_cluster) != ["a"]:
         pathlib.Path("partial").write_text(f"{os.getpid()} {application.pid}")
         os.rename("partial", "pids")
-        time.sleep(600)
+        wait()
 """
+    # The second call waits for a mutex that its own thread holds.
+    deadlock = "list(map(ctypes.CDLL(None).pthread_mutex_lock, [ctypes.create_string_buffer(128)] * 2))"
+    tests += f"import ctypes\nwait = lambda: {deadlock if is_native else 'time.sleep(600)'}"
     pytester.makepyfile(test_shop=PRODUCER + TABLE + tests)
     pytester.makeconftest("import signal\nsignal.signal(signal.SIGINT, signal.default_int_handler)")
     command, pids = [sys.executable, *NESTED_PYTEST, "--chronik-explore"], pytester.path / "pids"
@@ -409,6 +414,8 @@ def test_second(shared):
         ("chronik_explore(without=['evcit'])", ["--chronik-explore"], "unknown fault 'evcit'; did you mean 'evict'"),
         ("chronik_explore(clients='shop')", ["--chronik-explore"], "'shop' must be a list of names"),
         ("chronik_explore(duplicate=True)", ["--chronik-explore=2"], "no option 'duplicate'; did you mean"),
+        ("", ["--chronik-explore", "-o", "chronik_explore_accept=evict"], "'evict' is not the name of one finding"),
+        ("", ["--chronik-explore", "-o", "chronik_explore_duplicates=ture"], "chronik_explore_duplicates: "),
         ("", ["--chronik-explore-runs=5"], "has no effect without --chronik-explore"),
         ("", ["--chronik-explore", "--chronik-explore-jobs=0"], "0 is out of range; expected 1 to 64"),
         ("", ["--chronik-explore", "-n2"], "add -n 0"),

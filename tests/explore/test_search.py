@@ -183,6 +183,17 @@ def test_an_unrelated_failure_does_not_hide_a_finding():
     assert tokens(model.explore().findings) == ["lag@Fetch:orders/0#1"]
 
 
+def test_a_failure_that_breaks_all_later_runs_is_a_finding():
+    def break_setup(_, outcome):
+        if len(model.runs) > 3:
+            outcome.trace, outcome.failure = Trace(), CRASH
+
+    model = Model(lambda token: TIMEOUT if token else None, edit=break_setup)
+    result = model.explore(runs=1)
+    assert [(finding.failures, finding.attempts) for finding in result.findings] == [(1, 1)]
+    assert "with KeyError;" in report.describe_failures_without_fault(result)[0]
+
+
 def test_the_search_can_stop_at_the_first_failure_that_repeats():
     once, lost = iter([TIMEOUT]), "lose_response@Produce:bills/0#2"
     model = Model(lambda token: next(once, None) if token.startswith("evict") else WRONG_TOTAL if token else None)

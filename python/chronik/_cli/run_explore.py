@@ -120,9 +120,12 @@ def _terminating(process: subprocess.Popen[bytes], group: processes.ProcessGroup
     try:
         yield
     finally:
-        group.terminate()
-        with contextlib.suppress(subprocess.TimeoutExpired):
-            process.wait(limits.TEARDOWN_SECONDS_MAX)
+        # Python runs its `finally` blocks only after the first of these signals.
+        for request in (group.interrupt, group.terminate):
+            if process.poll() is None:
+                request()
+                with contextlib.suppress(subprocess.TimeoutExpired):
+                    process.wait(limits.TEARDOWN_SECONDS_MAX / 2)
 
 
 def _describe_status(status: int | None, seconds: float) -> Failure | None:
@@ -226,6 +229,8 @@ def _show_result(result: Result, title: str, wording: report.Wording) -> int:
     for finding in result.unconfirmed:
         link = _details_of(finding.outcome).timeline.as_uri()
         print_lines(f"warning: {report.describe_unconfirmed(finding, wording)}; timeline: {link}")
+    for text in report.describe_failures_without_fault(result):
+        print_lines(f"warning: {text}")
     for defect, schedule in result.defects.items():
         print_lines(f"warning: known defect: {defect.text}; replay: {wording.replay(format_token(schedule))}")
     print_lines(report.summarize(result))

@@ -50,8 +50,7 @@ class Setup:
 
     def has_fixed_ports(self) -> bool:
         """Whether two such clusters would need the same port."""
-        options = runtime_of(self.create_cluster()).options
-        return any([*(options.ports or ()), options.http, options.schema_registry])
+        return bool(runtime_of(self.create_cluster()).options.fixed_ports)
 
     def create_cluster(self) -> Cluster:
         """Returns a cluster that has not been started."""

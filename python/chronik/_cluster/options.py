@@ -60,6 +60,11 @@ class Options(NamedTuple):
     # The same for the port on which any node serves the Schema Registry.
     schema_registry: int | None
 
+    @property
+    def fixed_ports(self) -> list[int]:
+        """The ports that the operating system does not choose."""
+        return [port for port in (*(self.ports or ()), self.http, self.schema_registry) if port]
+
 
 class InterceptOptions(NamedTuple):
     """The arguments of ``intercept`` for the extension module, which validates the names and the combinations."""

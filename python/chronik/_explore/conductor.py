@@ -95,13 +95,15 @@ class _ConductedCluster:
         # The library and the application of each connection.
         self._senders: dict[tuple[int, int], tuple[str, int | None]] = {}
         self._changes = Changes(self._runtime)
-        self._topics_at_stop: contents.Contents = {}
+        self._saved_topics: contents.Contents = {}
         self._is_closed = False
         stats = cluster.stats()
         self.had_clients, self._appended = stats["connections_open"] > 0, stats["records_appended"]
         groups = Groups(self._current_members() if self.had_clients else [])
         self._injector = Injector(progress, groups, self._changes.count_followers)
-        self._thread = HolderThread(self._engine, HELD_BEFORE, HELD_AFTER, self._on_request, self._on_idle)
+        self._thread = HolderThread(
+            self._engine, (*HELD_BEFORE, "DeleteTopics"), HELD_AFTER, self._on_request, self._on_idle
+        )
         self._runtime.before_stop.append(self._before_stop)
 
     def close(self) -> None:
@@ -123,8 +125,9 @@ class _ConductedCluster:
         return self.had_clients and is_running and self.cluster.stats()["records_appended"] > self._appended
 
     def read_topics(self) -> contents.Contents:
-        is_running = self._runtime.engine is self._engine
-        return contents.read(self._runtime, self._progress.trace) if is_running else self._topics_at_stop
+        if self._runtime.engine is self._engine:
+            self._saved_topics |= contents.read(self._runtime, self._progress.trace)
+        return self._saved_topics
 
     def _current_members(self) -> list[Member]:
         applications = {
@@ -142,9 +145,14 @@ class _ConductedCluster:
     def _before_stop(self) -> None:
         """Reads the topics while that is possible. A test may stop its cluster before it ends."""
         self.close()
-        self._topics_at_stop = contents.read(self._runtime, self._progress.trace)
+        self.read_topics()
 
     def _on_request(self, held: _chronik.HeldRequest) -> None:
+        if held.api == "DeleteTopics":
+            # Many tests delete their topics before they end.
+            self.read_topics()
+            held.release()
+            return
         message = read_message(held)
         if held.connection not in self._senders:
             drop_oldest_if_full(self._senders)

@@ -44,7 +44,8 @@ def diagnose(baseline: Baseline, outcome: Outcome) -> Diagnosis:
         evidence = [next(text for shape, text in differences if shape == min(shapes))]
     else:
         kind = "stall" if failure.kind == "hang" or (failure.kind == "timeout" and behind) else "other"
-        evidence = [*(text for _, text in topics[:1]), *behind[:1], *outcome.application_errors[-1:]]
+        results = missing if kind == "stall" else [text for _, text in topics]
+        evidence = [*results[:1], *behind[:1], *outcome.application_errors[-1:]]
     return Diagnosis(kind, evidence, _name_cause(kind, baseline, trace))
 
 
@@ -60,11 +61,22 @@ def has_given_up(baseline: Baseline, outcome: Outcome) -> bool:
 
 def is_refusal(baseline: Baseline, outcome: Outcome) -> bool:
     """Whether a fault has made a write fail permanently. An application may then give up."""
+    # A process that has died has no origin, and its trace ends at the fault.
+    if outcome.failure is not None and outcome.failure.kind == "error" and not outcome.failure.origin:
+        return False
     is_unwritten = baseline.has_fewer_writes(outcome.trace)
     return any(
         fault.kind == "refuse" or ((fault.kind, step.api) == ("outage", "Produce") and is_unwritten)
         for fault, step, *_ in outcome.trace.fired
     )
+
+
+def awaits_refused_commit(baseline: Baseline, outcome: Outcome) -> bool:
+    """Whether the test lacks only a commit that an outage has rejected. A consumer may leave that to its next one."""
+    failure, trace = outcome.failure, outcome.trace
+    is_outage = any((fired.fault.kind, fired.step.api) == ("outage", "OffsetCommit") for fired in trace.fired)
+    is_behind = baseline.fewer_deliveries(trace) or baseline.has_fewer_writes(trace)
+    return is_outage and failure is not None and failure.awaits_commits and not is_behind
 
 
 def has_ignored_refusal(baseline: Baseline, outcome: Outcome, *, is_application: bool) -> bool:
@@ -95,9 +107,11 @@ def _name_cause(kind: str, baseline: Baseline, trace: Trace) -> str:
         event, step = "redelivery", repeat
     else:
         step = next((step for step in steps if step.error or step.is_lost), trace.fired[0].step)
-        event = step.api
+        # It matters little which request was in flight when a node or the application failed.
+        fault = trace.fired[0].fault.kind
+        event = fault if fault.startswith("stop_") else "kill" if fault.startswith("kill_") else step.api
     name = baseline.names.of(trace, namespace_of(step.api), step.name)
-    subject = f":{quote(name, safe='')}" if isinstance(name, str) else ""
+    subject = f":{quote(name, safe='')}" if isinstance(name, str) and event != "kill" else ""
     return f"{'failure' if kind == 'other' else kind}@{event}{subject}"
 
 

@@ -89,12 +89,13 @@ def describe_finding(finding: Finding, title: str, wording: Wording) -> list[str
     kind, evidence, cause = finding.diagnosis
     lines = [
         *describe_faults(finding.outcome.trace),
-        f"{'Crash' if kind == 'crash' else 'Failure'}: {_summary(finding)}",
+        f"{'Crash' if kind == 'crash' else 'Failure'}: {describe_failure(finding)}",
     ]
     if evidence:
         lines.append(f"{'Difference' if kind == 'other' else kind.capitalize()}: {'; '.join(evidence)}.")
     if finding.similar:
         lines.append(f"Also under: {_join_some(map(format_token, finding.similar))}")
+    lines += [f"Also fails with: {summary}" for summary in finding.other_failures[:_LISTED_MAX]]
     lines.append(f"Replay: {wording.replay(format_token(finding.schedule))}")
     lines.append(f"Accept: {wording.accept(cause)}")
     headline = f"FAILED {title} under {faults} ({counts}; passes without {them})"
@@ -145,8 +146,15 @@ def describe_unconfirmed(finding: Finding, wording: Wording) -> str:
     token = format_token(finding.schedule)
     counts = f"failed {finding.failures} of {format_count(finding.attempts, 'time')}"
     others = f"; also under {_join_some(map(format_token, finding.similar))}" if finding.similar else ""
-    text = f"{token} {counts} ({_summary(finding)}), but {finding.doubt}{others}"
+    text = f"{token} {counts} ({describe_failure(finding)}), but {finding.doubt}{others}"
     return printable(f"{text}; replay: {wording.replay(token)}")
+
+
+def describe_failures_without_fault(result: Result) -> list[str]:
+    """Returns a warning for each way in which runs have failed before any fault."""
+    remedy = "the test is flaky, or its runs share a port or state that was not cleaned up"
+    summaries = list(result.failures_without_fault.values())[:_LISTED_MAX]
+    return [printable(f"a run failed without a fault, with {summary}; {remedy}") for summary in summaries]
 
 
 def suggest_jobs(option: str, seconds: float, cpu_seconds: float) -> list[str]:
@@ -156,7 +164,8 @@ def suggest_jobs(option: str, seconds: float, cpu_seconds: float) -> list[str]:
     return [text] if saved >= _SUGGESTED_SAVING_SECONDS_MIN else []
 
 
-def _summary(finding: Finding) -> str:
+def describe_failure(finding: Finding) -> str:
+    """Returns one line about how the run ended."""
     assert finding.outcome.failure is not None
     return finding.outcome.failure.summary
 

@@ -83,6 +83,7 @@ class Finding:
         attempts: How often the schedule has run.
         failures: How many of those runs failed in the same way.
         similar: The other schedules whose failures have the same name.
+        other_failures: The summaries of those that ended in other places.
         doubt: Why the failure is only a warning.
     """
 
@@ -93,6 +94,7 @@ class Finding:
     attempts: int = 1
     failures: int = 1
     similar: list[Schedule] = field(default_factory=list)
+    other_failures: list[str] = field(default_factory=list)
     doubt: str = ""
 
 
@@ -107,6 +109,7 @@ class Result:
         suspects: The failures that have not been confirmed or rejected yet.
         findings: The confirmed failures, the gravest first.
         unconfirmed: The failures that are only warnings.
+        failures_without_fault: The summaries of the runs that failed before any fault, by signature.
         defects: The defects of clients that explain failures, each with a schedule that shows it.
         not_tried: What the search left out.
         seconds: How long the schedules took, without the recordings and confirmations, which are always serial.
@@ -118,6 +121,7 @@ class Result:
     suspects: list[Finding] = field(default_factory=list)
     findings: list[Finding] = field(default_factory=list)
     unconfirmed: list[Finding] = field(default_factory=list)
+    failures_without_fault: dict[str, str] = field(default_factory=dict)
     defects: dict[Defect, Schedule] = field(default_factory=dict)
     not_tried: list[str] = field(default_factory=list)
     seconds: float = 0
@@ -140,8 +144,6 @@ class Search:
         self._seconds = limits.FIRST_RUN_SECONDS_MAX
         self._passed: dict[Schedule, Trace] = {}
         self._started: set[Schedule] = set()
-        # The signatures of the failures without a fault.
-        self._flaky: set[str | None] = set()
         kinds = [kind for kind in KINDS.values() if not kind.is_optional or kind.name in settings.also]
         self._selection = candidates.Selection(
             [kind for kind in kinds if kind.name not in settings.without], settings.clients, settings.without
@@ -224,9 +226,7 @@ class Search:
 
     def _evaluate(self, schedule: Schedule, outcome: Outcome) -> Verdict:
         trace = outcome.trace
-        outcome.failure = self._baseline.failure_of(outcome)
-        if not trace.fired:
-            self._flaky.add(_signature(outcome))
+        self._note_failure(outcome)
         if trace.unreached(schedule) or (outcome.failure is None and outcome.obstacle is not None):
             return "not reached"
         if outcome.failure is not None:
@@ -238,6 +238,11 @@ class Search:
         self._novelty.observe(trace)
         return "passed"
 
+    def _note_failure(self, outcome: Outcome) -> None:
+        outcome.failure = failure = self._baseline.failure_of(outcome)
+        if failure is not None and not outcome.trace.fired:
+            self.result.failures_without_fault.setdefault(failure.signature, failure.summary)
+
     def _classify(self, failed: Finding) -> Verdict:
         baseline, settings, outcome, found = self._baseline, self._settings, failed.outcome, failed.diagnosis
         if found.cause in settings.accept or (found.kind == "duplicates" and settings.duplicates):
@@ -247,6 +252,8 @@ class Search:
             return "gave up"
         may_give_up = "refuse" not in settings.also and diagnosis.is_refusal(baseline, outcome)
         if may_give_up and not diagnosis.has_ignored_refusal(baseline, outcome, is_application=bool(settings.clients)):
+            return "refused"
+        if diagnosis.awaits_refused_commit(baseline, outcome):
             return "refused"
         if defect := find_defect(outcome, found.kind):
             self.result.defects.setdefault(defect, failed.schedule)
@@ -278,15 +285,18 @@ class Search:
             finding = next((suspect for suspect in tried if self._repeats(self._shrink(suspect))), None)
             chosen = finding or group[0]
             chosen.similar = [other.schedule for other in group if other is not chosen]
+            places = {each.signature: each.summary for other in group if (each := other.outcome.failure)}
+            chosen.other_failures = [text for place, text in places.items() if place != _signature(chosen.outcome)]
             if finding is None:
                 self._warn(chosen, "the failure does not always repeat")
                 continue
             confirmed.append(chosen)
             if self._settings.stops_at_first:
                 break
-        self._flaky.update(_signature(self._run_again(())) for _ in range(limits.CONTROL_RUNS if confirmed else 0))
+        for _ in range(limits.CONTROL_RUNS if confirmed else 0):
+            self._run_again(())
         for finding in sorted(confirmed, key=lambda each: (diagnosis.KINDS.index(each.diagnosis.kind), each.run)):
-            if _signature(finding.outcome) in self._flaky:
+            if _signature(finding.outcome) in result.failures_without_fault:
                 self._warn(finding, "the test also fails in this way without faults, so it is flaky")
             else:
                 result.findings.append(finding)
@@ -295,7 +305,11 @@ class Search:
     def _shrink(self, suspect: Finding) -> Finding:
         """Drops a fault of the suspect's schedule, if the failure stays the same without it."""
         for smaller in itertools.combinations(suspect.schedule, len(suspect.schedule) - 1):
-            if smaller and smaller not in self._passed and (outcome := self._reproduce(suspect, smaller)):
+            if (
+                smaller
+                and smaller not in self._passed
+                and _reproduces(outcome := self._run_again(smaller), smaller, suspect)
+            ):
                 suspect.schedule, suspect.outcome = smaller, outcome
                 suspect.diagnosis = diagnosis.diagnose(self._baseline, outcome)
                 break
@@ -305,19 +319,22 @@ class Search:
         """Whether the failure happens often enough. One run may differ, because the test may have other failures."""
         is_hang = suspect.outcome.failure is not None and suspect.outcome.failure.kind == "hang"
         required = 1 + (limits.HANG_CONFIRMATIONS if is_hang else limits.CONFIRMATIONS)
-        while suspect.failures < required and suspect.attempts - suspect.failures <= 1:
+        others: list[Outcome] = []
+        while suspect.failures < required and len(others) <= 1:
             suspect.attempts += 1
-            suspect.failures += self._reproduce(suspect, suspect.schedule) is not None
+            if _reproduces(outcome := self._run_again(suspect.schedule), suspect.schedule, suspect):
+                suspect.failures += 1
+            else:
+                others.append(outcome)
+        # The failure may have left state behind with which no run gets as far as the fault.
+        if len(others) > 1 and all(other.failure is not None and not other.trace.fired for other in others):
+            suspect.attempts = suspect.failures
+            return True
         return suspect.failures >= required
-
-    def _reproduce(self, suspect: Finding, schedule: Schedule) -> Outcome | None:
-        outcome = self._run_again(schedule)
-        is_same = _signature(outcome) == _signature(suspect.outcome)
-        return outcome if is_same and not outcome.trace.unreached(schedule) else None
 
     def _run_again(self, schedule: Schedule) -> Outcome:
         outcome = self._run_one(schedule)
-        outcome.failure = self._baseline.failure_of(outcome)
+        self._note_failure(outcome)
         is_reached = not outcome.trace.unreached(schedule)
         self._observer.end_run(schedule, "failed" if outcome.failure else "passed" if is_reached else "not reached")
         return outcome
@@ -345,6 +362,10 @@ class Search:
         texts += ["share groups"] if trace.has_share_groups else []
         texts += ["pairs"] if self._settings.depth == 1 else []
         return texts + ([format_count(left_out, "more schedule")] if left_out else [])
+
+
+def _reproduces(outcome: Outcome, schedule: Schedule, suspect: Finding) -> bool:
+    return _signature(outcome) == _signature(suspect.outcome) and not outcome.trace.unreached(schedule)
 
 
 def _signature(outcome: Outcome) -> str | None:

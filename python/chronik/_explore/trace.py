@@ -184,6 +184,7 @@ class Failure(NamedTuple):
         summary: One line for the report.
         operands: The two collections of the comparison that failed, with their items as text.
         origin: For an error, its type and the function that raised it.
+        awaits_commits: Whether the test timed out waiting for the commits of a group.
         stacks: Where the threads and tasks of a run were when it hung.
     """
 
@@ -192,6 +193,7 @@ class Failure(NamedTuple):
     summary: str
     operands: tuple[list[str], list[str]] | None = None
     origin: str = ""
+    awaits_commits: bool = False
     stacks: str = ""
 
 

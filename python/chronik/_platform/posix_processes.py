@@ -37,6 +37,10 @@ class ProcessGroup:
                 start_new_session=True,
             )
 
+    def interrupt(self) -> None:
+        """Does what Ctrl-C does in a terminal."""
+        self._signal(signal.SIGINT)
+
     def terminate(self) -> None:
         """Requests all processes to exit."""
         self._signal(signal.SIGTERM)

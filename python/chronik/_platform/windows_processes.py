@@ -40,6 +40,8 @@ class ProcessGroup:
         """Kills all processes, because Windows has no request to exit that reaches every program."""
         self.kill()
 
+    interrupt = terminate
+
     def kill(self) -> None:
         """Kills all processes."""
         kernel32.TerminateJobObject(self._job, 1)

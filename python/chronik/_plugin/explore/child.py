@@ -46,6 +46,7 @@ def run_and_exit(
         items = {item.nodeid: item for item in session.items}
         plugins, interrupter = session.config.pluginmanager, Interrupter()
         plugins.register(interrupter)
+        _withhold_reports(session.config)
         for job, following in zip(batch, [*(items.get(job.nodeid) for job in batch[1:]), None], strict=True):
             if job.nodeid not in items:
                 _exit_with_error(f"another collection has no test {job.nodeid}; give its parameters constant IDs")
@@ -84,6 +85,14 @@ def use_directory(config: pytest.Config, directory: Path) -> None:
         vars(factory).update(_given_basetemp=directory / "tmp", _basetemp=None)
 
 
+def _withhold_reports(config: pytest.Config) -> None:
+    """The exploring process shows the reports and writes them to files. pluggy has no public API to remove a hook."""
+    for name in ("logstart", "logreport", "logfinish"):
+        hook = getattr(config.hook, f"pytest_runtest_{name}")
+        for implementation in hook.get_hookimpls():
+            hook._remove_plugin(implementation.plugin)  # noqa: SLF001
+
+
 def _exit_with_error(text: str) -> NoReturn:
     os.write(2, text.encode(errors="replace"))
     os._exit(1)
@@ -117,12 +126,17 @@ class _Run:
         self._finish(self._outcome or self._conductor.finish(None))
 
     @pytest.hookimpl(tryfirst=True)
-    def pytest_runtest_protocol(self, item: pytest.Item, nextitem: pytest.Item | None) -> bool:
-        """Keeps the reports from other plugins, which would show them, write them to files or repeat the test."""
-        for report in runtestprotocol(item, log=False, nextitem=nextitem):
-            data = item.config.hook.pytest_report_to_serializable(config=item.config, report=report)
-            self._details.reports.append(json.loads(json.dumps(data, default=repr)))
+    def pytest_runtest_protocol(self, item: pytest.Item, nextitem: pytest.Item | None) -> bool | None:
+        """Keeps other plugins from repeating a test that has failed under a fault."""
+        if self._job.is_ordinary:
+            return None
+        runtestprotocol(item, nextitem=nextitem)
         return True
+
+    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        config = self._item.config
+        data = config.hook.pytest_report_to_serializable(config=config, report=report)
+        self._details.reports.append(json.loads(json.dumps(data, default=repr)))
 
     def pytest_assertrepr_compare(self, op: str, left: object, right: object) -> None:
         self._operands = failures.reduce_operands(left, right) if op == "==" else None
@@ -165,11 +179,11 @@ class _Run:
         # A test that hangs in its teardown may have failed before.
         self._outcome = outcome = self._outcome or self._conductor.finish(hang)
         outcome.failure = outcome.failure or hang
-        reports, crashes = list(self._details.reports), list(self._replay.watch.crashes)
+        crashes = list(self._replay.watch.crashes)
         self._save_clusters()
         self._interrupter.end_test(self._item)
         # What the interruption has caused is no evidence.
-        self._details.reports, self._replay.watch.crashes = reports, crashes
+        self._details.reports, self._replay.watch.crashes = [], crashes
         self._finish(outcome)
 
     def _save_clusters(self) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gc
 import io
+import itertools
 import os
 import re
 import sys
@@ -15,6 +16,7 @@ from typing import Final
 
 import pytest
 
+from ..._cluster import group_waits
 from ..._common import stacks
 from ..._explore import limits
 from ..._explore.trace import Failure
@@ -29,11 +31,12 @@ Operands = tuple[list[str], list[str]] | None
 def describe_exception(item: pytest.Item, excinfo: pytest.ExceptionInfo[BaseException], operands: Operands) -> Failure:
     """``operands`` are those of the last comparison that failed."""
     error = _unwrap(excinfo.value)
-    name, text = type(error).__name__, f"{type(error).__name__}: {error}"
+    name, text = type(error).__name__, _text_of(error)
     location = _location(item, [(frame.f_code, line) for frame, line in traceback.walk_tb(excinfo.tb)])
     signature, summary = f"{name} at {location}", f"{summarize(text)} ({location})"
     if isinstance(error, TimeoutError) or _TIMED_OUT.search(text):
-        return Failure("timeout", signature, summary)
+        awaits_commits = any(frame.f_globals is vars(group_waits) for frame, _ in traceback.walk_tb(excinfo.tb))
+        return Failure("timeout", signature, summary, awaits_commits=awaits_commits)
     frame, _ = _raised_at(error)
     # A test also checks its result by using it, as in `consumer.poll(5).value()`.
     is_in_body = frame.f_code.co_name == getattr(item, "originalname", None) and type(error).__module__ == "builtins"
@@ -47,7 +50,7 @@ def describe_crash(error: BaseException) -> Failure:
     error = _unwrap(error)
     name, (frame, line) = type(error).__name__, _raised_at(error)
     file = os.path.basename(frame.f_code.co_filename)
-    summary = f"{summarize(f'{name}: {error}')} ({file}:{line})"
+    summary = f"{summarize(_text_of(error))} ({file}:{line})"
     return Failure("error", f"{name} at {file}:{line}", summary, origin=f"{name}@{file}:{frame.f_code.co_name}")
 
 
@@ -73,6 +76,11 @@ def reduce_operands(left: object, right: object) -> Operands:
     return None if first is None or second is None else (first, second)
 
 
+def _text_of(error: BaseException) -> str:
+    prefix = f"{type(error).__name__}: "
+    return prefix + str(error).removeprefix(prefix)
+
+
 def _unwrap(error: BaseException) -> BaseException:
     """A task group reports the failure of a task inside an exception of its own."""
     while isinstance(inner := getattr(error, "exceptions", None), tuple) and inner:
@@ -93,11 +101,8 @@ def _dump_stacks(threads: dict[int, list[stacks.Call]]) -> str:
     out = io.StringIO()
     for thread in threading.enumerate():
         if not thread.name.startswith("chronik-") and thread.ident in threads:
-            stack = [
-                traceback.FrameSummary(code.co_filename, line, code.co_name)
-                for code, line, _ in threads[thread.ident][::-1]
-            ]
-            own = [entry for entry in stack if "_pytest" not in entry.filename and "pluggy" not in entry.filename]
+            calls = itertools.takewhile(lambda call: not str(call.module).startswith("_pytest"), threads[thread.ident])
+            own = [traceback.FrameSummary(code.co_filename, line, code.co_name) for code, line, _ in calls][::-1]
             out.write(f"Thread {thread.name}:\n{''.join(traceback.format_list(own))}")
     if (asyncio := sys.modules.get("asyncio")) is not None:
         # asyncio lists tasks only for a given loop, and the test's loops are unknown.

@@ -29,7 +29,7 @@ class Forking(NamedTuple):
     Attributes:
         obstacle: Why they cannot be forks, or None.
         clusters: The clusters that were running, and that a fork starts again with the same data and ports.
-        fixed_ports: The addresses of one whose ports the user has chosen, or ``""``.
+        fixed_ports: The ports that the user has chosen, or ``""``.
     """
 
     obstacle: str | None
@@ -44,9 +44,10 @@ def suspend_clusters(config: pytest.Config) -> Iterator[Forking]:
     They start again afterwards, because ``atexit`` handlers may flush their clients.
     """
     running = [cluster for cluster in hooks.started if cluster.is_running]
-    fixed = [cluster for cluster in running if any(runtime_of(cluster).options.ports or ())]
+    fixed = [cluster for cluster in running if runtime_of(cluster).options.fixed_ports]
     obstacle = _find_obstacle(config, running)
-    forking = Forking(obstacle, fixed if obstacle else running, fixed[0].bootstrap_servers if fixed else "")
+    ports = ", ".join(str(port) for cluster in fixed for port in runtime_of(cluster).options.fixed_ports)
+    forking = Forking(obstacle, fixed if obstacle else running, ports)
     with contextlib.ExitStack() as stack:
         for cluster in forking.clusters:
             stack.enter_context(_stopped(cluster) if obstacle else _suspended(cluster))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import ctypes
 import os
 import signal
 import sys
@@ -27,7 +28,7 @@ class Interrupter:
 
     def __init__(self) -> None:
         """Must be called on the main thread."""
-        self._is_in_phase = False
+        self._is_in_phase = self._is_signal_pending = False
         self._tearing_down, self._torn_down = threading.Event(), threading.Event()
         if sys.platform != "win32":
             # Applications and pytest-timeout install handlers for the more common signals.
@@ -44,10 +45,18 @@ class Interrupter:
             if clock.monotonic() + _FIXTURE_SECONDS_MAX > deadline:
                 break
             self._interrupt()
-        if not self._torn_down.is_set():
-            # The main thread is in native code, which a signal does not interrupt.
+        if self._torn_down.is_set():
+            return
+        if sys.platform != "win32" and self._is_signal_pending:
+            # The main thread waits in native code, where only a native signal handler runs. Fixtures such as SQLite
+            # connections work on no other thread. Such a handler is unsafe in general, but this process is ending.
+            self._is_in_phase = False
+            self._native_handler = ctypes.CFUNCTYPE(None, ctypes.c_int)(lambda _: self.tear_down(item))
+            ctypes.CDLL(None).signal(signal.SIGVTALRM, self._native_handler)
+            self._interrupt()
+        else:
             threading.Thread(target=self.tear_down, args=(item,), name="chronik-teardown", daemon=True).start()
-            self._torn_down.wait(max(0, deadline - clock.monotonic()))
+        self._torn_down.wait(max(0, deadline - clock.monotonic()))
 
     def tear_down(self, item: pytest.Item) -> None:
         """Tears down the fixtures that remain. pytest has no public API for that."""
@@ -78,9 +87,11 @@ class Interrupter:
 
     def _interrupt(self) -> None:
         if sys.platform != "win32":
+            self._is_signal_pending = True
             # Linux delivers it to the main thread. `pthread_kill` would crash with the thread IDs of gevent.
             os.kill(os.getpid(), signal.SIGVTALRM)
 
     def _on_signal(self, *_: object) -> None:
+        self._is_signal_pending = False
         if self._is_in_phase:
             pytest.fail("chronik has interrupted the test")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import Any, Final, NamedTuple
 
 import pytest
@@ -63,10 +64,11 @@ def read_settings(item: pytest.Item, options: Options) -> Settings:
 
     for name in _KEYWORDS:
         try:
-            if value := item.config.getini(f"chronik_explore_{name}"):
-                add(f"chronik_explore_{name}", name, value)
-        except (TypeError, ValueError) as error:
+            value = item.config.getini(f"chronik_explore_{name}")
+        except (TypeError, ValueError, pytest.UsageError) as error:
             raise pytest.UsageError(f"chronik_explore_{name}: {error}") from None
+        if value:
+            add(f"chronik_explore_{name}", name, value)
     for marker in reversed(list(item.iter_markers("chronik_explore"))):
         if marker.args:
             raise pytest.UsageError(f"{item.nodeid}: {_MARKER} takes keywords only, such as without=['lag']")
@@ -83,6 +85,11 @@ def _validate(origin: str, name: str, value: Any) -> None:
         raise pytest.UsageError(f"{origin}: {value!r} must be True or False")
     if name in _LISTS and not (isinstance(value, (list, tuple, set)) and all(isinstance(v, str) for v in value)):
         raise pytest.UsageError(f"{origin}: {value!r} must be a list of names")
+    for entry in value if name == "accept" else ():
+        if not re.fullmatch(r"\w+@[^,#]+", entry):
+            raise pytest.UsageError(
+                f"{origin}: {entry!r} is not the name of one finding, such as duplicates@Produce:bills"
+            )
     try:
         for kind in value if name in ("without", "also") else ():
             check_kind(origin, kind)

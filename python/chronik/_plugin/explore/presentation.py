@@ -17,6 +17,7 @@ from typing import Any, Final, NamedTuple
 import pytest
 from _pytest.reports import TestReport  # pytest 6 does not export it
 
+from ..._cluster.summaries import printable
 from ..._explore import report
 from ..._explore.search import Finding, Result
 from ..._explore.tokens import format_token
@@ -44,7 +45,7 @@ class Presentation:
         """Returns the reports of the ordinary run. With findings, its call has failed."""
         recording = self._result.recording
         reports = self._load_reports(recording, "")
-        if recording.failure is not None and not any(each.failed or hasattr(each, "wasxfail") for each in reports):
+        if recording.failure is not None and not reports:
             # The run hung, or its process died.
             text, sections = self._describe_run(recording, "")
             reports = [
@@ -58,7 +59,7 @@ class Presentation:
 
     def warnings(self) -> list[str]:
         """Returns a warning for each failure that is not a finding, with its timeline."""
-        texts = []
+        texts = report.describe_failures_without_fault(self._result)
         for number, finding in enumerate(self._result.unconfirmed, start=1):
             links = [
                 f"; timeline: {path.as_uri()}" for path in self._keep_timelines(finding.outcome, f"-warning-{number}")
@@ -77,7 +78,9 @@ class Presentation:
         for finding in findings:
             if tests := self._earlier.get(cause := finding.diagnosis.cause):
                 replay = self.wording.replay(format_token(finding.schedule))
-                blocks.append(f"The finding {cause} of {tests[0]} also fails this test.\n  Replay: {replay}")
+                headline = f"The finding {cause} of {tests[0]} also fails this test."
+                failure = printable(report.describe_failure(finding))
+                blocks.append(f"{headline}\n  Failure: {failure}\n  Replay: {replay}")
         sections: list[Section] = []
         if new:
             text, sections = self._describe_run(new[0].outcome, "-finding-1")

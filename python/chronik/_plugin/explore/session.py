@@ -103,7 +103,7 @@ class ExplorePlugin:
             if how.fixed_ports and self._options.jobs > 1:
                 raise pytest.UsageError(
                     f"concurrent runs cannot share the fixed ports {how.fixed_ports}; omit --chronik-explore-jobs, or "
-                    "use chronik_listen = auto with chronik_env"
+                    "use auto ports with chronik_env"
                 )
             if how.obstacle is not None:
                 self._lines.append(f"each run starts a new pytest, which is slower than a fork: {how.obstacle}")
