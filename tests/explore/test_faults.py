@@ -316,6 +316,16 @@ def test_only_commits_that_change_an_offset_are_points(chronik_cluster, inject):
     )
 
 
+def test_a_burst_reaches_the_application_once(chronik_cluster, inject):
+    chronik_cluster.produce("orders", "a")
+    inject("burst.COORDINATOR_LOAD_IN_PROGRESS@OffsetCommit:billing#1")
+    with committing_consumer(chronik_cluster) as consumer:
+        message = consumer.poll(SECONDS)
+        with pytest.raises(confluent_kafka.KafkaException, match="COORDINATOR_LOAD_IN_PROGRESS"):
+            consumer.commit(message, asynchronous=False)
+        consumer.commit(message, asynchronous=False)
+
+
 def test_the_coordinator_moves_before_a_commit(chronik_cluster, inject):
     chronik_cluster.produce("orders", "a")
     conductor = inject("move_coordinator@OffsetCommit:billing#1")

@@ -91,7 +91,7 @@ def test_each_kind_is_tried_once_before_any_twice_and_the_second_point_comes_fir
         "slow@Produce:bills/0#2",
         "refuse@Produce:bills/0#2",
         "error.NOT_LEADER_OR_FOLLOWER@Produce:bills/0#2",
-        "outage.NOT_LEADER_OR_FOLLOWER@Produce:bills/0#2",
+        "burst.COORDINATOR_LOAD_IN_PROGRESS@OffsetCommit:g#2",
     ]
     assert [token[-1] for token in model.runs if token.startswith("lag")] == ["2", "1", "4"]
     # All records of one request are the same point for a fault that affects the whole request.

@@ -38,8 +38,8 @@ class Selection(NamedTuple):
 
     def allows(self, fault: Fault) -> bool:
         """Whether a fault may be tried."""
-        part_of = (ERRORS[fault.named_error] if fault.named_error else KINDS[fault.kind]).part_of
-        return KINDS[fault.kind] in self.kinds and part_of not in self.without
+        kind, error = KINDS[fault.kind], ERRORS.get(fault.named_error)
+        return kind in self.kinds and {kind.part_of, error and error.part_of}.isdisjoint(self.without)
 
     def includes(self, client: str) -> bool:
         """Whether faults may hit a client."""
@@ -149,7 +149,7 @@ def _errors_of(kind: Kind, step: Step) -> list[str]:
         for name, error in ERRORS.items()
         if step.version in error.versions.get(step.api, ()) and error.needs in step.traits
         # A rebalance ends when its members have rejoined.
-        if (kind.name, name) != ("outage", "REBALANCE_IN_PROGRESS")
+        if kind.name == "error" or name != "REBALANCE_IN_PROGRESS"
     ]
 
 

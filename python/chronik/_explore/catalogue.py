@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from .limits import DELAY_SECONDS, OUTAGE_SECONDS
+from .limits import BURST_REQUESTS, DELAY_SECONDS, OUTAGE_SECONDS
 from .roles import COMMITS, COORDINATOR_POINTS, JOINS, LEADER_APIS, POINT_APIS, Trait
 
 
@@ -41,7 +41,7 @@ _ROLLING_RESTART: Final = "A rolling restart causes this in Kafka."
 _MEMBER_VISITS: Final = "Another member that joins and leaves causes this in Kafka."
 _NODE_FAILS: Final = "Kafka continues with the other brokers."
 # The token of these kinds names an error, as in `error.NOT_COORDINATOR`.
-KINDS_WITH_ERROR: Final = ("error", "outage")
+KINDS_WITH_ERROR: Final = ("error", "burst", "outage")
 
 # In the order of the search: the kinds that find the most come first.
 KINDS: Final = {
@@ -159,6 +159,14 @@ KINDS: Final = {
             part_of="rebalance",
         ),
         Kind("error", POINT_APIS, Trait.NONE, "The broker returned {error} once, at {event}."),
+        Kind(
+            "burst",
+            # Clients retry the other requests until a timeout.
+            ("OffsetCommit", "ListOffsets"),
+            Trait.NONE,
+            f"The broker returned {{error}} up to {BURST_REQUESTS} times, from {{event}} on.",
+            part_of="outage",
+        ),
         Kind(
             "outage",
             POINT_APIS,

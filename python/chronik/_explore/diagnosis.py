@@ -74,7 +74,9 @@ def is_refusal(baseline: Baseline, outcome: Outcome) -> bool:
 def awaits_refused_commit(baseline: Baseline, outcome: Outcome) -> bool:
     """Whether the test lacks only a commit that an outage has rejected. A consumer may leave that to its next one."""
     failure, trace = outcome.failure, outcome.trace
-    is_outage = any((fired.fault.kind, fired.step.api) == ("outage", "OffsetCommit") for fired in trace.fired)
+    is_outage = any(
+        fired.fault.kind in ("burst", "outage") and fired.step.api == "OffsetCommit" for fired in trace.fired
+    )
     is_behind = baseline.fewer_deliveries(trace) or baseline.has_fewer_writes(trace)
     return is_outage and failure is not None and failure.awaits_commits and not is_behind
 

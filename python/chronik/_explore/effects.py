@@ -65,6 +65,7 @@ def _fail_server(fault: Fault, step: Step, message: Message, now: float) -> Effe
         clients=frozenset([step.client]),
         server=Server("group", step.group) if hits_heartbeat else server,
         apis=HEARTBEATS if hits_heartbeat else (step.api,),
+        error_count=limits.BURST_REQUESTS if fault.kind == "burst" else 1,
         error_seconds=seconds,
     )
     if fault.kind.startswith("stop_"):
@@ -76,7 +77,7 @@ def _fail_server(fault: Fault, step: Step, message: Message, now: float) -> Effe
         return Effect(actions.Move(pause.server), pause if is_fetch else None, error=error)
     pause.error = fault.error
     # The point of a fetch is in its response, so the error goes to the next request.
-    return Effect(pause=pause if is_fetch or seconds else None, error=fault.error)
+    return Effect(pause=pause if is_fetch or fault.kind in ("burst", "outage") else None, error=fault.error)
 
 
 def _evict(member: Member, groups: Groups, now: float) -> Effect:

@@ -9,7 +9,9 @@ FAULTS_PER_TOKEN_MAX: Final = 16
 
 # How long `lag` and `slow` last.
 DELAY_SECONDS: Final = 2.0
-# Longer than any fixed number of retries that clients make by default, and than a timeout of 5 s.
+# Just uses up librdkafka's two retries, so that a retry of the application succeeds.
+BURST_REQUESTS: Final = 3
+# Longer than the retries of most applications, and than a timeout of 5 s.
 OUTAGE_SECONDS: Final = 7.0
 # How long a rebalance keeps the partitions that it has taken away.
 AWAY_SECONDS: Final = 0.5

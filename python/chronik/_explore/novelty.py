@@ -66,5 +66,7 @@ def _predict(fault: Fault) -> _Symptom:
     point = fault.point
     if KINDS[fault.kind].varies_with_state or (fault.kind == "lose_response" and point.api in _WRITES):
         return _Symptom(fault.kind, point)
-    is_only_error = fault.kind in ("error", "too_few_replicas")
-    return _Symptom(fault.error if is_only_error else fault.kind, point._replace(partition=None, number=0))
+    event = fault.error if fault.kind in ("error", "too_few_replicas") else fault.kind
+    # Applications decide by the error whether they retry a commit.
+    event += fault.error if fault.kind == "burst" and point.api in COMMITS else ""
+    return _Symptom(event, point._replace(partition=None, number=0))

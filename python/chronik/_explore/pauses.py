@@ -60,16 +60,17 @@ class Recovery(Pause):
     Attributes:
         server: The leader or coordinator.
         apis: The APIs of the request.
-        error: The error with which the requests fail: at least once, and then for ``error_seconds``.
+        error: The error with which the requests fail: ``error_count`` times, and for at least ``error_seconds``.
         node: The only node that returns the error.
     """
 
     server: Server
     apis: tuple[str, ...]
     error: str = ""
+    error_count: int = 1
     error_seconds: float = 0
     node: int | None = None
-    _fails_until: float | None = None
+    _fails_until: float = 0
 
     def on_arrival(self, message: Message, release: Release, now: float) -> None:
         """Adds the error."""
@@ -84,6 +85,7 @@ class Recovery(Pause):
         if not (self._matches(message) or (rejoins and message.subject == self.server.name)):
             return
         if message.errors.get(partition) or message.errors.get(None):
+            self.error_count -= 1
             self._fails_until = self._fails_until or now + self.error_seconds
         elif partition is None or partition in message.partitions:
             is_elsewhere = self.node not in (None, message.connection[0])
@@ -91,7 +93,7 @@ class Recovery(Pause):
                 self.until = now
 
     def _is_failing(self, now: float) -> bool:
-        return bool(self.error) and (self._fails_until is None or now < self._fails_until)
+        return bool(self.error) and (self.error_count > 0 or now < self._fails_until)
 
     def _matches(self, message: Message) -> bool:
         is_own = self.server.partition is not None or (message.subject or message.client) == self.server.name

@@ -55,7 +55,7 @@ class Point(NamedTuple):
 
 
 class Fault(NamedTuple):
-    """A kind of ``catalogue.KINDS`` at a point. ``error`` and ``outage`` also name one of ``roles.ERRORS``."""
+    """A kind of ``catalogue.KINDS`` at a point. Some kinds also name one of ``roles.ERRORS``."""
 
     kind: str
     point: Point
