@@ -10,6 +10,7 @@ import pytest
 
 import chronik
 from chronik.testing import Connection, encode_batch, wait_for
+from tests.support.applications import open_transaction
 from tests.support.group_requests import find_coordinator, timeline_events
 from tests.support.platforms import needs_proc
 from tests.tools.parity.batches import HEADER, TRANSACTIONAL, batch, batch_headers
@@ -149,3 +150,11 @@ def test_small_batches_do_not_overtake_large_ones_on_worker_threads(codec, is_fo
         with Connection(node.pinned_bootstrap_servers, timeout=60) as client:
             assert write(client, [*map(compressed, values)]) == [*range(len(values))]
         assert str(timeline_events(cluster, "request")).count("on a worker thread") == 6
+
+
+def test_a_transaction_stays_committed_if_the_power_fails_right_after_its_response():
+    with chronik.Cluster(3, topics={"t": 1}) as cluster:
+        for value in "abc":
+            open_transaction(cluster.bootstrap_servers, "x", "t", value).commit_transaction(60)
+            cluster.power_cut()
+        assert [record.text for record in cluster.wait_for_records("t", 3, timeout=60)] == ["a", "b", "c"]
