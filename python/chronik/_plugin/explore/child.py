@@ -34,6 +34,8 @@ from .replay import ReplayPlugin
 
 _WARNINGS_MAX: Final = 100
 _POLL_SECONDS: Final = 0.1
+# The watchdog runs while a test may have mocked the file system.
+_access: Final = os.access
 
 
 def run_and_exit(
@@ -168,8 +170,7 @@ class _Run:
     def _watch(self, stop_file: Path) -> None:
         deadline = clock.wait_time() + self._job.seconds
         clock.sleep(_POLL_SECONDS)
-        # `os.access`, because tests mock `Path.exists`.
-        while not (self._ending.locked() or clock.wait_time() >= deadline or os.access(stop_file, os.F_OK)):
+        while not (self._ending.locked() or clock.wait_time() >= deadline or _access(stop_file, os.F_OK)):
             clock.sleep(_POLL_SECONDS)
         if not self._ending.acquire(blocking=False):
             return
