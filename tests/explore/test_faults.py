@@ -316,6 +316,14 @@ def test_only_commits_that_change_an_offset_are_points(chronik_cluster, inject):
     )
 
 
+def test_a_consumer_retries_an_unstable_offset(chronik_cluster, inject):
+    chronik_cluster.produce("orders", "a")
+    conductor = inject("error.UNSTABLE_OFFSET_COMMIT@OffsetFetch:billing#1")
+    with committing_consumer(chronik_cluster) as consumer:
+        assert consumer.poll(SECONDS).value() == b"a"
+    assert errors(conductor)[0] == ("OffsetFetch", "UNSTABLE_OFFSET_COMMIT")
+
+
 def test_a_burst_reaches_the_application_once(chronik_cluster, inject):
     chronik_cluster.produce("orders", "a")
     inject("burst.COORDINATOR_LOAD_IN_PROGRESS@OffsetCommit:billing#1")

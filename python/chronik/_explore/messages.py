@@ -152,6 +152,7 @@ def _read_commit(message: Message, request: FieldDict, response: FieldDict, held
 
 
 def _read_offset_fetch(message: Message, request: FieldDict, response: FieldDict, _: object) -> None:
+    message.traits |= Trait.STABLE_OFFSETS if request.get("require_stable") else Trait.NONE
     for group in request.get("groups", ())[:1]:
         message.subject = group["group_id"]
     for result in response.get("groups", [response])[:1]:

@@ -32,6 +32,7 @@ class Trait(enum.Flag):
     RESPONSE = enum.auto()
     ACKS_ALL = enum.auto()
     LEADER_EPOCH = enum.auto()
+    STABLE_OFFSETS = enum.auto()
 
 
 TRAIT_TEXTS: Final = {
@@ -44,6 +45,7 @@ TRAIT_TEXTS: Final = {
     Trait.RESPONSE: "a client that expects a response",
     Trait.ACKS_ALL: "a producer with acks=all",
     Trait.LEADER_EPOCH: "a client that sends leader epochs",
+    Trait.STABLE_OFFSETS: "a consumer that requires stable offsets",
 }
 _VERSION_END: Final = 2**15
 
@@ -103,6 +105,9 @@ ERRORS: Final = {
     ),
     "CONCURRENT_TRANSACTIONS": Error(
         51, _at(*TRANSACTION_APIS), "while it completes the previous step of a transaction", Trait.COORDINATED
+    ),
+    "UNSTABLE_OFFSET_COMMIT": Error(
+        88, _at(OffsetFetch=7), "while a transaction commits the group's offsets", Trait.STABLE_OFFSETS
     ),
     "REQUEST_TIMED_OUT": Error(
         7, _at("Produce"), "if replication stalls, and the next leader lacks the records", Trait.ACKS_ALL, "move_leader"
