@@ -20,8 +20,10 @@ def originals(tmp_path):
         servers.wait_until_healthy()
         with Connection(servers[1].address) as connection:
             connection.create_topic("orders", 1, 3)
-        servers.kill()
+        servers.wait_until_healthy(["orders"])
         for server in servers.values():
+            # After a kill, the stored commit index may precede the registrations that have the peers' addresses.
+            server.terminate()
             shutil.copytree(server.data, tmp_path / "copies" / server.data.name)
         servers.start()
         servers.wait_until_healthy(["orders"])
