@@ -2,7 +2,7 @@
 //! coordinator, which runs at that partition's leader.
 
 use crate::harness::client::{PRODUCE_VERSION, produce_request, single_record};
-use crate::harness::{Options, TestCluster};
+use crate::harness::{Options, TestCluster, new_connection};
 use bytes::Bytes;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
@@ -36,6 +36,21 @@ fn start_cluster() -> TestCluster {
     let mut cluster = TestCluster::start(3, &Options { config, ..Options::default() });
     cluster.create_topic("t", 2, &[]);
     cluster
+}
+
+fn join_request(member: &str) -> JoinGroupRequest {
+    JoinGroupRequest {
+        group_id: GROUP.to_owned(),
+        session_timeout_ms: 1_000,
+        rebalance_timeout_ms: 2_000,
+        member_id: member.to_owned(),
+        protocol_type: "consumer".to_owned(),
+        protocols: vec![JoinGroupRequestProtocol {
+            name: "range".to_owned(),
+            metadata: Bytes::from_static(b"wants t"),
+        }],
+        ..JoinGroupRequest::default()
+    }
 }
 
 impl TestCluster {
@@ -73,19 +88,7 @@ impl TestCluster {
     }
 
     fn join_group(&mut self, node: NodeId, pinned: bool, member: &str) -> JoinGroupResponse {
-        let request = JoinGroupRequest {
-            group_id: GROUP.to_owned(),
-            session_timeout_ms: 1_000,
-            rebalance_timeout_ms: 2_000,
-            member_id: member.to_owned(),
-            protocol_type: "consumer".to_owned(),
-            protocols: vec![JoinGroupRequestProtocol {
-                name: "range".to_owned(),
-                metadata: Bytes::from_static(b"wants t"),
-            }],
-            ..JoinGroupRequest::default()
-        };
-        let pending = self.start_request(node, pinned, JOIN_VERSION, &request);
+        let pending = self.start_request(node, pinned, JOIN_VERSION, &join_request(member));
         self.run(pending).expect("open").expect("a response")
     }
 
@@ -346,6 +349,20 @@ fn clients_cannot_create_or_produce_to_consumer_offsets() {
     let rejected = cluster.call(leader, PRODUCE_VERSION, &request);
     let result = &rejected.responses[0].partition_responses[0];
     assert_eq!(result.error_code, ErrorCode::INVALID_TOPIC_EXCEPTION);
+}
+
+#[test]
+fn join_of_a_disconnected_client_takes_effect_but_does_not_wait_for_the_rebalance() {
+    let mut cluster = start_cluster();
+    let node = cluster.await_group_coordinator(NodeId(1));
+    let (member_id, generation_id) = cluster.join_and_sync_alone(node, false);
+    let connection = new_connection(false);
+    connection.on_disconnect();
+    let joining = cluster.start_request_on(&connection, node, 3, &join_request(""));
+    assert_eq!(cluster.run(joining), Err(chronik_broker::CloseReason::Abandoned));
+    let heartbeat =
+        HeartbeatRequest { group_id: GROUP.to_owned(), generation_id, member_id, ..Default::default() };
+    assert_eq!(cluster.call(node, 3, &heartbeat).error_code, ErrorCode::REBALANCE_IN_PROGRESS);
 }
 
 /// Checks that each scenario fails when its mutant (injected bug) is enabled.

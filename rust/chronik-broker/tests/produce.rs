@@ -231,6 +231,6 @@ fn scenarios_kill_their_mutants() {
 #[test]
 fn only_produce_requests_are_classified_as_pipelinable() {
     assert_eq!(Broker::request_class(&bytes::Bytes::from_static(&[0, 0, 0, 9])), RequestClass::Produce);
-    assert_eq!(Broker::request_class(&bytes::Bytes::from_static(&[0, 1, 0, 9])), RequestClass::Ordered);
+    assert_eq!(Broker::request_class(&bytes::Bytes::from_static(&[0, 1, 0, 9])), RequestClass::Read);
     assert_eq!(Broker::request_class(&bytes::Bytes::from_static(&[0])), RequestClass::Ordered);
 }

@@ -751,3 +751,19 @@ fn a_share_fetch_without_records_waits_for_the_commit_of_a_write_with_acks_1() {
     cluster.heal_links();
     assert_eq!(acquired_values(&cluster.run(pending).responses[0].partitions[0]), [(0, "new".to_owned(), 1)]);
 }
+
+#[test]
+fn fetch_of_a_disconnected_client_acknowledges_but_acquires_nothing() {
+    let mut cluster = cluster_with_earliest_reset();
+    cluster.produce_values(&["a"]);
+    let (mut one, mut two) = (Member::new("one"), Member::new("two"));
+    assert_eq!(acquired_offsets(&cluster.share_fetch(&mut one, &[], 1_000)), [0]);
+    cluster.produce_values(&["b"]);
+    one.connection.on_disconnect();
+    let leader = cluster.await_share_leader();
+    let request = cluster.share_fetch_request(&mut one, &[(0, 0, vec![ACCEPT])], 60_000);
+    let pending = cluster.start_request_on(&one.connection, leader, VERSION, &request);
+    assert_eq!(cluster.run(pending).err(), Some(chronik_broker::CloseReason::Abandoned));
+    cluster.advance_ms(2 * LOCK_MS);
+    assert_eq!(acquired_values(&cluster.share_fetch(&mut two, &[], 1_000)), [(1, "b".to_owned(), 1)]);
+}

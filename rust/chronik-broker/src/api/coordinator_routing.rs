@@ -286,6 +286,25 @@ impl Context {
         extract(self.call_group_coordinator(&group, call(request)).await).map(Some).ok_or(UNEXPECTED_REPLY)
     }
 
+    /// Like [`Context::handle_group_request`], for a request that waits for other members. That wait ends when the client
+    /// disconnects, so that a LeaveGroup request behind it can run.
+    pub(crate) async fn handle_rebalance_request<Q: Request>(
+        self,
+        group: String,
+        request: Q,
+        call: impl FnOnce(Q) -> GroupCall,
+        extract: impl FnOnce(GroupReply) -> Option<Q::Response>,
+    ) -> HandlerResult<Q::Response> {
+        // After this wait, the first poll below passes the request to its coordinator.
+        let _ = self.await_local_coordinator::<Groups>(&group).await;
+        let connection = self.connection.clone();
+        tokio::select! {
+            biased;
+            response = self.handle_group_request(group, request, call, extract) => response,
+            () = connection.disconnected() => Err(CloseReason::Abandoned),
+        }
+    }
+
     /// Forwards a request that arrived on the pinned address to the coordinator for `name` on another node.
     /// Returns `None` if the connection is not pinned, if no other node is known as the coordinator, or if
     /// that node does not respond.

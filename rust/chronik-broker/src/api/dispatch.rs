@@ -139,7 +139,7 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
     }
     let write_order = match request_class(&frame) {
         RequestClass::Commit => Some(Rc::new(Some(connection.lock_write_order().await).into())),
-        RequestClass::Produce | RequestClass::Ordered => None,
+        RequestClass::Produce | RequestClass::Ordered | RequestClass::Read => None,
     };
     let frame_bytes = frame.len();
     let arrived_ms = broker.runtime.now_ms();
@@ -248,15 +248,17 @@ fn begin_trace<'a>(
 /// Whether the process that runs the node sends this request only to inspect the cluster or to prepare a
 /// write.
 fn is_lookup_or_setup_api(api: ApiKey) -> bool {
-    matches!(
-        api,
-        ApiKey::ApiVersions
-            | ApiKey::Fetch
-            | ApiKey::FindCoordinator
-            | ApiKey::InitProducerId
-            | ApiKey::Metadata
-            | ApiKey::OffsetFetch
-    ) || api.name().starts_with("List")
+    is_read(api)
+        || matches!(
+            api,
+            ApiKey::ApiVersions | ApiKey::FindCoordinator | ApiKey::InitProducerId | ApiKey::Metadata
+        )
+}
+
+/// Whether a request only reads data. Metadata and FindCoordinator can create topics.
+fn is_read(api: ApiKey) -> bool {
+    matches!(api, ApiKey::Fetch | ApiKey::OffsetFetch | ApiKey::OffsetForLeaderEpoch)
+        || api.name().starts_with("List")
         || api.name().contains("Describe")
 }
 
@@ -282,12 +284,16 @@ async fn await_security_metadata(broker: &BrokerParts, api: ApiKey) -> Result<()
 /// Returns how the I/O layer must order a request within its connection. A frame without a readable API key
 /// is [`RequestClass::Ordered`].
 pub(crate) fn request_class(frame: &Bytes) -> RequestClass {
-    // EndTxn is not among these, because its markers must follow the records of the earlier requests.
-    const COMMITS: [ApiKey; 4] =
-        [ApiKey::OffsetCommit, ApiKey::TxnOffsetCommit, ApiKey::AddPartitionsToTxn, ApiKey::AddOffsetsToTxn];
-    match frame.first_chunk().copied().map(i16::from_be_bytes) {
-        Some(key) if key == ApiKey::Produce as i16 => RequestClass::Produce,
-        Some(key) if COMMITS.iter().any(|api| key == *api as i16) => RequestClass::Commit,
+    match frame.first_chunk().and_then(|key| ApiKey::from_i16(i16::from_be_bytes(*key))) {
+        Some(ApiKey::Produce) => RequestClass::Produce,
+        // EndTxn is not among these, because its markers must follow the records of the earlier requests.
+        Some(
+            ApiKey::OffsetCommit
+            | ApiKey::TxnOffsetCommit
+            | ApiKey::AddPartitionsToTxn
+            | ApiKey::AddOffsetsToTxn,
+        ) => RequestClass::Commit,
+        Some(api) if is_read(api) => RequestClass::Read,
         _ => RequestClass::Ordered,
     }
 }

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::Bytes;
 use chronik_security::SaslSettings;
 use chronik_wire::api::ApiKey;
-use tokio::sync::{Mutex, OwnedMutexGuard};
+use tokio::sync::{Mutex, OwnedMutexGuard, watch};
 
 use crate::state::authentication::state::AuthenticationState;
 use crate::state::internal_rpc::message::ForwardedClient;
@@ -36,6 +36,7 @@ pub struct Connection {
     /// order.
     write_order: Arc<Mutex<()>>,
     mute: Arc<MuteState>,
+    is_disconnected: watch::Sender<bool>,
     /// The authentication state, including the client's principal.
     pub(crate) auth: Arc<AuthenticationState>,
     /// The share sessions opened on this connection.
@@ -65,6 +66,7 @@ impl Connection {
             is_trusted: false,
             write_order: Arc::default(),
             mute: Arc::default(),
+            is_disconnected: watch::Sender::new(false),
             auth: Arc::default(),
             share_sessions: Arc::default(),
         }
@@ -105,6 +107,17 @@ impl Connection {
             Connection { auth, ..Connection::new(0, SocketAddr::new(client.address, 0), false) }
         });
         Connection { is_forwarded: true, ..connection }
+    }
+
+    /// Records that the client has closed the connection. Its remaining requests make their changes, but do not wait
+    /// for records or for other clients.
+    pub fn on_disconnect(&self) {
+        self.is_disconnected.send_replace(true);
+    }
+
+    /// Completes once the client has closed the connection.
+    pub(crate) async fn disconnected(&self) {
+        let _ = self.is_disconnected.subscribe().wait_for(|is_disconnected| *is_disconnected).await;
     }
 
     /// Delays this connection's requests until `until_ms`, because the client exceeded a quota.
@@ -193,6 +206,9 @@ pub enum CloseReason {
         "this node has not caught up with the cluster's users and ACLs since it started; use another node"
     )]
     NotCaughtUp,
+    /// The client has disconnected, so the request ended without a response. Its later requests still run.
+    #[error("the client closed the connection")]
+    Abandoned,
     /// An interception drops the response of a request that was served.
     #[error("the test dropped the response")]
     ResponseDropped,
@@ -217,4 +233,13 @@ pub enum RequestClass {
     Commit,
     /// Starts only after the responses to all earlier requests of the connection.
     Ordered,
+    /// Is ordered in the same way, but changes nothing, so it is cancelled when the client disconnects.
+    Read,
+}
+
+impl RequestClass {
+    /// Whether the request may run concurrently with other requests for which this is true.
+    pub fn may_overlap(self) -> bool {
+        matches!(self, RequestClass::Produce | RequestClass::Commit)
+    }
 }

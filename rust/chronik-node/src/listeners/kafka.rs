@@ -232,6 +232,10 @@ impl Service for BrokerService<'_> {
         let (broker, connection) = (Rc::clone(&self.broker), Rc::clone(&self.connection));
         Box::pin(async move { broker.handle(&connection, frame).await })
     }
+
+    fn on_disconnect(&self) {
+        self.connection.on_disconnect();
+    }
 }
 
 /// Whether an `accept` error affects only the connection at the head of the queue, so that the loop can

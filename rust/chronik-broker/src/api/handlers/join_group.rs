@@ -26,5 +26,5 @@ pub(crate) async fn handle(context: Context, request: JoinGroupRequest) -> Handl
         GroupReply::Join(response) => Some(response),
         _ => None,
     };
-    context.handle_group_request(group, request, GroupCall::Join, extract).await
+    context.handle_rebalance_request(group, request, GroupCall::Join, extract).await
 }

@@ -89,13 +89,19 @@ pub(crate) async fn handle(
     let acknowledged: Vec<SharePartitionId> =
         acknowledgements.iter().map(|(partition, _)| *partition).collect();
     let acknowledging = submit_acknowledgements(&context, member.clone(), acknowledgements, renews);
-    let fetching = ActiveShareFetch::new(&context, &member, &request).run(partitions);
+    let fetching = async {
+        tokio::select! {
+            biased;
+            () = context.connection.disconnected() => Err(CloseReason::Abandoned),
+            parts = ActiveShareFetch::new(&context, &member, &request).run(partitions) => Ok(parts),
+        }
+    };
     let (codes, parts) = tokio::join!(acknowledging, fetching);
     if plan.closes_session {
         context.broker.node.share.close_session(&member, None);
     }
     let acknowledgements = acknowledged.into_iter().zip(codes).collect();
-    Ok(Some(build_response(&context, &member, parts, acknowledgements, plan.opened_session.is_some())))
+    Ok(Some(build_response(&context, &member, parts?, acknowledgements, plan.opened_session.is_some())))
 }
 
 fn wait_deadline_ms(context: &Context, request: &ShareFetchRequest) -> u64 {

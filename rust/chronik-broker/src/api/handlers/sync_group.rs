@@ -19,5 +19,5 @@ pub(crate) async fn handle(context: Context, request: SyncGroupRequest) -> Handl
         GroupReply::Sync(response) => Some(response),
         _ => None,
     };
-    context.handle_group_request(group, request, GroupCall::Sync, extract).await
+    context.handle_rebalance_request(group, request, GroupCall::Sync, extract).await
 }

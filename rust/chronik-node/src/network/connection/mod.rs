@@ -2,8 +2,8 @@
 //!
 //! A single task does all three and advances whichever can make progress, so a blocked write does not stop
 //! reads (up to the buffer limits), and a blocked read does not stop writes. The connection ends when the
-//! client disconnects, violates the protocol or exceeds a timeout. Its parked requests, such as long-polling
-//! fetches, are then cancelled.
+//! client disconnects, violates the protocol or exceeds a timeout. After a disconnect, reads such as
+//! long-polling fetches are cancelled, and all other complete requests still run in order.
 
 mod budget;
 mod frame_pool;
@@ -50,6 +50,8 @@ pub(crate) trait Service {
     }
     /// Returns a future that executes one request.
     fn execute(&self, frame: Bytes) -> RequestFuture;
+    /// Reports that the client has disconnected, so that its requests stop waiting.
+    fn on_disconnect(&self) {}
 }
 
 /// The reason why a client connection was closed.
@@ -158,7 +160,7 @@ where
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ReadState {
     Open,
-    /// The client has finished sending. Produce requests that were already received are still executed.
+    /// The client has finished sending.
     Eof,
 }
 
@@ -209,7 +211,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
             }
             // Writing frees output buffer space, which may allow waiting requests to start.
             let mut progress = self.write(context);
-            if self.closing.is_some() && (self.is_output_flushed() || !self.writable) {
+            if self.closing.is_some() && self.is_output_flushed() {
                 return self.take_disconnect_reason();
             }
             self.update_memory_usage();
@@ -227,7 +229,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
             return Poll::Ready(DisconnectReason::UnreadResponses(self.output.pending_bytes()));
         }
         if self.read_state == ReadState::Eof && self.pipeline.is_empty() {
-            if self.is_output_flushed() || !self.writable {
+            if self.is_output_flushed() {
                 return Poll::Ready(DisconnectReason::ByClient);
             }
         } else if self.pipeline.is_empty() {
@@ -247,7 +249,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
             self.active_at = self.now;
             match outcome {
                 Ok(Some(response)) => self.queue_response(response),
-                Ok(None) => {}
+                Ok(None) | Err(CloseReason::Abandoned) => {}
                 Err(CloseReason::AuthenticationFailed { response }) => {
                     // A rejected raw SASL token (one without a Kafka request header) gets no response. The
                     // connection is just closed.
@@ -298,10 +300,11 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
         progress
     }
 
-    /// Writes as much as the socket accepts, up to the limit per turn. Returns true if any bytes were written.
+    /// Writes as much as the socket accepts, up to the limit per turn. Returns true if any bytes were written or
+    /// discarded.
     fn write(&mut self, context: &mut Context<'_>) -> bool {
-        let mut progress = false;
-        while self.writable && self.output.pending_bytes() > 0 {
+        let (mut progress, was_writable) = (false, self.writable);
+        while self.output.pending_bytes() > 0 {
             match self.output.poll_write(context, &mut self.stream) {
                 Poll::Ready(Ok(count)) => {
                     self.counters.bytes_out.add(count as u64);
@@ -317,14 +320,14 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
                 Poll::Pending => break,
             }
         }
-        if self.writable && !self.is_flushed {
+        if !self.is_flushed {
             match Pin::new(&mut self.stream).poll_flush(context) {
                 Poll::Ready(Ok(())) => self.is_flushed = true,
                 Poll::Ready(Err(_)) => self.on_socket_error(),
                 Poll::Pending => {}
             }
         }
-        progress
+        progress || was_writable != self.writable
     }
 
     /// Reads from the socket once and queues the complete frames. Returns true if the read made progress.
@@ -348,7 +351,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
             }
             Poll::Ready(Ok(0)) => {
                 self.read_state = ReadState::Eof;
-                self.pipeline.cancel_all_but_produces();
+                self.on_disconnect();
                 true
             }
             Poll::Ready(Ok(count)) => {
@@ -359,6 +362,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
                 true
             }
             Poll::Ready(Err(_)) => {
+                self.read_state = ReadState::Eof;
                 self.on_socket_error();
                 true
             }
@@ -372,7 +376,9 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
                     self.frame_since = self.now;
                     self.share.on_frame_received(frame.len());
                     let class = self.service.request_class(&frame);
-                    self.pipeline.push(class, frame);
+                    if self.writable || class != RequestClass::Read {
+                        self.pipeline.push(class, frame);
+                    }
                 }
                 Ok(None) => break,
                 Err(error) => {
@@ -396,10 +402,16 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
         );
     }
 
+    /// Discards the responses. Reading continues after a failed write, because the socket may still hold requests.
     fn on_socket_error(&mut self) {
-        self.writable = false;
-        self.read_state = ReadState::Eof;
-        self.pipeline.cancel_all_but_produces();
+        (self.writable, self.is_flushed) = (false, true);
+        self.output = FrameWriter::default();
+        self.on_disconnect();
+    }
+
+    fn on_disconnect(&mut self) {
+        self.pipeline.cancel_reads();
+        self.service.on_disconnect();
     }
 
     fn take_disconnect_reason(&mut self) -> Poll<DisconnectReason> {

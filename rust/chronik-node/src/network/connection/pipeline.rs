@@ -65,9 +65,9 @@ impl Pipeline {
     /// Removes and returns the oldest waiting request if the ordering rules allow it to start now.
     pub(crate) fn take_startable(&mut self) -> Option<(RequestClass, Bytes)> {
         let (class, _) = self.waiting.front()?;
-        let can_overlap = *class != RequestClass::Ordered
+        let can_overlap = class.may_overlap()
             && self.started.len() < limits::REQUESTS_EXECUTING_MAX
-            && self.started.back().is_some_and(|last| last.class != RequestClass::Ordered);
+            && self.started.back().is_some_and(|last| last.class.may_overlap());
         if !self.started.is_empty() && !can_overlap {
             return None;
         }
@@ -108,11 +108,10 @@ impl Pipeline {
         }
     }
 
-    /// Cancels all requests except Produce requests, which still run to completion. Called when the client
-    /// has disconnected.
-    pub(crate) fn cancel_all_but_produces(&mut self) {
-        self.waiting.retain(|(class, _)| *class == RequestClass::Produce);
-        self.started.retain(|started| started.class == RequestClass::Produce);
+    /// Cancels the requests that change nothing. Called when the client has disconnected.
+    pub(crate) fn cancel_reads(&mut self) {
+        self.waiting.retain(|(class, _)| *class != RequestClass::Read);
+        self.started.retain(|started| started.class != RequestClass::Read);
         self.bytes = self.waiting.iter().map(|(_, frame)| frame.len()).sum::<usize>()
             + self.started.iter().map(|started| started.bytes).sum::<usize>();
     }
@@ -202,12 +201,12 @@ mod tests {
     }
 
     #[test]
-    fn disconnect_cancels_all_requests_except_produces() {
+    fn disconnect_cancels_only_reads() {
         let mut pipeline = Pipeline::default();
-        pipeline.push(RequestClass::Ordered, frame(1));
-        pipeline.push(RequestClass::Produce, frame(2));
+        pipeline.push(RequestClass::Read, frame(1));
+        pipeline.push(RequestClass::Ordered, frame(2));
         let senders = start_ready_requests(&mut pipeline);
-        pipeline.cancel_all_but_produces();
+        pipeline.cancel_reads();
         assert!(senders[0].1.is_closed(), "the parked request was dropped");
         let senders = start_ready_requests(&mut pipeline);
         assert_eq!(senders[0].0, 2);

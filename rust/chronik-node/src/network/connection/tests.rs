@@ -8,7 +8,7 @@ use tokio::sync::{Notify, oneshot};
 
 use super::*;
 
-/// A service that echoes each frame. The first byte selects special behaviour: `w` parks the request until
+/// A service that echoes each frame. The first byte selects special behaviour: `w` parks a read until
 /// `release` is notified, `p` marks a Produce request, and `x` closes the connection.
 #[derive(Clone, Default)]
 struct Echo {
@@ -27,7 +27,11 @@ impl Drop for ParkedGuard {
 
 impl Service for Echo {
     fn request_class(&self, frame: &Bytes) -> RequestClass {
-        if frame.first() == Some(&b'p') { RequestClass::Produce } else { RequestClass::Ordered }
+        match frame.first() {
+            Some(b'p') => RequestClass::Produce,
+            Some(b'w') => RequestClass::Read,
+            _ => RequestClass::Ordered,
+        }
     }
 
     fn execute(&self, frame: Bytes) -> RequestFuture {
@@ -136,6 +140,22 @@ fn disconnect_cancels_parked_requests() {
         assert!(matches!(client.ended.await, Ok(DisconnectReason::ByClient)));
         assert_eq!(echo.parked.get(), 0);
         assert_eq!(*echo.executed.borrow(), b"wp", "a Produce received before the disconnect is executed");
+    });
+}
+
+#[test]
+fn requests_that_are_unread_when_a_write_fails_still_run() {
+    run(async {
+        let echo = Echo::default();
+        let mut client = connect(&echo, 1 << 24);
+        for _ in 0..100 {
+            client.send(&[b'c'; 10_000]).await;
+        }
+        client.send(b"wait").await;
+        client.send(b"leave").await;
+        drop(client.pipe);
+        assert!(matches!(client.ended.await, Ok(DisconnectReason::ByClient)));
+        assert_eq!(*echo.executed.borrow(), [&[b'c'; 100][..], b"l"].concat());
     });
 }
 
