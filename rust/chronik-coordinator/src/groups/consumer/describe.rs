@@ -68,7 +68,8 @@ fn describe_member(
         subscribed_topic_names: metadata.subscribed_topic_names.clone(),
         // Kafka returns an empty string, not null, for a member without a pattern.
         subscribed_topic_regex: Some(metadata.subscribed_topic_regex.clone().unwrap_or_default()),
-        assignment: describe_assignment(image, &member.assigned),
+        // A member that blocks a rebalance still owns the partitions that it must revoke.
+        assignment: describe_assignment(image, &member.assigned.union(&member.revoking)),
         target_assignment: target.unwrap_or_default(),
         member_type: if member.is_classic() { CLASSIC_MEMBER } else { CONSUMER_MEMBER },
     }
