@@ -5,7 +5,7 @@ use crate::harness::client::{PRODUCE_VERSION, produce_request, single_record};
 use crate::harness::{Options, TestCluster, new_connection};
 use bytes::Bytes;
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
+use chronik_wire::messages::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
 use chronik_wire::messages::find_coordinator::{Coordinator, FindCoordinatorRequest};
 use chronik_wire::messages::heartbeat::HeartbeatRequest;
 use chronik_wire::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse};
@@ -329,21 +329,30 @@ fn member_without_heartbeats_is_removed_after_the_session_timeout() {
 }
 
 #[test]
-fn clients_cannot_create_or_produce_to_consumer_offsets() {
+fn clients_can_create_the_offsets_topic_but_cannot_write_to_it() {
     let mut cluster = start_cluster();
-    let create = CreateTopicsRequest {
-        topics: vec![CreatableTopic {
-            name: "__consumer_offsets".to_owned(),
-            num_partitions: 1,
-            replication_factor: 1,
-            ..CreatableTopic::default()
+    let topic = CreatableTopic {
+        name: "__consumer_offsets".to_owned(),
+        num_partitions: 5,
+        replication_factor: -1,
+        configs: vec![CreatableTopicConfig {
+            name: "cleanup.policy".to_owned(),
+            value: Some("delete".to_owned()),
         }],
-        timeout_ms: 1_000,
-        ..CreateTopicsRequest::default()
+        ..CreatableTopic::default()
     };
-    let rejected = cluster.call(NodeId(1), 5, &create);
-    assert_eq!(rejected.topics[0].error_code, ErrorCode::INVALID_TOPIC_EXCEPTION);
-    cluster.await_group_coordinator(NodeId(1));
+    let create =
+        CreateTopicsRequest { topics: vec![topic], timeout_ms: 5_000, ..CreateTopicsRequest::default() };
+    let created = cluster.call(NodeId(1), 5, &create).topics.remove(0);
+    assert_eq!(
+        (created.error_code, created.num_partitions, created.replication_factor),
+        (ErrorCode::NONE, 5, 3)
+    );
+    let image = cluster.node(NodeId(1)).broker.node().image();
+    assert_eq!(image.topic("__consumer_offsets").expect("created").configs["cleanup.policy"], "compact");
+    assert_eq!(cluster.call(NodeId(1), 5, &create).topics[0].error_code, ErrorCode::TOPIC_ALREADY_EXISTS);
+    let coordinator = cluster.await_group_coordinator(NodeId(1));
+    cluster.join_and_sync_alone(coordinator, false);
     let leader = cluster.leader(cluster.partition_key("__consumer_offsets", 0)).expect("a leader");
     let request = produce_request("__consumer_offsets", 0, single_record("v"), -1, 1_000);
     let rejected = cluster.call(leader, PRODUCE_VERSION, &request);

@@ -29,7 +29,8 @@ use chronik_wire::types::{NodeId, PartitionIndex, TopicId};
 use super::{Context, HandlerResult};
 use crate::api::admin::throttling::MutationQuota;
 use crate::shard::admin::configs::warn_of_ineffective_configs;
-use crate::shard::admin::topics::check_new_topic;
+use crate::shard::admin::topics::{check_new_topic, check_new_topic_configs};
+use crate::shard::coordinators::topics::InternalTopic;
 
 const CONFIGS_IN_RESPONSE_FROM: i16 = 5;
 const QUOTA_ERRORS_FROM: i16 = 6;
@@ -39,7 +40,12 @@ pub(crate) async fn handle(
     request: CreateTopicsRequest,
 ) -> HandlerResult<CreateTopicsResponse> {
     let deadline_ms = context.deadline_ms(request.timeout_ms);
-    let topics: Vec<NewTopic> = request.topics.into_iter().map(to_new_topic).collect();
+    let mut topics: Vec<NewTopic> = request.topics.into_iter().map(to_new_topic).collect();
+    for topic in &mut topics {
+        if let Some(internal) = InternalTopic::named(&topic.name) {
+            internal.complete_definition(topic, &context.broker.node.config, &context.broker.node.image());
+        }
+    }
     let mut mutations = MutationQuota::for_request(&context, QUOTA_ERRORS_FROM);
     let admitted: Vec<Result<(), ItemError>> =
         topics.iter().map(|topic| precheck_topic(&context, topic, &mut mutations)).collect();
@@ -69,7 +75,7 @@ pub(crate) async fn handle(
     Ok(Some(CreateTopicsResponse { throttle_time_ms, topics: results.collect() }))
 }
 
-/// Runs the checks that precede the call to the controller: the topic must not be internal, its name must not
+/// Runs the checks that precede the call to the controller: the topic must not be reserved, its name must not
 /// collide with another topic's, and its settings must be valid. Then charges its partitions to the client's
 /// quota. An existing topic skips both steps.
 fn precheck_topic(
@@ -82,7 +88,10 @@ fn precheck_topic(
         // The controller rejects an existing topic, so it is not charged to the quota.
         return Ok(());
     }
-    check_new_topic(&image, topic)?;
+    match InternalTopic::named(&topic.name) {
+        Some(_) => check_new_topic_configs(topic)?,
+        None => check_new_topic(&image, topic)?,
+    }
     let partitions = match usize::try_from(topic.partitions) {
         _ if !topic.assignments.is_empty() => topic.assignments.len(),
         Ok(partitions) => partitions,

@@ -65,6 +65,11 @@ pub(crate) fn check_new_topic(image: &MetaImage, topic: &NewTopic) -> Result<(),
         return Err(ItemError { code: ErrorCode::INVALID_TOPIC_EXCEPTION, message });
     }
     check_name_collision(image, &topic.name)?;
+    check_new_topic_configs(topic)
+}
+
+/// Applies the rules for configs that the controller does not check.
+pub(crate) fn check_new_topic_configs(topic: &NewTopic) -> Result<(), ItemError> {
     let configs = topic.configs.iter().filter_map(|(name, value)| Some((name.as_str(), value.as_deref()?)));
     config_catalogue::check_additional_topic_rules(&configs.collect())
 }

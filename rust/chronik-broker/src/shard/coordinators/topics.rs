@@ -1,5 +1,5 @@
 //! The internal topics in which coordinators store their records. Each is created at the first lookup of one
-//! of its coordinators.
+//! of its coordinators, unless a client has created it in advance.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -52,9 +52,7 @@ impl InternalTopic {
 
     /// Returns the internal topic that `topic` is, if any.
     pub fn of(topic: &Topic) -> Option<InternalTopic> {
-        let by_name =
-            InternalTopic::IDENTIFIED_BY_NAME.into_iter().find(|found| found.name() == &*topic.name);
-        by_name.or((topic.id == TopicId::SCHEMAS).then_some(InternalTopic::Schemas))
+        InternalTopic::named(&topic.name).or((topic.id == TopicId::SCHEMAS).then_some(InternalTopic::Schemas))
     }
 
     /// Returns the internal topics that exist, each with the replication factor that `config` requests for it.
@@ -68,6 +66,63 @@ impl InternalTopic {
             let factor = image.resolve_broker_config(key, config.node, &config.broker_config)?.value?;
             Some((topic, REPLICAS_MAX.min(factor.trim().parse().ok()?)))
         })
+    }
+
+    /// Returns the topic of one of Kafka's coordinators that has this name.
+    pub(crate) fn named(name: &str) -> Option<InternalTopic> {
+        InternalTopic::IDENTIFIED_BY_NAME.into_iter().find(|found| found.name() == name)
+    }
+
+    /// Completes a client's request to create this topic with the coordinator's defaults. The topic is always compacted,
+    /// because retention would delete the coordinator's state.
+    pub(crate) fn complete_definition(
+        self,
+        requested: &mut NewTopic,
+        config: &BrokerConfig,
+        image: &MetaImage,
+    ) {
+        let mut defaults = self.default_definition(config, image);
+        if requested.assignments.is_empty() && requested.partitions == -1 {
+            requested.partitions = defaults.partitions;
+        }
+        if requested.assignments.is_empty() && requested.replication_factor == -1 {
+            requested.replication_factor = defaults.replication_factor;
+        }
+        requested.configs.retain(|(key, _)| key != "cleanup.policy");
+        defaults.configs.retain(|(key, _)| requested.configs.iter().all(|(given, _)| given != key));
+        requested.configs.append(&mut defaults.configs);
+    }
+
+    fn default_definition(self, config: &BrokerConfig, image: &MetaImage) -> NewTopic {
+        let read_number = |key: &str| {
+            let resolved = image.resolve_broker_config(key, config.node, &config.broker_config)?;
+            resolved.value?.trim().parse::<i64>().ok()
+        };
+        let [partitions, replicas, segment_bytes] = self.broker_config_keys().map(read_number);
+        let brokers = image.brokers.keys().filter(|node| !image.is_draining(**node)).count().max(1) as i64;
+        let configs = [
+            ("cleanup.policy", Some("compact".to_owned())),
+            ("compression.type", Some("producer".to_owned())),
+            // Every committed record is on a Raft quorum anyway. A higher value inherited from the broker
+            // could block the coordinators' writes when one replica is missing.
+            ("min.insync.replicas", Some("1".to_owned())),
+            (segment_bytes_key(segment_bytes), segment_bytes.map(|bytes| bytes.to_string())),
+        ];
+        let (id, partitions) = match self {
+            InternalTopic::Schemas => (TopicId::SCHEMAS, Some(1)),
+            _ => (TopicId::ZERO, partitions),
+        };
+        NewTopic {
+            name: self.name().to_owned(),
+            id,
+            partitions: partitions.and_then(|count| i32::try_from(count).ok()).unwrap_or(1),
+            replication_factor: i16::try_from(replicas.unwrap_or(1).min(brokers)).unwrap_or(1),
+            assignments: Vec::new(),
+            configs: configs
+                .into_iter()
+                .filter_map(|(key, value)| value.map(|value| (key.to_owned(), Some(value))))
+                .collect(),
+        }
     }
 
     /// Returns the broker configuration keys for the topic's partition count, replication factor and segment
@@ -159,7 +214,7 @@ impl InternalTopics {
     /// Creates an internal topic. Of several concurrent callers one succeeds; the others get
     /// TOPIC_ALREADY_EXISTS and wait until the topic appears in the local image.
     pub(super) async fn create_topic(&self, topic: InternalTopic, deadline_ms: u64) {
-        let new_topic = self.build_new_topic(topic);
+        let new_topic = topic.default_definition(&self.config, &self.metadata.image());
         for (name, outcome) in self.topics.create(vec![new_topic], false, deadline_ms).await {
             match outcome {
                 Ok(_) => {
@@ -178,40 +233,6 @@ impl InternalTopics {
                         "cannot be created; groups and transactions have no coordinator until it is");
                 }
             }
-        }
-    }
-
-    fn build_new_topic(&self, topic: InternalTopic) -> NewTopic {
-        let image = self.metadata.image();
-        let config = &self.config;
-        let read_number = |key: &str| {
-            let resolved = image.resolve_broker_config(key, config.node, &config.broker_config)?;
-            resolved.value?.trim().parse::<i64>().ok()
-        };
-        let [partitions, replicas, segment_bytes] = topic.broker_config_keys().map(read_number);
-        let brokers = image.brokers.keys().filter(|node| !image.is_draining(**node)).count().max(1) as i64;
-        let configs = [
-            ("cleanup.policy", Some("compact".to_owned())),
-            ("compression.type", Some("producer".to_owned())),
-            // Every committed record is on a Raft quorum anyway. A higher value inherited from the broker
-            // could block the coordinators' writes when one replica is missing.
-            ("min.insync.replicas", Some("1".to_owned())),
-            (segment_bytes_key(segment_bytes), segment_bytes.map(|bytes| bytes.to_string())),
-        ];
-        let (id, partitions) = match topic {
-            InternalTopic::Schemas => (TopicId::SCHEMAS, Some(1)),
-            _ => (TopicId::ZERO, partitions),
-        };
-        NewTopic {
-            name: topic.name().to_owned(),
-            id,
-            partitions: partitions.and_then(|count| i32::try_from(count).ok()).unwrap_or(1),
-            replication_factor: i16::try_from(replicas.unwrap_or(1).min(brokers)).unwrap_or(1),
-            assignments: Vec::new(),
-            configs: configs
-                .into_iter()
-                .filter_map(|(key, value)| value.map(|value| (key.to_owned(), Some(value))))
-                .collect(),
         }
     }
 }
