@@ -108,6 +108,13 @@ impl TermTable {
         after.checked_sub(1).and_then(|at| self.starts.get(at)).map_or(Term::ZERO, |start| start.term)
     }
 
+    /// Returns the term of the record at `offset`. At the end of the log, that is the term of the entry `applied`.
+    pub(crate) fn term_at_offset(&self, offset: Offset, applied: Index) -> Option<Term> {
+        let after =
+            self.starts.partition_point(|start| start.first_index <= applied && start.start_offset <= offset);
+        self.starts[..after].last().map(|start| start.term)
+    }
+
     /// Returns the end of the largest epoch that is at most `epoch`. It considers only entries up to
     /// `applied`, and ignores epochs that end at or below `log_start`, except for the latest one.
     /// `applied_end` is the log end offset at `applied`.

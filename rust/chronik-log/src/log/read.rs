@@ -192,6 +192,11 @@ impl PartitionLog {
         Ok(self.terms.epoch_end(epoch, applied, applied_end, self.log_start()))
     }
 
+    /// Returns the term in which the log start offset was written, considering only the entries up to `applied`.
+    pub fn log_start_term(&self, applied: Index) -> Option<Term> {
+        self.terms.term_at_offset(self.log_start(), applied)
+    }
+
     /// Returns the snapshot directly before the first entry, which is sent to followers that need earlier
     /// entries. Returns `None` only if the log begins at index 1, in which case no follower needs one.
     pub fn snapshot_before_first_entry(&self) -> Result<Option<Snapshot>, LogError> {

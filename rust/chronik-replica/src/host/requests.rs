@@ -308,6 +308,11 @@ impl Host {
         self.replica_for_read(key)?.epoch_end_offset(epoch)
     }
 
+    /// Returns the leader epoch in which the log start offset was written, if it is known.
+    pub fn log_start_epoch(&self, key: PartitionKey) -> Option<LeaderEpoch> {
+        self.replica_for_read(key).ok()?.log_start_epoch()
+    }
+
     /// Starts a leadership transfer to the voter `to`, unless that is this node. Appends are rejected until
     /// the transfer completes or is aborted.
     ///

@@ -183,6 +183,10 @@ impl Replica {
         Ok(end.map(|end| EpochEnd { epoch: epoch_of(end.epoch), end_offset: end.end_offset }))
     }
 
+    pub(crate) fn log_start_epoch(&self) -> Option<LeaderEpoch> {
+        self.log().log_start_term(self.applied_index()).map(epoch_of)
+    }
+
     pub(crate) fn aborted_transactions(
         &self,
         from: Offset,

@@ -193,7 +193,9 @@ fn find_offset(
     let end = if committed_only { view.last_stable_offset } else { view.high_watermark };
     match requested.timestamp {
         LATEST_TIMESTAMP => Ok((end.0, NONE, epoch)),
-        EARLIEST_TIMESTAMP | EARLIEST_LOCAL_TIMESTAMP => Ok((view.log_start.0, NONE, epoch)),
+        EARLIEST_TIMESTAMP | EARLIEST_LOCAL_TIMESTAMP => {
+            Ok((view.log_start.0, NONE, host.log_start_epoch(key).unwrap_or(LeaderEpoch::NONE).0))
+        }
         LATEST_TIERED_TIMESTAMP | EARLIEST_PENDING_UPLOAD_TIMESTAMP => Ok(NOT_FOUND),
         MAX_TIMESTAMP => {
             let batch = host
