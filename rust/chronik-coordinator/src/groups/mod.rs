@@ -31,6 +31,7 @@ mod consumer;
 mod consumer_protocol;
 mod context;
 mod control;
+mod epochs;
 mod expired;
 pub mod limits;
 mod machine;

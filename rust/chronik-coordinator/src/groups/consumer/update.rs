@@ -13,6 +13,7 @@ use chronik_wire::messages::group_records::{
 use super::assignor::{self, AssignorInput, MemberSubscription};
 use super::{needs_revocation_timer, reconcile, subscribe};
 use crate::groups::context::Context;
+use crate::groups::epochs::{FIRST_EPOCH, next_epoch};
 use crate::groups::partitions::Partitions;
 use crate::groups::record::GroupRecord;
 use crate::groups::state::{ConsumerGroup, Member, MemberState};
@@ -83,7 +84,13 @@ pub(super) fn bump_epoch_if_changed(ctx: &mut Context<'_>, group: &Arc<str>, for
     let Some(consumer) = ctx.state.consumer_group(group) else { return };
     let hash = subscribe::topics_hash(&ctx.config.topics, consumer.subscribed_topics());
     if force || matches_differ || hash != consumer.metadata_hash {
-        let epoch = consumer.epoch.checked_add(1).unwrap_or(1);
+        // As in Kafka, a first member without topics changes nothing that needs a new epoch.
+        let has_topics = consumer.subscribed_topics().into_iter().next().is_some();
+        let epoch = if consumer.epoch < FIRST_EPOCH && !has_topics {
+            FIRST_EPOCH
+        } else {
+            next_epoch(consumer.epoch)
+        };
         write_group_epoch(ctx, group, epoch, hash);
     }
 }

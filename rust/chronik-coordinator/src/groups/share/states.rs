@@ -22,6 +22,7 @@ use super::record::ShareGroupRecord;
 use super::{heartbeat, update};
 use crate::groups::classic_groups::{ClassicGroups, group_exists};
 use crate::groups::context::Context;
+use crate::groups::epochs::next_epoch;
 use crate::groups::limits;
 use crate::groups::migrate;
 use crate::groups::record::GroupRecord;
@@ -193,7 +194,7 @@ pub(crate) fn prepare_offset_reset(
         return Ok(share.epoch);
     }
     // The higher epoch fences partition leaders that still use the old share state.
-    let epoch = share.epoch.checked_add(1).unwrap_or(1);
+    let epoch = next_epoch(share.epoch);
     let value = Some(ShareGroupMetadataValue { epoch, metadata_hash: share.metadata_hash });
     let mut next = share;
     next.initialized = subtract_partitions(next.initialized, &to_reset);

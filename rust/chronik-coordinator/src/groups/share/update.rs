@@ -15,6 +15,7 @@ use super::assignor::{self, MemberSubscription};
 use super::record::ShareGroupRecord;
 use crate::groups::consumer::topics_hash;
 use crate::groups::context::Context;
+use crate::groups::epochs::next_epoch;
 use crate::groups::partitions::Partitions;
 use crate::groups::state::{ShareGroup, ShareMember};
 
@@ -30,7 +31,7 @@ pub(super) fn bump_epoch_if_changed(ctx: &mut Context<'_>, group: &Arc<str>, for
     ctx.checked_image_offsets.insert(group.clone(), image_offset);
     let metadata_hash = topics_hash(&ctx.config.topics, share.subscribed_topics());
     if force || has_unassigned || metadata_hash != share.metadata_hash {
-        let epoch = share.epoch.checked_add(1).unwrap_or(1);
+        let epoch = next_epoch(share.epoch);
         let value = Some(ShareGroupMetadataValue { epoch, metadata_hash });
         ctx.write(ShareGroupRecord::Epoch { group: group.clone(), value }.into());
     }

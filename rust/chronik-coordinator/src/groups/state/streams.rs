@@ -12,10 +12,8 @@ use chronik_wire::messages::streams_group_records::{
 };
 
 use super::{MemberState, Membership};
+use crate::groups::epochs::FIRST_EPOCH;
 use crate::groups::streams::{Assignment, StreamsGroupRecord, Task, Tasks, tasks_to_lists};
-
-/// The group epoch and target epoch of a group that no member has joined yet.
-const FIRST_EPOCH: i32 = 1;
 
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct StreamsGroup {

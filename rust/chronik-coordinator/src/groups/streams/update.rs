@@ -16,6 +16,7 @@ use super::tasks::Assignment;
 use super::topology::{ConfiguredTopology, configure};
 use crate::groups::consumer::topics_hash;
 use crate::groups::context::Context;
+use crate::groups::epochs::next_epoch;
 use crate::groups::state::{MemberState, StreamsGroup, target_assignment_value};
 use crate::groups::timers::Timer;
 
@@ -60,7 +61,7 @@ pub(super) fn bump_epoch(ctx: &mut Context<'_>, group: &Arc<str>) {
 }
 
 fn write_next_epoch(ctx: &mut Context<'_>, group: &Arc<str>, metadata: StreamsGroupMetadataValue) {
-    let epoch = metadata.epoch.checked_add(1).unwrap_or(1);
+    let epoch = next_epoch(metadata.epoch);
     let value = Some(StreamsGroupMetadataValue { epoch, ..metadata });
     ctx.write(StreamsGroupRecord::Epoch { group: group.clone(), value }.into());
 }

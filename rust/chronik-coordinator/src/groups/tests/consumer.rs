@@ -12,21 +12,21 @@ fn first_member_is_assigned_all_partitions_immediately() {
     let mut broker = TestBroker::new();
     let mut a = new_consumer("a", &["t", "u", "does not exist"]);
     let response = broker.consumer_heartbeat(a.full_heartbeat_request());
-    assert_eq!((response.error_code, response.member_epoch), (ErrorCode::NONE, 1));
+    assert_eq!((response.error_code, response.member_epoch), (ErrorCode::NONE, 2));
     assert_eq!(response.member_id.as_deref(), Some("a"));
     assert_eq!(response.heartbeat_interval_ms, 5_000);
     let assignment = flatten_partitions(&response.assignment.expect("joined").topic_partitions);
     assert_eq!(assignment, [(1, 0), (1, 1), (1, 2), (1, 3), (2, 0), (2, 1)]);
-    (a.epoch, a.owned) = (1, assignment);
+    (a.epoch, a.owned) = (2, assignment);
     let batches = broker.batches;
     let request = ConsumerGroupHeartbeatRequest {
         group_id: GROUP.to_owned(),
         member_id: "a".to_owned(),
-        member_epoch: 1,
+        member_epoch: 2,
         ..Default::default()
     };
     let response = broker.consumer_heartbeat(request);
-    assert_eq!((response.member_epoch, response.assignment), (1, None), "an unchanged assignment is omitted");
+    assert_eq!((response.member_epoch, response.assignment), (2, None), "an unchanged assignment is omitted");
     assert_eq!(broker.batches, batches, "a heartbeat that changes nothing writes nothing");
     assert!(
         broker.consumer_heartbeat(a.full_heartbeat_request()).assignment.is_some(),
@@ -41,10 +41,10 @@ fn second_member_waits_until_first_revokes_partitions() {
     let mut b = new_consumer("b", &["t"]);
     a.send_heartbeat(&mut broker);
     b.send_heartbeat(&mut broker);
-    assert_eq!((b.epoch, &b.owned[..]), (2, &[][..]), "a still owns all partitions");
+    assert_eq!((b.epoch, &b.owned[..]), (3, &[][..]), "a still owns all partitions");
     assert_eq!(broker.describe_consumer_group().group_state, "Reconciling");
     let response = broker.consumer_heartbeat(a.full_heartbeat_request());
-    assert_eq!(response.member_epoch, 1, "a keeps its epoch until it has revoked the partitions");
+    assert_eq!(response.member_epoch, 2, "a keeps its epoch until it has revoked the partitions");
     assert_eq!(
         flatten_partitions(&response.assignment.expect("changed").topic_partitions),
         partitions_of_topic_t(0..2)
@@ -53,9 +53,9 @@ fn second_member_waits_until_first_revokes_partitions() {
     assert!(b.owned.is_empty(), "a has not acknowledged the revocation");
     a.owned = partitions_of_topic_t(0..2);
     a.send_heartbeat(&mut broker);
-    assert_eq!((a.epoch, &a.owned), (2, &partitions_of_topic_t(0..2)));
+    assert_eq!((a.epoch, &a.owned), (3, &partitions_of_topic_t(0..2)));
     b.send_heartbeat(&mut broker);
-    assert_eq!((b.epoch, &b.owned), (2, &partitions_of_topic_t(2..4)));
+    assert_eq!((b.epoch, &b.owned), (3, &partitions_of_topic_t(2..4)));
     assert_eq!(broker.describe_consumer_group().group_state, "Stable");
 }
 
@@ -70,7 +70,7 @@ fn commit_with_older_epoch_is_accepted_for_partition_owned_since_then() {
     a.owned = partitions_of_topic_t(0..2);
     broker.consumer_heartbeat(a.full_heartbeat_request());
     b.send_heartbeat(&mut broker);
-    // The response that advances `a` to epoch 2 is still in flight, so `a` commits with epoch 1.
+    // The response that advances `a` to epoch 3 is still in flight, so `a` commits with epoch 2.
     let commit_by = |member: &str, epoch: i32, partition: i32| OffsetCommitRequest {
         member_id: member.to_owned(),
         generation_id_or_member_epoch: epoch,
@@ -86,27 +86,27 @@ fn commit_with_older_epoch_is_accepted_for_partition_owned_since_then() {
             broker.fail_over();
         }
         assert_eq!(
-            broker.commit_with_version(commit_by("a", 1, 1), 9),
+            broker.commit_with_version(commit_by("a", 2, 1), 9),
             ErrorCode::NONE,
             "a kept partition 1"
         );
         assert_eq!(
-            broker.commit_with_version(commit_by("a", 1, 2), 9),
+            broker.commit_with_version(commit_by("a", 2, 2), 9),
             ErrorCode::STALE_MEMBER_EPOCH,
             "partition 2 moved to b"
         );
         assert_eq!(
-            broker.commit_with_version(commit_by("a", 3, 1), 9),
+            broker.commit_with_version(commit_by("a", 4, 1), 9),
             ErrorCode::STALE_MEMBER_EPOCH,
-            "epoch 3 is ahead of the member epoch"
+            "epoch 4 is ahead of the member epoch"
         );
         assert_eq!(
-            broker.commit_with_version(commit_by("b", 1, 2), 9),
+            broker.commit_with_version(commit_by("b", 2, 2), 9),
             ErrorCode::STALE_MEMBER_EPOCH,
-            "b was assigned partition 2 at epoch 2"
+            "b was assigned partition 2 at epoch 3"
         );
-        assert_eq!(broker.commit_in_transaction(in_transaction(1, 1)), ErrorCode::NONE);
-        assert_eq!(broker.commit_in_transaction(in_transaction(1, 2)), ErrorCode::ILLEGAL_GENERATION);
+        assert_eq!(broker.commit_in_transaction(in_transaction(2, 1)), ErrorCode::NONE);
+        assert_eq!(broker.commit_in_transaction(in_transaction(2, 2)), ErrorCode::ILLEGAL_GENERATION);
     }
 }
 
@@ -154,12 +154,12 @@ fn group_epoch_is_kept_after_last_member_leaves() {
     assert_eq!((response.error_code, response.member_epoch), (ErrorCode::NONE, -1));
     assert_eq!(broker.consumer_heartbeat(leave.clone()).error_code, ErrorCode::UNKNOWN_MEMBER_ID);
     let described = broker.describe_consumer_group();
-    assert_eq!((&*described.group_state, described.group_epoch), ("Empty", 2));
+    assert_eq!((&*described.group_state, described.group_epoch), ("Empty", 3));
     let other_group = ConsumerGroupHeartbeatRequest { group_id: "other".to_owned(), ..leave };
     assert_eq!(broker.consumer_heartbeat(other_group).error_code, ErrorCode::GROUP_ID_NOT_FOUND);
     let mut b = new_consumer("b", &["t"]);
     b.send_heartbeat(&mut broker);
-    assert_eq!((b.epoch, b.owned.len()), (3, 4));
+    assert_eq!((b.epoch, b.owned.len()), (4, 4));
 }
 
 #[test]
@@ -227,22 +227,22 @@ fn wrong_epoch_is_fenced_but_retry_after_lost_response_succeeds() {
     let mut broker = TestBroker::new();
     let (mut a, mut b) = (new_consumer("a", &["t"]), new_consumer("b", &["t"]));
     broker.heartbeat_until_stable(&mut [&mut a, &mut b]);
-    assert_eq!(a.epoch, 2);
+    assert_eq!(a.epoch, 3);
     let epoch =
         |epoch: i32| ConsumerGroupHeartbeatRequest { member_epoch: epoch, ..a.full_heartbeat_request() };
-    assert_eq!(broker.consumer_heartbeat(epoch(3)).error_code, ErrorCode::FENCED_MEMBER_EPOCH);
-    let retried = broker.consumer_heartbeat(epoch(1));
-    assert_eq!((retried.error_code, retried.member_epoch), (ErrorCode::NONE, 2));
+    assert_eq!(broker.consumer_heartbeat(epoch(4)).error_code, ErrorCode::FENCED_MEMBER_EPOCH);
+    let retried = broker.consumer_heartbeat(epoch(2));
+    assert_eq!((retried.error_code, retried.member_epoch), (ErrorCode::NONE, 3));
     let owns_too_much = Consumer { owned: partitions_of_topic_t(0..4), ..a.clone() };
-    let request = ConsumerGroupHeartbeatRequest { member_epoch: 1, ..owns_too_much.full_heartbeat_request() };
+    let request = ConsumerGroupHeartbeatRequest { member_epoch: 2, ..owns_too_much.full_heartbeat_request() };
     assert_eq!(broker.consumer_heartbeat(request).error_code, ErrorCode::FENCED_MEMBER_EPOCH);
-    let without_partitions = ConsumerGroupHeartbeatRequest { topic_partitions: None, ..epoch(1) };
+    let without_partitions = ConsumerGroupHeartbeatRequest { topic_partitions: None, ..epoch(2) };
     assert_eq!(broker.consumer_heartbeat(without_partitions).error_code, ErrorCode::FENCED_MEMBER_EPOCH);
-    let ghost = ConsumerGroupHeartbeatRequest { member_id: "ghost".to_owned(), ..epoch(2) };
+    let ghost = ConsumerGroupHeartbeatRequest { member_id: "ghost".to_owned(), ..epoch(3) };
     assert_eq!(broker.consumer_heartbeat(ghost).error_code, ErrorCode::UNKNOWN_MEMBER_ID);
     let mut rejoined = Consumer { epoch: 0, owned: Vec::new(), ..a.clone() };
     assert_eq!(rejoined.send_heartbeat(&mut broker), ErrorCode::NONE, "a fenced member can rejoin");
-    assert_eq!((rejoined.epoch, rejoined.owned), (2, a.owned));
+    assert_eq!((rejoined.epoch, rejoined.owned), (3, a.owned));
 }
 
 #[test]
@@ -307,7 +307,7 @@ fn static_member_regains_assignment_only_after_instance_id_is_released() {
     assert_eq!(a.send_heartbeat(&mut broker), ErrorCode::FENCED_MEMBER_EPOCH);
     let mut c = static_consumer("c");
     assert_eq!(c.send_heartbeat(&mut broker), ErrorCode::NONE);
-    assert_eq!((c.epoch, &c.owned), (2, &a.owned), "no rebalance");
+    assert_eq!((c.epoch, &c.owned), (3, &a.owned), "no rebalance");
     assert_eq!(a.send_heartbeat(&mut broker), ErrorCode::FENCED_INSTANCE_ID);
     broker.consumer_heartbeat(leave(-2, &c));
     broker.advance_clock(40_000);
@@ -341,7 +341,7 @@ fn regex_subscription_matches_full_names_and_picks_up_new_topics() {
     image.offset = Offset(7);
     broker.configure(GroupsConfig { topics: Arc::new(image), ..broker.config.clone() });
     broker.heartbeat_until_stable(&mut [&mut a]);
-    assert_eq!(a.epoch, 2);
+    assert_eq!(a.epoch, 3);
     assert_eq!(a.owned[4..], [(3, 0), (4, 0)]);
     let described = broker.describe_consumer_group();
     assert_eq!(described.members[0].subscribed_topic_regex.as_deref(), Some("t.*|v|__.*"));
@@ -399,9 +399,9 @@ fn group_uses_assignor_that_members_prefer() {
     assert_eq!(b.owned, [(1, 2), (1, 3), (2, 1)]);
     let described = broker.describe_consumer_group();
     assert_eq!(described.assignor_name, "range");
-    assert_eq!((described.group_epoch, described.assignment_epoch), (2, 2));
+    assert_eq!((described.group_epoch, described.assignment_epoch), (3, 3));
     let member = &described.members[0];
-    assert_eq!((&*member.member_id, member.member_epoch, member.member_type), ("a", 2, 1));
+    assert_eq!((&*member.member_id, member.member_epoch, member.member_type), ("a", 3, 1));
     assert_eq!(member.assignment, member.target_assignment);
     assert_eq!(member.assignment.topic_partitions[1].topic_name, "u");
     assert_eq!((&*member.client_id, &*member.client_host), ("c", "/127.0.0.1"));
@@ -417,10 +417,10 @@ fn offset_commit_and_fetch_validate_member_epoch() {
         generation_id_or_member_epoch: epoch,
         ..commit_request(0, 9)
     };
-    assert_eq!(broker.commit_with_version(commit_by("a", 1), 9), ErrorCode::NONE);
-    assert_eq!(broker.commit_with_version(commit_by("a", 0), 9), ErrorCode::STALE_MEMBER_EPOCH);
-    assert_eq!(broker.commit_with_version(commit_by("a", 1), 8), ErrorCode::UNSUPPORTED_VERSION);
-    assert_eq!(broker.commit_with_version(commit_by("b", 1), 9), ErrorCode::UNKNOWN_MEMBER_ID);
+    assert_eq!(broker.commit_with_version(commit_by("a", 2), 9), ErrorCode::NONE);
+    assert_eq!(broker.commit_with_version(commit_by("a", 1), 9), ErrorCode::STALE_MEMBER_EPOCH);
+    assert_eq!(broker.commit_with_version(commit_by("a", 2), 8), ErrorCode::UNSUPPORTED_VERSION);
+    assert_eq!(broker.commit_with_version(commit_by("b", 2), 9), ErrorCode::UNKNOWN_MEMBER_ID);
     assert_eq!(broker.commit_with_version(commit_by("", -1), 9), ErrorCode::UNKNOWN_MEMBER_ID);
     assert_eq!(broker.commit_in_transaction(txn_commit_request(7, 0, 1, 5)), ErrorCode::NONE);
     let in_transaction = |epoch| TxnOffsetCommitRequest {
@@ -428,9 +428,9 @@ fn offset_commit_and_fetch_validate_member_epoch() {
         generation_id: epoch,
         ..txn_commit_request(7, 0, 1, 5)
     };
-    assert_eq!(broker.commit_in_transaction(in_transaction(1)), ErrorCode::NONE);
+    assert_eq!(broker.commit_in_transaction(in_transaction(2)), ErrorCode::NONE);
     assert_eq!(
-        broker.commit_in_transaction(in_transaction(0)),
+        broker.commit_in_transaction(in_transaction(1)),
         ErrorCode::ILLEGAL_GENERATION,
         "producers treat this error as abortable"
     );
@@ -449,9 +449,9 @@ fn offset_commit_and_fetch_validate_member_epoch() {
         }
     };
     assert_eq!(read(None, -1), ErrorCode::NONE);
-    assert_eq!(read(Some("a"), 1), ErrorCode::NONE);
+    assert_eq!(read(Some("a"), 2), ErrorCode::NONE);
     assert_eq!(read(Some("a"), 0), ErrorCode::STALE_MEMBER_EPOCH);
-    assert_eq!(read(Some("b"), 1), ErrorCode::UNKNOWN_MEMBER_ID);
+    assert_eq!(read(Some("b"), 2), ErrorCode::UNKNOWN_MEMBER_ID);
     broker
         .consumer_heartbeat(ConsumerGroupHeartbeatRequest { member_epoch: -1, ..a.full_heartbeat_request() });
     assert_eq!(
@@ -517,7 +517,7 @@ fn group_is_listed_and_can_be_deleted_or_expire_once_empty() {
     assert!(gone.error_message.is_some_and(|message| message.ends_with(" not found.")));
     let mut a = new_consumer("a", &["t"]);
     a.send_heartbeat(&mut broker);
-    assert_eq!(a.epoch, 1);
+    assert_eq!(a.epoch, 2);
     broker.consumer_heartbeat(leave);
     broker.advance_clock(600_000);
     assert_eq!(broker.log.groups().count(), 0, "an empty group without offsets expires");

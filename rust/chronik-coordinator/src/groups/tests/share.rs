@@ -117,25 +117,25 @@ fn partitions_are_initialized_before_members_get_them() {
     let mut broker = TestBroker::new();
     let (response, initialize) =
         broker.share_heartbeat(heartbeat_request("a", 0, Some(&["t", "does not exist"])));
-    assert_eq!((response.error_code, response.member_epoch), (ErrorCode::NONE, 1));
+    assert_eq!((response.error_code, response.member_epoch), (ErrorCode::NONE, 2));
     assert_eq!(response.heartbeat_interval_ms, 5_000);
     assert_eq!(assigned_partitions(&response), [], "no partition is initialized yet");
     let initialize = initialize.expect("an initialization request");
     assert_eq!(
         (initialize.state_epoch, flatten_topics(&initialize.topics)),
-        (1, partitions_of_topic_t(0..4))
+        (2, partitions_of_topic_t(0..4))
     );
     assert_eq!(broker.initialized_partitions(), []);
     let response = broker.report_initialization("a", &initialize, true);
-    assert_eq!((response.member_epoch, assigned_partitions(&response)), (2, partitions_of_topic_t(0..4)));
+    assert_eq!((response.member_epoch, assigned_partitions(&response)), (3, partitions_of_topic_t(0..4)));
     assert_eq!(broker.initialized_partitions(), partitions_of_topic_t(0..4));
     let batches = broker.batches;
-    let (response, initialize) = broker.share_heartbeat(heartbeat_request("a", 2, None));
-    assert_eq!((response.member_epoch, response.assignment, initialize), (2, None, None));
+    let (response, initialize) = broker.share_heartbeat(heartbeat_request("a", 3, None));
+    assert_eq!((response.member_epoch, response.assignment, initialize), (3, None, None));
     assert_eq!(broker.batches, batches, "a heartbeat that changes nothing writes nothing");
     assert!(
         broker
-            .share_heartbeat(heartbeat_request("a", 2, Some(&["t", "does not exist"])))
+            .share_heartbeat(heartbeat_request("a", 3, Some(&["t", "does not exist"])))
             .0
             .assignment
             .is_some()
@@ -147,11 +147,11 @@ fn partitions_are_divided_and_shared_when_members_outnumber_them() {
     let mut broker = TestBroker::new();
     assert_eq!(assigned_partitions(&broker.share_join("a", &["t"])), partitions_of_topic_t(0..4));
     let b = broker.share_join("b", &["t"]);
-    assert_eq!((b.member_epoch, assigned_partitions(&b).len()), (3, 2));
-    let (a, _) = broker.share_heartbeat(heartbeat_request("a", 2, None));
+    assert_eq!((b.member_epoch, assigned_partitions(&b).len()), (4, 2));
+    let (a, _) = broker.share_heartbeat(heartbeat_request("a", 3, None));
     assert_eq!(
         (a.member_epoch, assigned_partitions(&a).len()),
-        (3, 2),
+        (4, 2),
         "share groups have no revocation step"
     );
     for id in ["c", "d", "e"] {
@@ -173,10 +173,10 @@ fn initialization_is_retried_after_timeout_or_failure() {
     let other = other.expect("u is not initialized");
     assert_eq!(flatten_topics(&other.topics), [(2, 0), (2, 1)], "the initialization of t is in progress");
     broker.advance_clock(29_999);
-    let (a, initialize) = broker.share_heartbeat(heartbeat_request("a", 1, None));
-    assert_eq!((a.member_epoch, initialize), (2, None));
+    let (a, initialize) = broker.share_heartbeat(heartbeat_request("a", 2, None));
+    assert_eq!((a.member_epoch, initialize), (3, None));
     broker.advance_clock(1);
-    let retry = broker.share_heartbeat(heartbeat_request("a", 2, None)).1.expect("a retry after the timeout");
+    let retry = broker.share_heartbeat(heartbeat_request("a", 3, None)).1.expect("a retry after the timeout");
     assert_eq!(flatten_topics(&retry.topics).len(), 6);
     let failed = broker.report_initialization("a", &retry, false);
     assert_eq!((failed.error_code, assigned_partitions(&failed)), (ErrorCode::NONE, vec![]));
@@ -222,7 +222,7 @@ fn assignment_follows_created_grown_and_deleted_topics() {
         GroupsConfig { topics: Arc::new(image), ..config_with_test_topics(&[]) }
     };
     broker.configure(image(&[("late", 7, 2), ("u", 2, 3)], 5));
-    let (response, initialize) = broker.share_heartbeat(heartbeat_request("a", 2, None));
+    let (response, initialize) = broker.share_heartbeat(heartbeat_request("a", 3, None));
     let initialize = initialize.expect("new partitions");
     assert_eq!(
         flatten_topics(&initialize.topics),
@@ -251,12 +251,12 @@ fn group_session_and_heartbeat_overrides_apply_at_next_heartbeat() {
     image.set_group_overrides(GROUP.to_owned(), overrides.into());
     overridden.topics = Arc::new(image);
     broker.configure(overridden);
-    assert_eq!(broker.share_heartbeat(heartbeat_request("a", 2, None)).0.heartbeat_interval_ms, 50);
+    assert_eq!(broker.share_heartbeat(heartbeat_request("a", 3, None)).0.heartbeat_interval_ms, 50);
     broker.advance_clock(699);
     assert_eq!(broker.describe_share_group().members.len(), 1);
     broker.advance_clock(1);
     assert_eq!(broker.describe_share_group().members.len(), 0);
-    assert_eq!(broker.share_heartbeat_error(heartbeat_request("a", 2, None)), ErrorCode::UNKNOWN_MEMBER_ID);
+    assert_eq!(broker.share_heartbeat_error(heartbeat_request("a", 3, None)), ErrorCode::UNKNOWN_MEMBER_ID);
 }
 
 #[test]
@@ -285,7 +285,7 @@ fn invalid_heartbeats_are_rejected_with_kafka_error_codes() {
     );
     let long = "x".repeat(limits::MEMBER_METADATA_BYTES_MAX + 1);
     assert_eq!(broker.share_heartbeat_error(heartbeat_request("a", 0, Some(&[&long]))), bad);
-    assert_eq!(broker.share_heartbeat_error(heartbeat_request("a", 1, None)), ErrorCode::GROUP_ID_NOT_FOUND);
+    assert_eq!(broker.share_heartbeat_error(heartbeat_request("a", 2, None)), ErrorCode::GROUP_ID_NOT_FOUND);
     assert_eq!(broker.share_heartbeat_error(heartbeat_request("a", -1, None)), ErrorCode::GROUP_ID_NOT_FOUND);
     assert_eq!(
         broker.describe_share_group().error_code,
@@ -293,17 +293,17 @@ fn invalid_heartbeats_are_rejected_with_kafka_error_codes() {
         "rejected heartbeats create no group"
     );
     broker.share_join("a", &["t"]);
-    assert_eq!(broker.share_heartbeat_error(heartbeat_request("b", 1, None)), ErrorCode::UNKNOWN_MEMBER_ID);
+    assert_eq!(broker.share_heartbeat_error(heartbeat_request("b", 2, None)), ErrorCode::UNKNOWN_MEMBER_ID);
     assert_eq!(broker.share_heartbeat_error(heartbeat_request("b", -1, None)), ErrorCode::UNKNOWN_MEMBER_ID);
-    assert_eq!(broker.share_heartbeat_error(heartbeat_request("a", 3, None)), ErrorCode::FENCED_MEMBER_EPOCH);
+    assert_eq!(broker.share_heartbeat_error(heartbeat_request("a", 4, None)), ErrorCode::FENCED_MEMBER_EPOCH);
     assert_eq!(
-        broker.share_heartbeat(heartbeat_request("a", 1, None)).0.error_code,
+        broker.share_heartbeat(heartbeat_request("a", 2, None)).0.error_code,
         ErrorCode::NONE,
         "the previous epoch is accepted after a lost response"
     );
     broker.share_join("b", &["t"]);
-    broker.share_heartbeat(heartbeat_request("a", 2, None));
-    assert_eq!(broker.share_heartbeat_error(heartbeat_request("a", 1, None)), ErrorCode::FENCED_MEMBER_EPOCH);
+    broker.share_heartbeat(heartbeat_request("a", 3, None));
+    assert_eq!(broker.share_heartbeat_error(heartbeat_request("a", 2, None)), ErrorCode::FENCED_MEMBER_EPOCH);
     assert_eq!(
         broker.share_heartbeat(heartbeat_request("a", 0, Some(&["t"]))).0.error_code,
         ErrorCode::NONE,
@@ -371,7 +371,7 @@ fn a_group_is_listed_described_and_deleted() {
     assert_eq!(row, ("share", "share", "Stable"));
     assert_eq!(list(&mut broker, &["consumer", "classic"]), []);
     let member = broker.describe_share_group().members.remove(0);
-    assert_eq!((&*member.member_id, member.member_epoch, &*member.client_id), ("a", 2, "c"));
+    assert_eq!((&*member.member_id, member.member_epoch, &*member.client_id), ("a", 3, "c"));
     assert_eq!(member.subscribed_topic_names, ["t", "u"]);
     let names: Vec<_> = member.assignment.topic_partitions.iter().map(|list| &*list.topic_name).collect();
     assert_eq!(names, ["t", "u"]);
@@ -396,7 +396,7 @@ fn states_can_be_reset_and_deleted_while_group_is_empty() {
         ErrorCode::GROUP_ID_NOT_FOUND,
         "an empty reset creates no group"
     );
-    assert_eq!(broker.reset_states(1, "t", &[0, 1]), Ok(1), "a reset creates the group");
+    assert_eq!(broker.reset_states(1, "t", &[0, 1]), Ok(2), "a reset creates the group");
     let report = |broker: &mut TestBroker| {
         let topics = vec![ShareTopicPartitions {
             topic_id: TopicId(1),
@@ -413,7 +413,7 @@ fn states_can_be_reset_and_deleted_while_group_is_empty() {
     };
     report(&mut broker);
     assert_eq!(broker.initialized_partitions(), partitions_of_topic_t(0..2));
-    assert_eq!(broker.reset_states(1, "t", &[1]), Ok(2), "each reset bumps the state epoch");
+    assert_eq!(broker.reset_states(1, "t", &[1]), Ok(3), "each reset bumps the state epoch");
     assert_eq!(broker.initialized_partitions(), partitions_of_topic_t(0..1));
     report(&mut broker);
     assert_eq!(assigned_partitions(&broker.share_join("a", &["t"])), partitions_of_topic_t(0..4));
