@@ -331,6 +331,7 @@ fn member_without_heartbeats_is_removed_after_the_session_timeout() {
 #[test]
 fn clients_can_create_the_offsets_topic_but_cannot_write_to_it() {
     let mut cluster = start_cluster();
+    assert_eq!(cluster.fetch_committed_offset(NodeId(1), "t", 0).0, ErrorCode::NOT_COORDINATOR);
     let topic = CreatableTopic {
         name: "__consumer_offsets".to_owned(),
         num_partitions: 5,

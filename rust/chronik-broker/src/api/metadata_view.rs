@@ -145,7 +145,6 @@ impl MetadataView {
         view.with(|view| {
             let known = view.leadership(key);
             let leader_epoch = known.map_or(UNKNOWN, |known| known.epoch.0);
-            let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect::<Vec<_>>();
             let leader = view.live_leader(key).map(|(leader, _)| leader);
             if self.pinned {
                 // aiokafka reads no partition for as long as the offset lookup of one with a listed leader fails.
@@ -166,13 +165,15 @@ impl MetadataView {
             let vacancies = || {
                 assignment.vacancies().filter(|node| !assignment.replicas.contains(node)).map(|node| node.0)
             };
+            let mut isr = leader.and(known).map_or_else(Vec::new, |known| known.isr.clone());
+            isr.sort_by_key(|node| assignment.replicas.iter().position(|replica| replica == node));
             ListedPartition {
                 error_code: if leader.is_some() { ErrorCode::NONE } else { ErrorCode::LEADER_NOT_AVAILABLE },
                 index,
                 leader_id: leader.map_or(UNKNOWN, |leader| leader.0),
                 leader_epoch,
                 replicas: assignment.replicas.iter().map(|node| node.0).chain(vacancies()).collect(),
-                isr: leader.and(known).map_or_else(Vec::new, |known| ids(&known.isr)),
+                isr: isr.into_iter().map(|node| node.0).collect(),
                 offline: assignment
                     .replicas
                     .iter()

@@ -25,7 +25,9 @@ use crate::state::runtime::{Runtime, timeout_at};
 /// The reason why a coordinator is not active on this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum NoCoordinator {
-    /// This node knows no leader of the coordinator partition, or the internal topic does not exist yet.
+    /// The internal topic does not exist yet.
+    NoTopic,
+    /// This node knows no leader of the coordinator partition.
     Unavailable,
     /// This node leads the partition, but the coordinator is not active yet.
     Loading,
@@ -39,7 +41,7 @@ impl NoCoordinator {
         match self {
             NoCoordinator::Unavailable => ErrorCode::COORDINATOR_NOT_AVAILABLE,
             NoCoordinator::Loading => ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,
-            NoCoordinator::Elsewhere(..) => ErrorCode::NOT_COORDINATOR,
+            NoCoordinator::NoTopic | NoCoordinator::Elsewhere(..) => ErrorCode::NOT_COORDINATOR,
         }
     }
 }
@@ -95,7 +97,7 @@ impl CoordinatorFinder {
     /// The reason why it is not, including the coordinator's node if that is known.
     pub(crate) fn find_local<K: CoordinatorKind>(&self, name: &str) -> Result<PartitionKey, NoCoordinator> {
         let key = topics::coordinator_partition_of(&self.metadata.image(), K::TOPIC, name)
-            .ok_or(NoCoordinator::Unavailable)?;
+            .ok_or(NoCoordinator::NoTopic)?;
         if K::active(&self.active).sender(key).is_some() {
             return Ok(key);
         }

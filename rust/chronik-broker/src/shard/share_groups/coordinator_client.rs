@@ -90,7 +90,7 @@ impl ShareCoordinatorClient {
                 self.coordinators.call::<ShareCoordinator>(partition, request).await?
             }
             Err(NoCoordinator::Elsewhere(node, _)) => self.call_remote(node, key, call, deadline_ms).await?,
-            Err(NoCoordinator::Unavailable | NoCoordinator::Loading) => return None,
+            Err(NoCoordinator::NoTopic | NoCoordinator::Unavailable | NoCoordinator::Loading) => return None,
         };
         let retriable_errors = [
             ErrorCode::NOT_COORDINATOR,
