@@ -99,6 +99,15 @@ pub(super) struct Acquisition<'a> {
     remaining: i64,
     /// The ranges acquired so far.
     ranges: Vec<AcquiredRange>,
+    throttle: Option<Throttle>,
+}
+
+/// The limits of a fetch that has begun with a record with a high delivery count.
+struct Throttle {
+    delivery_count: i16,
+    /// The exclusive end of the range in which that record was first acquired.
+    end: i64,
+    remaining: i64,
 }
 
 impl<'a> Acquisition<'a> {
@@ -110,7 +119,15 @@ impl<'a> Acquisition<'a> {
     ) -> Acquisition<'a> {
         let expires_ms = now_ms.saturating_add(rules.lock_duration_ms);
         let lock = AcquisitionLock { member: request.member.clone(), expires_ms };
-        Acquisition { window, rules, request, lock, remaining: request.records_max, ranges: Vec::new() }
+        Acquisition {
+            window,
+            rules,
+            request,
+            lock,
+            remaining: request.records_max,
+            ranges: Vec::new(),
+            throttle: None,
+        }
     }
 
     /// Acquires records from `batches`, which were read starting at offset `from`. Gaps and undeliverable
@@ -136,6 +153,8 @@ impl<'a> Acquisition<'a> {
             offset = next;
         }
         self.window.drop_complete_prefix();
+        let new_ranges = self.ranges.iter().filter(|range| range.delivery_count == 1);
+        self.window.record_first_deliveries(new_ranges.map(|range| range.first.0..range.last.0 + 1));
         self.ranges
     }
 
@@ -159,20 +178,20 @@ impl<'a> Acquisition<'a> {
             .map(|(range, run)| (range, run.delivery_count))
             .collect();
         for (range, delivery_count) in available {
-            let throttled = self.rules.throttled_record_count(delivery_count, range.end - range.start);
-            if throttled.is_some() && !self.ranges.is_empty() {
+            let length = self.apply_throttle(&range, delivery_count);
+            if length <= 0 {
                 return false;
             }
-            let length = self.acquirable_record_count(throttled.unwrap_or(range.end - range.start));
-            self.lock_records(range.start..range.start.saturating_add(length).min(range.end));
-            if throttled.is_some() || self.remaining <= 0 && self.request.mode == AcquireMode::RecordLimit {
+            let end = range.start + self.acquirable_record_count(length);
+            self.lock_records(range.start..end);
+            if end < range.end || self.remaining <= 0 && self.request.mode == AcquireMode::RecordLimit {
                 return false;
             }
         }
         let first_new = records.start.max(self.window.end());
         let capacity = in_flight_capacity(self.window, self.rules);
         if first_new < records.end {
-            if capacity <= 0 {
+            if capacity <= 0 || self.throttle.is_some() {
                 return false;
             }
             let length = match self.request.mode {
@@ -185,6 +204,27 @@ impl<'a> Acquisition<'a> {
             self.lock_records(first_new..first_new + length);
         }
         self.remaining > 0 && self.window.end() >= records.end
+    }
+
+    /// Returns how many of these available records the fetch may take. Throttled records get a fetch of their own.
+    fn apply_throttle(&mut self, records: &Range<i64>, delivery_count: i16) -> i64 {
+        if self.throttle.is_none() {
+            let Range { start, end } =
+                self.window.first_delivery_of(records.start).unwrap_or(records.clone());
+            match self.rules.throttled_record_count(delivery_count, end - start) {
+                None => return records.end - records.start,
+                Some(_) if !self.ranges.is_empty() => return 0,
+                Some(remaining) => self.throttle = Some(Throttle { delivery_count, end, remaining }),
+            }
+        }
+        let Some(throttle) =
+            self.throttle.as_mut().filter(|throttle| throttle.delivery_count == delivery_count)
+        else {
+            return 0;
+        };
+        let length = throttle.remaining.min(records.end.min(throttle.end) - records.start);
+        throttle.remaining -= length;
+        length
     }
 
     /// Returns how many of `available` records the acquire mode allows this fetch to take.
@@ -221,8 +261,8 @@ impl<'a> Acquisition<'a> {
 }
 
 impl DeliveryRules {
-    /// Returns how many of `length` consecutive records with this delivery count may be delivered in a fetch
-    /// of their own, or `None` if they are not throttled.
+    /// Returns how many records with this delivery count, of `length` that were first acquired together, may be
+    /// delivered in a fetch of their own, or `None` if they are not throttled.
     ///
     /// Throttling starts at half of the delivery limit, but not below a count of 2, and each further delivery
     /// halves the number again. If the limit is above 2, the last attempt delivers a single record.

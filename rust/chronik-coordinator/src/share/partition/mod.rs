@@ -64,6 +64,7 @@ impl SharePartition {
                 .extend_to(batch.last.0 + 1, RecordRun { state, delivery_count, persisted: Persisted::Yes });
         }
         window.drop_complete_prefix();
+        window.record_first_deliveries(batches.iter().map(|batch| batch.first.0..batch.last.0 + 1));
         SharePartition { window, writes: WriteTracker::new(start.0) }
     }
 

@@ -95,6 +95,19 @@ fn acquired_ranges_are_split_at_batch_boundaries() {
 }
 
 #[test]
+fn fourth_delivery_halves_the_range_that_was_first_acquired() {
+    let mut share = SharePartition::load(Offset(0), &[]);
+    for count in 1..=3 {
+        assert_eq!(share.fetch("one", 30, 0), [acquired_range(0, 29, count)]);
+        share.release_member_records("one", &RULES);
+    }
+    assert_eq!(share.fetch("one", 30, 0), [acquired_range(0, 14, 4)]);
+    share.ack("one", ack_range(0, 14, AcknowledgeType::Accept), 0).expect("acquired");
+    share.complete_next_write();
+    assert_eq!(share.fetch("one", 30, 0), [acquired_range(15, 29, 4)]);
+}
+
+#[test]
 fn accepted_records_advance_the_start_offset_once_persisted() {
     let mut share = SharePartition::load(Offset(0), &[]);
     share.fetch("one", 10, 0);

@@ -82,12 +82,14 @@ pub(super) struct InFlightWindow {
     end: i64,
     /// Keyed by first offset. The value is the exclusive end and the state.
     runs: BTreeMap<i64, (i64, RecordRun)>,
+    /// The first offset and exclusive end of the ranges in which the incomplete records were first acquired.
+    first_deliveries: BTreeMap<i64, i64>,
 }
 
 impl InFlightWindow {
     /// Creates an empty window at `start`.
     pub(super) fn new(start: i64) -> InFlightWindow {
-        InFlightWindow { start, end: start, runs: BTreeMap::new() }
+        InFlightWindow { start, end: start, runs: BTreeMap::new(), first_deliveries: BTreeMap::new() }
     }
 
     pub(super) fn start(&self) -> i64 {
@@ -123,6 +125,22 @@ impl InFlightWindow {
         let from = before.map_or(range.start, |(first, _)| *first);
         let overlapping = self.runs.range(from..range.end.max(from));
         overlapping.map(move |(first, (end, run))| ((*first).max(range.start)..(*end).min(range.end), run))
+    }
+
+    /// Records ranges that were acquired for the first time, and forgets those that are complete.
+    pub(super) fn record_first_deliveries(&mut self, ranges: impl Iterator<Item = Range<i64>>) {
+        let mut deliveries = std::mem::take(&mut self.first_deliveries);
+        deliveries.extend(ranges.map(|range| (range.start, range.end)));
+        deliveries.retain(|first, end| {
+            self.runs_in(*first..*end).any(|(_, run)| !matches!(run.state, RecordState::Complete(_)))
+        });
+        self.first_deliveries = deliveries;
+    }
+
+    /// Returns the range in which `offset` was first acquired.
+    pub(super) fn first_delivery_of(&self, offset: i64) -> Option<Range<i64>> {
+        let (first, end) = self.first_deliveries.range(..=offset).next_back()?;
+        (offset < *end).then_some(*first..*end)
     }
 
     /// Replaces each run within `range` with the result of `update`, or keeps it if that is `None`. Runs are
