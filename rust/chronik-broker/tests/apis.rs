@@ -54,7 +54,7 @@ fn every_advertised_api_version_is_served() {
     call_every_version(&mut cluster, keys, |_| ListOffsetsRequest::default());
     call_every_version(&mut cluster, keys, |_| MetadataRequest::default());
     call_every_version(&mut cluster, keys, |_| FindCoordinatorRequest::default());
-    call_every_version(&mut cluster, keys, |_| ApiVersionsRequest::default());
+    call_every_version(&mut cluster, keys, |_| ApiVersionsRequest::from_software("test"));
     call_every_version(&mut cluster, keys, |_| CreateTopicsRequest {
         timeout_ms: 1_000,
         ..CreateTopicsRequest::default()
@@ -131,7 +131,7 @@ fn every_advertised_api_version_is_served() {
     call_every_version(&mut cluster, keys, |_| DescribeShareGroupOffsetsRequest::default());
     call_every_version(&mut cluster, keys, |_| AlterShareGroupOffsetsRequest::default());
     call_every_version(&mut cluster, keys, |_| DeleteShareGroupOffsetsRequest::default());
-    let advertised = cluster.call(NODE, 4, &ApiVersionsRequest::default()).api_keys;
+    let advertised = cluster.call(NODE, 4, &ApiVersionsRequest::from_software("test")).api_keys;
     let advertised: Vec<i16> = advertised.iter().map(|api| api.api_key).collect();
     called_keys.sort_unstable();
     assert_eq!(called_keys, advertised, "every advertised key is covered once");
@@ -146,7 +146,8 @@ fn handle_frame(cluster: &mut TestCluster, frame: Bytes) -> Result<Option<Vec<By
 #[test]
 fn unknown_api_versions_version_gets_unsupported_version_in_v0_format() {
     let mut cluster = cluster_with_topic();
-    let mut frame = request_frame(4, 77, None, &ApiVersionsRequest::default()).expect("encodes").concat();
+    let mut frame =
+        request_frame(4, 77, None, &ApiVersionsRequest::from_software("test")).expect("encodes").concat();
     frame[6..8].copy_from_slice(&99_i16.to_be_bytes());
     let chunks =
         handle_frame(&mut cluster, Bytes::from(frame).slice(4..)).expect("open").expect("a response");

@@ -65,7 +65,7 @@ fn only_api_versions_and_sasl_are_served_before_authentication() {
     let mut cluster = TestCluster::start(3, &Options::default());
     let client = sasl_connection(sasl_settings());
     assert!(!is_metadata_request_served(&mut cluster, &client));
-    let versions = cluster.start_request_on(&client, NODE, 4, &ApiVersionsRequest::default());
+    let versions = cluster.start_request_on(&client, NODE, 4, &ApiVersionsRequest::from_software("test"));
     assert!(cluster.run(versions).is_ok());
     assert_eq!(sasl_handshake(&mut cluster, &client, "PLAIN"), Ok(ErrorCode::NONE));
     assert!(!is_metadata_request_served(&mut cluster, &client));

@@ -341,7 +341,7 @@ fn every_api_can_be_rejected_in_every_version() {
         };
     }
     each_request!(reject, topic_id);
-    let advertised = cluster.call(NODE, 4, &ApiVersionsRequest::default()).api_keys;
+    let advertised = cluster.call(NODE, 4, &ApiVersionsRequest::from_software("test")).api_keys;
     let advertised: Vec<i16> = advertised.iter().map(|api| api.api_key).collect();
     rejected_keys.sort_unstable();
     assert_eq!(rejected_keys, advertised, "every advertised key is covered once");

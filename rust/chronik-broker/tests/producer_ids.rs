@@ -52,13 +52,13 @@ fn reinitialized_idempotent_producer_gets_a_new_id() {
 }
 
 #[test]
-fn transactional_init_before_find_coordinator_gets_coordinator_not_available() {
+fn transactional_init_before_find_coordinator_gets_not_coordinator() {
     let mut cluster = TestCluster::start(1, &Options::default());
     let request_for =
         |id: &str| InitProducerIdRequest { transactional_id: Some(id.to_owned()), ..Default::default() };
     for version in 0..=5 {
         let rejected = cluster.call(NodeId(1), version, &request_for("tx"));
-        assert_eq!((rejected.error_code, rejected.producer_id), (ErrorCode::COORDINATOR_NOT_AVAILABLE, -1));
+        assert_eq!((rejected.error_code, rejected.producer_id), (ErrorCode::NOT_COORDINATOR, -1));
         assert_eq!(cluster.call(NodeId(1), version, &request_for("")).error_code, ErrorCode::INVALID_REQUEST);
     }
 }

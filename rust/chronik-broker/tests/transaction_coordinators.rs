@@ -387,6 +387,7 @@ fn txn_offset_commit_request(producer: &Producer, group: &str) -> TxnOffsetCommi
         producer_id: producer.id,
         producer_epoch: producer.epoch,
         topics: vec![TxnOffsetCommitRequestTopic {
+            topic_id: Default::default(),
             name: "t".to_owned(),
             partitions: vec![TxnOffsetCommitRequestPartition {
                 partition_index: 0,

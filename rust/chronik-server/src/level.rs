@@ -110,10 +110,7 @@ fn run_on_single_node(settings: &Settings, raise: bool) -> Result<String, Box<dy
             return Err(format!("cannot raise the level: {reason}").into());
         }
     }
-    let request = ApiVersionsRequest {
-        client_software_name: "chronik-server".to_owned(),
-        client_software_version: env!("CARGO_PKG_VERSION").to_owned(),
-    };
+    let request = ApiVersionsRequest::from_software("chronik-server");
     let (_, versions) =
         health::send_request(settings, API_VERSIONS_VERSION, request).map_err(describe_error)?;
     let feature = versions.finalized_features.iter().find(|feature| feature.name == CLUSTER_LEVEL_FEATURE);

@@ -128,7 +128,7 @@ apis! {
     /// Negotiates the SASL mechanism.
     SaslHandshake = 17, 0..=1, layouts 0, SaslHandshakeRequest => SaslHandshakeResponse;
     /// Lists the APIs and versions that the broker supports.
-    ApiVersions = 18, 0..=4, layouts 0, ApiVersionsRequest => ApiVersionsResponse;
+    ApiVersions = 18, 0..=5, layouts 0, ApiVersionsRequest => ApiVersionsResponse;
     /// Creates topics.
     CreateTopics = 19, 2..=7, layouts 2, CreateTopicsRequest => CreateTopicsResponse;
     /// Deletes topics.
@@ -148,7 +148,7 @@ apis! {
     /// Writes commit and abort markers to partitions.
     WriteTxnMarkers = 27, 1..=2, layouts 1, WriteTxnMarkersRequest => WriteTxnMarkersResponse;
     /// Commits offsets within a transaction.
-    TxnOffsetCommit = 28, 0..=5, layouts 0, TxnOffsetCommitRequest => TxnOffsetCommitResponse;
+    TxnOffsetCommit = 28, 0..=6, layouts 0, TxnOffsetCommitRequest => TxnOffsetCommitResponse;
     /// Lists ACLs.
     DescribeAcls = 29, 1..=3, layouts 1, DescribeAclsRequest => DescribeAclsResponse;
     /// Creates ACLs.
@@ -180,7 +180,7 @@ apis! {
     DescribeDelegationToken = 41, 1..=3, layouts 1,
         DescribeDelegationTokenRequest => DescribeDelegationTokenResponse;
     /// Deletes empty groups.
-    DeleteGroups = 42, 0..=2, layouts 0, DeleteGroupsRequest => DeleteGroupsResponse;
+    DeleteGroups = 42, 0..=3, layouts 0, DeleteGroupsRequest => DeleteGroupsResponse;
     /// Elects preferred leaders.
     ElectLeaders = 43, 0..=2, layouts 0, ElectLeadersRequest => ElectLeadersResponse;
     /// Changes individual configuration entries.
@@ -247,9 +247,9 @@ apis! {
     ReadShareGroupStateSummary = 87, 0..=1, layouts 0,
         ReadShareGroupStateSummaryRequest => ReadShareGroupStateSummaryResponse;
     /// Joins, stays in or leaves a streams group (KIP-1071).
-    StreamsGroupHeartbeat = 88, 0..=0, layouts 0, StreamsGroupHeartbeatRequest => StreamsGroupHeartbeatResponse;
+    StreamsGroupHeartbeat = 88, 0..=1, layouts 0, StreamsGroupHeartbeatRequest => StreamsGroupHeartbeatResponse;
     /// Describes streams groups.
-    StreamsGroupDescribe = 89, 0..=0, layouts 0, StreamsGroupDescribeRequest => StreamsGroupDescribeResponse;
+    StreamsGroupDescribe = 89, 0..=1, layouts 0, StreamsGroupDescribeRequest => StreamsGroupDescribeResponse;
     /// Describes the start offsets and lag of share groups.
     DescribeShareGroupOffsets = 90, 0..=1, layouts 0,
         DescribeShareGroupOffsetsRequest => DescribeShareGroupOffsetsResponse;

@@ -42,9 +42,11 @@ const LEVELS: [(&str, &[(Release, i16)]); 5] = [
             (Release(4, 1), 27),
             (Release(4, 2), 29),
             (Release(4, 3), 30),
+            (Release(4, 4), 33),
         ],
     ),
-    ("share.version", &[(SHARE_GROUPS_FROM, 1)]),
+    // Level 2 adds dead-letter queues (KIP-1191).
+    ("share.version", &[(SHARE_GROUPS_FROM, 1), (Release(4, 4), 2)]),
     // The streams group protocol (KIP-1071).
     ("streams.version", &[(Release(4, 2), 1)]),
     // The end of a transaction raises the producer's epoch (KIP-890).

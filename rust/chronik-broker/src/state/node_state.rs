@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use chronik_metadata::{BrokerSettings, MetaImage};
 use chronik_replica::{DiskMonitor, ReplicationThrottle, StatusBoard, Watch};
+use chronik_wire::level::Level;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
@@ -178,6 +179,12 @@ impl NodeState {
     /// Returns the Kafka release that this node presents on a connection. Only clients are limited to the
     /// configured release.
     pub(crate) fn release_for(&self, connection: &Connection) -> Release {
-        if connection.is_client() { self.release } else { Release::LATEST }
+        if !connection.is_client() {
+            Release::LATEST
+        } else if self.membership.active_level() < Level::V7 {
+            self.release.min(Release::LATEST_BELOW_LEVEL_7)
+        } else {
+            self.release
+        }
     }
 }

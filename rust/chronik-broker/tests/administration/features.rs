@@ -22,7 +22,7 @@ fn update_request(feature: &str, level: i16) -> UpdateFeaturesRequest {
 #[test]
 fn finalized_features_match_the_advertised_apis_and_cannot_be_changed() {
     let mut cluster = TestCluster::start(3, &Options::default());
-    let versions = cluster.call(NODE, 4, &ApiVersionsRequest::default());
+    let versions = cluster.call(NODE, 4, &ApiVersionsRequest::from_software("test"));
     let is_advertised = |key: i16| versions.api_keys.iter().any(|api| api.api_key == key);
     let finalized: Vec<_> = versions
         .finalized_features
@@ -32,8 +32,8 @@ fn finalized_features_match_the_advertised_apis_and_cannot_be_changed() {
     let expected = [
         ("chronik.level", 7, true),
         ("group.version", 1, is_advertised(68)),
-        ("metadata.version", 30, true),
-        ("share.version", 1, is_advertised(76)),
+        ("metadata.version", 33, true),
+        ("share.version", 2, is_advertised(76)),
         ("streams.version", 1, is_advertised(88)),
         ("transaction.version", 2, is_advertised(26)),
     ];
@@ -48,7 +48,7 @@ fn finalized_features_match_the_advertised_apis_and_cannot_be_changed() {
 
     let invalid = ErrorCode::INVALID_UPDATE_VERSION;
     for (feature, level, code) in [
-        ("metadata.version", 30, ErrorCode::NONE),
+        ("metadata.version", 33, ErrorCode::NONE),
         ("metadata.version", 29, invalid),
         ("no.such", 1, invalid),
     ] {
@@ -64,7 +64,7 @@ fn finalized_features_match_the_advertised_apis_and_cannot_be_changed() {
 fn cluster_level_feature_can_be_raised_but_not_downgraded() {
     let mut cluster = TestCluster::start_at_level_1(3, &Options::default());
     let described = |cluster: &mut TestCluster| {
-        let versions = cluster.call(NodeId(3), 4, &ApiVersionsRequest::default());
+        let versions = cluster.call(NodeId(3), 4, &ApiVersionsRequest::from_software("test"));
         let (supported, finalized) = (&versions.supported_features[0], &versions.finalized_features[0]);
         assert_eq!((&*supported.name, supported.min_version, supported.max_version), ("chronik.level", 1, 7));
         (finalized.max_version_level, versions.finalized_features_epoch)

@@ -13,7 +13,7 @@ macro_rules! each_request {
         let topic_id = $topic_id;
         let name = || TOPIC.to_owned();
         // Mostly APIs whose response has one top-level error code.
-        $act!(ApiVersionsRequest::default());
+        $act!(ApiVersionsRequest::from_software("test"));
         $act!(JoinGroupRequest::default());
         $act!(SyncGroupRequest::default());
         $act!(HeartbeatRequest::default());
@@ -110,6 +110,7 @@ macro_rules! each_request {
         });
         $act!(TxnOffsetCommitRequest {
             topics: named(txn_offset_commit::TxnOffsetCommitRequestTopic {
+                topic_id,
                 name: name(),
                 partitions: named(Default::default()),
             }),

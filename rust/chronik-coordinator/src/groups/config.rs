@@ -96,6 +96,10 @@ pub struct StreamsConfig {
     pub assignment_interval_ms: BoundedGroupSetting,
     /// `group.streams.num.standby.replicas`.
     pub standby_replicas: BoundedGroupSetting,
+    /// `group.streams.task.offset.interval.ms`.
+    pub task_offset_interval_ms: BoundedGroupSetting,
+    /// `group.streams.acceptable.recovery.lag`.
+    pub acceptable_recovery_lag: BoundedGroupSetting,
     /// `group.streams.max.size`.
     pub members_max: usize,
 }
@@ -230,6 +234,8 @@ fn streams_config(source: &BrokerValues<'_>) -> StreamsConfig {
         ),
         assignment_interval_ms: BoundedGroupSetting::resolve(source, "streams.assignment.interval.ms"),
         standby_replicas: BoundedGroupSetting::resolve(source, "streams.num.standby.replicas"),
+        task_offset_interval_ms: BoundedGroupSetting::resolve(source, "streams.task.offset.interval.ms"),
+        acceptable_recovery_lag: BoundedGroupSetting::resolve(source, "streams.acceptable.recovery.lag"),
         members_max: read_members_max(source, "group.streams.max.size"),
     }
 }

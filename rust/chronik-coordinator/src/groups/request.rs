@@ -440,6 +440,7 @@ pub fn txn_commit_error_response(
 ) -> TxnOffsetCommitResponse {
     let topics = request.topics.iter().map(|topic| TxnOffsetCommitResponseTopic {
         name: topic.name.clone(),
+        topic_id: topic.topic_id,
         partitions: topic
             .partitions
             .iter()

@@ -62,7 +62,11 @@ pub(super) async fn describe_members(
             })
         }
         "streams" => {
-            let request = StreamsGroupDescribeRequest { group_ids, include_authorized_operations };
+            let request = StreamsGroupDescribeRequest {
+                group_ids,
+                include_authorized_operations,
+                ..Default::default()
+            };
             members_by_group!(context.send_request(node, 0, &request).await?, |group, member| {
                 // A task reads one partition of each source of its subtopology.
                 member.assignment.active_tasks.iter().flat_map(|tasks| {

@@ -7,12 +7,16 @@ use crate::error_code::ErrorCode;
 use crate::error_response::impl_top_level_error_response;
 
 message! {
-    pub struct ApiVersionsRequest [0..=4, flexible 3..] {
+    pub struct ApiVersionsRequest [0..=5, flexible 3..] {
         client_software_name: String [3..],
         client_software_version: String [3..],
+        /// The cluster that the client expects to reach, or null (KIP-1242).
+        cluster_id: Option<String> [5..],
+        /// The node that the client expects to reach, or -1.
+        node_id: i32 [5..] = -1,
     }
 
-    pub struct ApiVersionsResponse [0..=4, flexible 3..] {
+    pub struct ApiVersionsResponse [0..=5, flexible 3..] {
         error_code: ErrorCode [0..],
         api_keys: Vec<ApiVersion> [0..],
         throttle_time_ms: i32 [1..],
@@ -44,6 +48,17 @@ message! {
         name: String [3..],
         max_version_level: i16 [3..],
         min_version_level: i16 [3..],
+    }
+}
+
+impl ApiVersionsRequest {
+    /// Creates a request that identifies the client as `name`, with the version of this release.
+    pub fn from_software(name: &str) -> ApiVersionsRequest {
+        ApiVersionsRequest {
+            client_software_name: name.to_owned(),
+            client_software_version: env!("CARGO_PKG_VERSION").to_owned(),
+            ..ApiVersionsRequest::default()
+        }
     }
 }
 

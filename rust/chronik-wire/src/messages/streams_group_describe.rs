@@ -6,12 +6,13 @@ use crate::error_code::ErrorCode;
 use crate::error_response::ErrorResponse;
 
 message! {
-    pub struct StreamsGroupDescribeRequest [0..=0, flexible 0..] {
+    pub struct StreamsGroupDescribeRequest [0..=1, flexible 0..] {
         group_ids: Vec<String> [0..],
         include_authorized_operations: bool [0..],
+        include_topology_description: bool [1..],
     }
 
-    pub struct StreamsGroupDescribeResponse [0..=0, flexible 0..] {
+    pub struct StreamsGroupDescribeResponse [0..=1, flexible 0..] {
         throttle_time_ms: i32 [0..],
         groups: Vec<DescribedGroup> [0..],
     }
@@ -30,6 +31,12 @@ message! {
         members: Vec<Member> [0..],
         /// A bit field of the ACL operations that the client is allowed on the group.
         authorized_operations: i32 [0..] = OPERATIONS_UNKNOWN,
+        /// The marker of a nullable structure. It is always null, because descriptions need a plugin (KIP-1331).
+        topology_description: i8 [1..] = -1,
+        /// 0 if no description was requested, and 1 if none is stored.
+        topology_description_status: i8 [1..],
+        /// Null on error.
+        assignor_name: Option<String> [1..],
     }
 
     pub struct DescribedTopology {

@@ -3,12 +3,16 @@
 //!
 //! Version 2 adds the leader epoch, version 3 the generation and member id, and version 4 the
 //! TRANSACTION_ABORTABLE error. In version 5, this request also adds the group to the transaction (KIP-890).
+//! Version 6 replaces topic names with topic ids (KIP-1319).
 
 use crate::error_code::ErrorCode;
-use crate::error_response::{ErrorResponse, RequestedTopics};
+use crate::error_response::{ErrorResponse, RequestedTopics, TopicNameOrId};
+use crate::types::TopicId;
+
+const TOPIC_IDS_FROM: i16 = 6;
 
 message! {
-    pub struct TxnOffsetCommitRequest [0..=5, flexible 3..] {
+    pub struct TxnOffsetCommitRequest [0..=6, flexible 3..] {
         transactional_id: String [0..],
         group_id: String [0..],
         producer_id: i64 [0..],
@@ -23,7 +27,8 @@ message! {
     }
 
     pub struct TxnOffsetCommitRequestTopic {
-        name: String [0..],
+        name: String [0..=5],
+        topic_id: TopicId [6..],
         partitions: Vec<TxnOffsetCommitRequestPartition> [0..],
     }
 
@@ -37,13 +42,14 @@ message! {
         committed_metadata: Option<String> [0..],
     }
 
-    pub struct TxnOffsetCommitResponse [0..=5, flexible 3..] {
+    pub struct TxnOffsetCommitResponse [0..=6, flexible 3..] {
         throttle_time_ms: i32 [0..],
         topics: Vec<TxnOffsetCommitResponseTopic> [0..],
     }
 
     pub struct TxnOffsetCommitResponseTopic {
-        name: String [0..],
+        name: String [0..=5],
+        topic_id: TopicId [6..],
         partitions: Vec<TxnOffsetCommitResponsePartition> [0..],
     }
 
@@ -53,9 +59,16 @@ message! {
     }
 }
 
+impl TxnOffsetCommitRequestTopic {
+    /// Returns the field that identifies the topic in this version of the request.
+    pub fn name_or_id(&self, version: i16) -> TopicNameOrId {
+        TopicNameOrId::new(version >= TOPIC_IDS_FROM, &self.name, self.topic_id)
+    }
+}
+
 impl ErrorResponse for TxnOffsetCommitRequest {
-    fn requested_topics(&self, _version: i16) -> RequestedTopics {
-        RequestedTopics::from_names(self.topics.iter().map(|topic| &topic.name))
+    fn requested_topics(&self, version: i16) -> RequestedTopics {
+        RequestedTopics::Topics(self.topics.iter().map(|topic| topic.name_or_id(version)).collect())
     }
 
     fn error_response(self, _version: i16, error_code: ErrorCode) -> Self::Response {
@@ -65,6 +78,7 @@ impl ErrorResponse for TxnOffsetCommitRequest {
         };
         let topic = |requested: TxnOffsetCommitRequestTopic| TxnOffsetCommitResponseTopic {
             name: requested.name,
+            topic_id: requested.topic_id,
             partitions: requested.partitions.into_iter().map(partition).collect(),
         };
         TxnOffsetCommitResponse {

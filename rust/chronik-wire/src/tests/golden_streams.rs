@@ -96,7 +96,9 @@ fn heartbeat_response_matches_golden_bytes() {
         member_id: "m".into(),
         member_epoch: 2,
         heartbeat_interval_ms: 3,
-        acceptable_recovery_lag: 4,
+        acceptable_recovery_lag_legacy: 4,
+        acceptable_recovery_lag: -1,
+        topology_description_required: false,
         task_offset_interval_ms: 5,
         status: Some(vec![Status { status_code: status::ASSIGNMENT_DELAYED, status_detail: "d".into() }]),
         active_tasks: Some(tasks("a", 1)),
@@ -122,8 +124,11 @@ fn heartbeat_response_matches_golden_bytes() {
 #[test]
 fn describe_request_and_response_match_golden_bytes() {
     use streams_group_describe::*;
-    let request =
-        StreamsGroupDescribeRequest { group_ids: vec!["g".into()], include_authorized_operations: true };
+    let request = StreamsGroupDescribeRequest {
+        group_ids: vec!["g".into()],
+        include_authorized_operations: true,
+        ..Default::default()
+    };
     assert_encoding(&request, 0, &[b"\x02\x02g\x01\0"]);
     let assignment =
         Assignment { active_tasks: tasks("a", 1), standby_tasks: tasks("b", 2), warmup_tasks: tasks("c", 3) };
@@ -159,6 +164,7 @@ fn describe_request_and_response_match_golden_bytes() {
         topology: Some(DescribedTopology { epoch: 5, subtopologies: Some(vec![subtopology]) }),
         members: vec![member],
         authorized_operations: 7,
+        ..Default::default()
     };
     let bytes: &[&[u8]] = &[
         b"\0\0\0\x01\x02\0\x45\x02e\x02g\x02s\0\0\0\x02\0\0\0\x03\x01\0\0\0\x05\x02\x02s\x02\x02t",

@@ -45,8 +45,11 @@ where
 }
 
 /// The versions that Kafka has but the oracle does not support yet. `golden.rs` and `golden_share.rs` test
-/// them.
-const VERSIONS_UNKNOWN_TO_ORACLE: [(&str, i16); 10] = [
+/// them, and the comparison with Apache Kafka tests those of release 4.4.
+const VERSIONS_UNKNOWN_TO_ORACLE: [(&str, i16); 13] = [
+    ("ApiVersions", 5),
+    ("DeleteGroups", 3),
+    ("TxnOffsetCommit", 6),
     ("ListOffsets", 11),
     ("OffsetCommit", 10),
     ("OffsetFetch", 10),
@@ -62,8 +65,12 @@ const VERSIONS_UNKNOWN_TO_ORACLE: [(&str, i16); 10] = [
 /// The fields that only one side has, as pairs of message name prefix and field name. They are the oracle's
 /// container for unknown tags, fields of versions that one side does not support, and chronik's extension
 /// tags.
-const IGNORED_FIELDS: [(&str, &str); 23] = [
+const IGNORED_FIELDS: [(&str, &str); 27] = [
     ("", "unknown_tagged_fields"),
+    ("ApiVersions", "cluster_id"),
+    ("ApiVersions", "node_id"),
+    ("DeleteGroups", "error_message"),
+    ("TxnOffsetCommit", "topic_id"),
     ("InitProducerId", "enable_2_pc"),
     ("InitProducerId", "keep_prepared_txn"),
     ("InitProducerId", "ongoing_txn_producer_id"),

@@ -1,9 +1,9 @@
-//! DeleteGroups (key 42), versions 0-2.
+//! DeleteGroups (key 42), versions 0-3.
 //!
 //! Deletes empty groups, each at its coordinator. A group with members gets NON_EMPTY_GROUP, and an unknown
 //! group gets GROUP_ID_NOT_FOUND. For a share group, the share-partition states are deleted before the group.
 //!
-//! Version 2 is flexible.
+//! Version 2 is flexible. Version 3 adds an error message, which Kafka uses only for failures of plugins.
 //!
 //! Tests: tests/groups.rs, tests/broker/test_groups.py.
 
@@ -34,7 +34,11 @@ pub(crate) async fn handle(
             Some(response) => response.results.into_iter().next(),
             None => delete_group(&context, &group_id).await,
         };
-        let unknown = || DeletableGroupResult { group_id, error_code: ErrorCode::UNKNOWN_SERVER_ERROR };
+        let unknown = || DeletableGroupResult {
+            group_id,
+            error_code: ErrorCode::UNKNOWN_SERVER_ERROR,
+            error_message: None,
+        };
         results.push(result.unwrap_or_else(unknown));
     }
     Ok(Some(DeleteGroupsResponse { results, ..DeleteGroupsResponse::default() }))
@@ -47,14 +51,16 @@ async fn delete_group(context: &Context, group: &str) -> Option<DeletableGroupRe
     match delete_share_states(context, group, None).await {
         Ok(codes) => {
             if let Some(error_code) = codes.into_values().find(|code| code.is_error()) {
-                return Some(DeletableGroupResult { group_id, error_code });
+                return Some(DeletableGroupResult { group_id, error_code, error_message: None });
             }
         }
         Err(ErrorCode::GROUP_ID_NOT_FOUND) => {}
-        Err(error_code) => return Some(DeletableGroupResult { group_id, error_code }),
+        Err(error_code) => return Some(DeletableGroupResult { group_id, error_code, error_message: None }),
     }
     match context.call_group_coordinator(group, GroupCall::DeleteGroup { group_id: group_id.clone() }).await {
-        GroupReply::DeleteGroup(error_code) => Some(DeletableGroupResult { group_id, error_code }),
+        GroupReply::DeleteGroup(error_code) => {
+            Some(DeletableGroupResult { group_id, error_code, error_message: None })
+        }
         _ => None,
     }
 }

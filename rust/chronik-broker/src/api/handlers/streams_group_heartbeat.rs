@@ -1,4 +1,4 @@
-//! StreamsGroupHeartbeat (key 88), version 0.
+//! StreamsGroupHeartbeat (key 88), versions 0-1.
 //!
 //! Lets a member join or leave a streams group, and keeps its membership alive. The response is sent once the
 //! coordinator's records for the heartbeat are committed.

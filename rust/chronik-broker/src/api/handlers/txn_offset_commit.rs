@@ -1,4 +1,4 @@
-//! TxnOffsetCommit (key 28), versions 0-5.
+//! TxnOffsetCommit (key 28), versions 0-6.
 //!
 //! Stores offsets that take effect when the transaction commits. The group coordinator accepts them only
 //! after the transaction coordinator has confirmed that the group's partition of `__consumer_offsets` belongs
@@ -14,6 +14,7 @@
 //! - 3: flexible; generation and member id.
 //! - 4: TRANSACTION_ABORTABLE.
 //! - 5: the request itself adds the group's partition to the transaction.
+//! - 6: topic ids, GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH.
 //!
 //! Tests: tests/transactions.rs, tests/broker/test_producers.py.
 
@@ -22,7 +23,6 @@ use std::sync::Arc;
 use chronik_coordinator::groups::{GroupCall, GroupReply, Groups, txn_commit_error_response};
 use chronik_wire::api::ApiKey;
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::error_response::TopicNameOrId;
 use chronik_wire::messages::txn_offset_commit::{
     TxnOffsetCommitRequest, TxnOffsetCommitRequestTopic, TxnOffsetCommitResponse,
     TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
@@ -160,7 +160,7 @@ async fn resolve_partitions(
     let requested: Vec<_> = topics
         .iter()
         .flat_map(|topic| {
-            let name = TopicNameOrId::Name(topic.name.clone());
+            let name = topic.name_or_id(context.version);
             topic.partitions.iter().map(move |partition| (name.clone(), partition.partition_index))
         })
         .collect();
@@ -168,11 +168,17 @@ async fn resolve_partitions(
     let mut response = TxnOffsetCommitResponse::default();
     let mut known = Vec::with_capacity(topics.len());
     for mut topic in topics {
-        let mut topic_response =
-            TxnOffsetCommitResponseTopic { name: topic.name.clone(), partitions: Vec::new() };
+        let mut topic_response = TxnOffsetCommitResponseTopic {
+            name: topic.name.clone(),
+            topic_id: topic.topic_id,
+            partitions: Vec::new(),
+        };
         topic.partitions.retain(|partition| {
             let error_code = match found.next() {
-                Some(Ok(_)) => ErrorCode::NONE,
+                Some(Ok(found)) => {
+                    topic.name = found.name.to_string();
+                    ErrorCode::NONE
+                }
                 Some(Err(code)) => code,
                 None => ErrorCode::UNKNOWN_SERVER_ERROR,
             };

@@ -174,10 +174,9 @@ field! {
     fn partitions(request) -> (TopicNameOrId, Vec<i32>) {
         ProduceRequest =>
             by_topic!(&request.topic_data, |topic| name_or_id(&topic.name, topic.topic_id), partition_data.index),
-        ListOffsetsRequest | TxnOffsetCommitRequest | OffsetDeleteRequest | DeleteRecordsRequest
-        | AlterPartitionReassignmentsRequest =>
+        ListOffsetsRequest | OffsetDeleteRequest | DeleteRecordsRequest | AlterPartitionReassignmentsRequest =>
             by_topic!(&request.topics, |topic| name(&topic.name), partitions.partition_index),
-        OffsetCommitRequest =>
+        OffsetCommitRequest | TxnOffsetCommitRequest =>
             by_topic!(&request.topics, |topic| name_or_id(&topic.name, topic.topic_id), partitions.partition_index),
         OffsetFetchRequest => [
             by_topic!(request.topics.iter().flatten(), |topic| name(&topic.name), partition_indexes),

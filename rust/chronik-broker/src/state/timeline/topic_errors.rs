@@ -37,8 +37,9 @@ fn record_client_response_errors(details: &mut RequestDetails, image: &MetaImage
         }
     } else if let Some(response) = message.downcast_ref::<TxnOffsetCommitResponse>() {
         for topic in &response.topics {
+            let name = name_or_lookup_by_id(image, &topic.name, topic.topic_id);
             for result in &topic.partitions {
-                details.record_error(&topic.name, result.partition_index, result.error_code);
+                details.record_error(name, result.partition_index, result.error_code);
             }
         }
     } else if let Some(response) = message.downcast_ref::<AddPartitionsToTxnResponse>() {

@@ -76,9 +76,9 @@ impl ConsumerGroup {
             || is_injected(Mutant::OldGenerationCommits)
         {
             true => Ok(()),
-            // Classic members and producers do not know STALE_MEMBER_EPOCH, and a producer treats an unknown
-            // error as fatal.
-            false if member.is_classic() || transactional => Err(ErrorCode::ILLEGAL_GENERATION),
+            false if member.is_classic() || !committer.knows_new_group_errors() => {
+                Err(ErrorCode::ILLEGAL_GENERATION)
+            }
             false => Err(ErrorCode::STALE_MEMBER_EPOCH),
         }
     }

@@ -28,8 +28,8 @@ use crate::groups::record::GroupRecord;
 use crate::groups::request::{Caller, commit_error_response, txn_commit_error_response};
 use crate::groups::state::GroupsState;
 
-/// The first OffsetCommit version that returns GROUP_ID_NOT_FOUND for an unknown group.
-const GROUP_NOT_FOUND_FROM: i16 = 9;
+/// The first TxnOffsetCommit version with the errors of KIP-848 (KIP-1319).
+const TXN_GROUP_ERRORS_FROM: i16 = 6;
 /// The first OffsetCommit version that supports member epochs.
 pub(crate) const MEMBER_EPOCH_FROM: i16 = 9;
 /// The `retention_time_ms` with which old clients select the broker's retention.
@@ -53,6 +53,14 @@ pub(crate) struct Committer<'a> {
     pub(crate) generation: i32,
     pub(crate) version: i16,
     pub(crate) transactional: bool,
+}
+
+impl Committer<'_> {
+    /// Whether the client knows GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH. Older clients get ILLEGAL_GENERATION, because
+    /// they treat an unknown error as fatal.
+    pub(crate) fn knows_new_group_errors(&self) -> bool {
+        self.version >= if self.transactional { TXN_GROUP_ERRORS_FROM } else { MEMBER_EPOCH_FROM }
+    }
 }
 
 /// Handles an OffsetCommit request.
@@ -133,7 +141,7 @@ pub(crate) fn commit_in_transaction(
     };
     let count = request.topics.iter().map(|topic| topic.partitions.len()).sum();
     let partitions = request.topics.iter().flat_map(|topic| {
-        let id = resolve_topic_id(ctx.config, &topic.name, TopicId::ZERO);
+        let id = resolve_topic_id(ctx.config, &topic.name, topic.topic_id);
         topic.partitions.iter().map(move |partition| (id, partition.partition_index))
     });
     let checked = check_transaction(ctx.state, &group, transaction)
@@ -145,7 +153,7 @@ pub(crate) fn commit_in_transaction(
     let mut response = TxnOffsetCommitResponse::default();
     for topic in request.topics {
         let name: Arc<str> = topic.name.as_str().into();
-        let topic_id = resolve_topic_id(ctx.config, &name, TopicId::ZERO);
+        let topic_id = resolve_topic_id(ctx.config, &name, topic.topic_id);
         let commit_partition = |partition: TxnOffsetCommitRequestPartition| {
             let partition_index = partition.partition_index;
             let commit = PartitionCommit {
@@ -160,7 +168,11 @@ pub(crate) fn commit_in_transaction(
             TxnOffsetCommitResponsePartition { partition_index, error_code }
         };
         let partitions = topic.partitions.into_iter().map(commit_partition).collect();
-        response.topics.push(TxnOffsetCommitResponseTopic { name: topic.name, partitions });
+        response.topics.push(TxnOffsetCommitResponseTopic {
+            name: topic.name,
+            topic_id: topic.topic_id,
+            partitions,
+        });
     }
     response
 }
@@ -172,7 +184,7 @@ fn check_commit(
     committer: &Committer<'_>,
     partitions: impl Iterator<Item = (TopicId, i32)>,
 ) -> Result<(), ErrorCode> {
-    let &Committer { member_id, instance_id, generation, version, transactional } = committer;
+    let &Committer { member_id, instance_id, generation, transactional, .. } = committer;
     if ctx.state.share_group(group).is_some() {
         return Err(ErrorCode::GROUP_ID_NOT_FOUND);
     }
@@ -190,7 +202,7 @@ fn check_commit(
         ..0 => Ok(()),
         // The group has committed offsets but no members.
         _ if exists => Err(ErrorCode::UNKNOWN_MEMBER_ID),
-        _ if version >= GROUP_NOT_FOUND_FROM && !transactional => Err(ErrorCode::GROUP_ID_NOT_FOUND),
+        _ if committer.knows_new_group_errors() => Err(ErrorCode::GROUP_ID_NOT_FOUND),
         _ => Err(ErrorCode::ILLEGAL_GENERATION),
     }
 }

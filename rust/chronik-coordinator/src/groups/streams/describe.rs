@@ -33,6 +33,7 @@ pub(crate) fn describe(state: &GroupsState, image: &MetaImage, group_id: String)
         group_state: streams.state_name().to_owned(),
         group_epoch: streams.metadata.epoch,
         assignment_epoch: streams.target_epoch,
+        assignor_name: Some("sticky".to_owned()),
         topology,
         members: streams.members.iter().map(|(id, member)| describe_member(streams, id, member)).collect(),
         group_id,

@@ -75,8 +75,7 @@ impl StreamsGroup {
         };
         match member.epoch == epoch || (epoch < member.epoch && partitions.all(was_assigned)) {
             true => Ok(()),
-            // Producers do not know `STALE_MEMBER_EPOCH`, and treat an unknown error as fatal.
-            false if transactional => Err(ErrorCode::ILLEGAL_GENERATION),
+            false if !committer.knows_new_group_errors() => Err(ErrorCode::ILLEGAL_GENERATION),
             false => Err(ErrorCode::STALE_MEMBER_EPOCH),
         }
     }

@@ -338,11 +338,16 @@ fn build_response(
     }
     let has_current_endpoints = soft.endpoint_epoch == request.endpoint_information_epoch;
     let tasks = |tasks| sends_assignment.then(|| tasks_to_lists(tasks));
-    let interval_ms = ctx.config.setting_for_group(ctx.config.streams.heartbeat_interval_ms, group);
+    let interval_ms =
+        |setting| i32::try_from(ctx.config.setting_for_group(setting, group)).unwrap_or(i32::MAX);
     Ok(StreamsGroupHeartbeatResponse {
         member_id: id.to_string(),
         member_epoch: member.epoch,
-        heartbeat_interval_ms: i32::try_from(interval_ms).unwrap_or(i32::MAX),
+        heartbeat_interval_ms: interval_ms(ctx.config.streams.heartbeat_interval_ms),
+        task_offset_interval_ms: interval_ms(ctx.config.streams.task_offset_interval_ms),
+        acceptable_recovery_lag: ctx
+            .config
+            .setting_for_group(ctx.config.streams.acceptable_recovery_lag, group),
         active_tasks: tasks(&member.assigned.active),
         standby_tasks: tasks(&member.assigned.standby),
         warmup_tasks: tasks(&member.assigned.warmup),

@@ -269,6 +269,7 @@ pub(super) fn txn_commit_request(
         producer_id: producer,
         producer_epoch: epoch,
         topics: vec![TxnOffsetCommitRequestTopic {
+            topic_id: Default::default(),
             name: "t".to_owned(),
             partitions: vec![TxnOffsetCommitRequestPartition {
                 partition_index: partition,

@@ -169,6 +169,7 @@ fn sample_calls() -> Vec<GroupCall> {
         group_id: "offsets".to_owned(),
         producer_id: 1,
         topics: vec![TxnOffsetCommitRequestTopic {
+            topic_id: Default::default(),
             name: "t".to_owned(),
             partitions: vec![TxnOffsetCommitRequestPartition { committed_offset: 6, ..Default::default() }],
         }],

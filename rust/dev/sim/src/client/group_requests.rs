@@ -168,8 +168,11 @@ pub(super) fn build_txn_offset_commit_request(
         committed_metadata: Some(String::new()),
         ..TxnOffsetCommitRequestPartition::default()
     };
-    let topic =
-        TxnOffsetCommitRequestTopic { name: topic_partition.topic.to_string(), partitions: vec![partition] };
+    let topic = TxnOffsetCommitRequestTopic {
+        topic_id: Default::default(),
+        name: topic_partition.topic.to_string(),
+        partitions: vec![partition],
+    };
     TxnOffsetCommitRequest {
         transactional_id: transactional_id.to_owned(),
         group_id: identity.group.clone(),

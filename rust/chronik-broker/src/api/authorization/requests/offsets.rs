@@ -31,7 +31,9 @@ impl AuthorizableRequest for TxnOffsetCommitRequest {
         permissions.authorize_group(&self.group_id)
     }
 
-    authorize_each!(topics => topics, |version, permissions, topic| permissions.authorize_topic(&topic.name));
+    authorize_each!(topics => topics, |version, permissions, topic| {
+        permissions.authorize_topic_name_or_id(&topic.name_or_id(version))
+    });
 }
 
 impl AuthorizableRequest for OffsetFetchRequest {

@@ -207,7 +207,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         ..DeleteTopicsRequest::default()
     };
     let all = [
-        encode_with_length(4, &ApiVersionsRequest::default()),
+        encode_with_length(4, &ApiVersionsRequest::from_software("test")),
         encode_with_length(9, &metadata),
         encode_with_length(9, &produce_request(TOPIC)),
         encode_with_length(12, &fetch_request(TOPIC, 0)),
