@@ -72,7 +72,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
         shards: The number of threads over which the partitions are distributed.
         config: Broker settings by their Kafka names, and chronik's own, such as ``{"num.partitions": 3,
             "chronik.read.consistency": "local"}``.
-        kafka_version: An Apache Kafka release from ``"2.1"`` to ``"4.3"``. Clients are offered only the API versions
+        kafka_version: An Apache Kafka release from ``"2.1"`` to ``"4.4"``. Clients are offered only the API versions
             and feature levels of that release. The default is the latest.
         clock: Always ``"real"``: the brokers use the system clock. To move their time forward, call :meth:`advance`.
         first_node_id: The ID of the first node. The other nodes get consecutive IDs.

@@ -35,6 +35,8 @@ def timeline_events(cluster, kind):
         # Kafka 3.6 defines ConsumerGroupHeartbeat, but marks it as unstable.
         ("3.6", {FETCH: (4, 15), DESCRIBE_QUORUM: (0, 1), CONSUMER_GROUP_HEARTBEAT: None}),
         ("4.0", {PRODUCE: (0, 12), FETCH: (4, 17), CONSUMER_GROUP_HEARTBEAT: (0, 1)}),
+        ("4.3", {API_VERSIONS: (0, 4)}),
+        ("4.4", {API_VERSIONS: (0, 5)}),
     ],
 )
 def test_api_versions_are_those_of_the_release(release, expected):
@@ -219,7 +221,7 @@ def test_a_snapshot_file_does_not_store_the_release(tmp_path):
 @pytest.mark.parametrize(
     ("options", "error", "message"),
     [
-        ({"kafka_version": "2.9"}, InvalidValueError, r"kafka_version='2.9' .* '2.1', '2.2', .* '4.3'$"),
+        ({"kafka_version": "2.9"}, InvalidValueError, r"kafka_version='2.9' .* '2.1', '2.2', .* '4.4'$"),
         ({"kafka_version": "3.6.1"}, InvalidValueError, "omit the patch version and pass '3.6'"),
         ({"kafka_version": 2.8}, InvalidTypeError, "kafka_version=2.8 is not a str"),
         ({"kafka_version": "2.8", "config": {"chronik.kafka.version": "3.0"}}, InvalidValueError, "contradicts"),

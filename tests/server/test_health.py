@@ -27,7 +27,7 @@ def health(node, *flags):
 
 
 @pytest.mark.parametrize(
-    "release", [pytest.param("2.4", marks=slow("repeats the test for an old Kafka version")), "4.3"]
+    "release", [pytest.param("2.4", marks=slow("repeats the test for an old Kafka version")), "4.4"]
 )
 def test_the_command_agrees_with_the_endpoints(release):
     with chronik.Cluster(3, http=True, config={"chronik.kafka.version": release}) as cluster:

@@ -2,7 +2,7 @@
 
     python -m tests.tools.kafka_releases
 
-Maven downloads the sources of kafka-clients for each release. To add a release, append it to ``RELEASES`` here, to
+Maven downloads kafka-clients for each release. To add a release, append it to ``RELEASES`` here, to
 ``KAFKA_RELEASES`` in the configuration catalogue and to ``KafkaVersion`` in the Python package, and add its feature
 levels to ``rust/chronik-broker/src/api/features.rs``.
 """
@@ -22,7 +22,7 @@ from tests.support.paths import ROOT
 RELEASES = (
     *("2.1.1", "2.2.2", "2.3.1", "2.4.1", "2.5.1", "2.6.3", "2.7.2", "2.8.2"),
     *("3.0.2", "3.1.2", "3.2.3", "3.3.2", "3.4.1", "3.5.2", "3.6.2", "3.7.2", "3.8.1", "3.9.1"),
-    *("4.0.1", "4.1.1", "4.2.0", "4.3.1"),
+    *("4.0.1", "4.1.1", "4.2.0", "4.3.1", "4.4.0"),
 )
 TABLE = ROOT / "rust/chronik-broker/src/state/release/table.rs"
 DOWNLOAD_SECONDS = 300
@@ -30,6 +30,8 @@ DOWNLOAD_SECONDS = 300
 KRAFT_FROM = (3, 3)
 # Kafka 2.7 defines the Raft APIs but disables them. Its definitions have no `listeners` field to indicate that.
 RAFT_APIS = ("Vote", "BeginQuorumEpoch", "EndQuorumEpoch", "DescribeQuorum")
+# From this release on, the definitions are read from the binary jar, so that no sources jar is needed.
+BINARY_FROM = (4, 4)
 NOT_OFFERED = -1
 HEADER = """\
 //! The highest version of each API that each Apache Kafka release offers to clients.
@@ -48,11 +50,11 @@ pub(super) static CHANGES: &[&[Change]] = &[
 Api = tuple[int, str, int]
 
 
-def fetch_sources_jar(release: str, directory: Path) -> Path:
-    """Returns the sources of kafka-clients at a release, and downloads them if the directory does not have them."""
-    jar = directory / f"kafka-clients-{release}-sources.jar"
+def fetch_jar(release: str, directory: Path, *, sources: bool) -> Path:
+    """Returns a jar of kafka-clients at a release, and downloads it if the directory does not have it."""
+    jar = directory / f"kafka-clients-{release}{'-sources' if sources else ''}.jar"
     if not jar.exists():
-        artifact = f"-Dartifact=org.apache.kafka:kafka-clients:{release}:jar:sources"
+        artifact = f"-Dartifact=org.apache.kafka:kafka-clients:{release}:jar{':sources' if sources else ''}"
         command = ["mvn", "--batch-mode", "--quiet", "dependency:copy", artifact, f"-DoutputDirectory={directory}"]
         subprocess.run(command, check=True, timeout=DOWNLOAD_SECONDS)
     return jar
@@ -92,7 +94,7 @@ def render_table(directory: Path) -> str:
     changes: dict[int, list[tuple[int, ...]]] = {}
     for text in RELEASES:
         release = tuple(int(part) for part in text.split(".")[:2])
-        with zipfile.ZipFile(fetch_sources_jar(text, directory)) as jar:
+        with zipfile.ZipFile(fetch_jar(text, directory, sources=release < BINARY_FROM)) as jar:
             apis = list(apis_from_definitions(jar, release)) or list(apis_from_schemas(jar))
         for key, name, highest in apis:
             names[key] = name

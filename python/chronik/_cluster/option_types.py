@@ -31,6 +31,7 @@ KafkaVersion: TypeAlias = Literal[
     "4.1",
     "4.2",
     "4.3",
+    "4.4",
 ]
 """An Apache Kafka release whose API versions and feature levels a cluster can offer to its clients."""
 SecurityProtocol: TypeAlias = Literal["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]

@@ -72,16 +72,12 @@ impl BoundedGroupSetting {
         else {
             return Ok(());
         };
-        let bounds = config_catalogue::group_bounds(self.key);
-        let name_or_empty = |name: Option<&'static str>| name.unwrap_or_default();
-        let message = if override_value < self.min {
-            let min_key = name_or_empty(bounds.and_then(|bounds| bounds.min));
-            format!("{} must be greater than or equal to {min_key}, which is {}", self.key, self.min)
-        } else if override_value > self.max {
-            let max_key = name_or_empty(bounds.and_then(|bounds| bounds.max));
-            format!("{} must be less than or equal to {max_key}, which is {}", self.key, self.max)
-        } else {
-            return Ok(());
+        let BoundedGroupSetting { key, min, max, .. } = *self;
+        let message = match (min, max) {
+            _ if (min..=max).contains(&override_value) => return Ok(()),
+            (i64::MIN, _) => format!("{key} must be less than or equal to {max}"),
+            (_, i64::MAX) => format!("{key} must be greater than or equal to {min}"),
+            _ => format!("{key} must be in the range {min} to {max} inclusive."),
         };
         Err(ItemError::new(ErrorCode::INVALID_CONFIG, message))
     }

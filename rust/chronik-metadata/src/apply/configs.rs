@@ -64,6 +64,9 @@ fn alter_resource(
         }
         ConfigResource::Group(group) => {
             check_group_id_and_limit(&state.image, group)?;
+            for name in change.change.setting_names() {
+                config_catalogue::check_group_key_level(name, state.image.level)?;
+            }
             let configs = overrides_after_change(state.image.group_overrides(group), change, rules)?;
             state.image.set_group_overrides(group.clone(), configs);
         }

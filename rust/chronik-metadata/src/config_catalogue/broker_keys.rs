@@ -48,7 +48,7 @@ static CHRONIK: &[ConfigKey] = &[
         .implemented(),
     boolean("chronik.fetch.from.followers", "true").implemented(),
     int("chronik.fetch.follower.max.wait.ms", "5000").between(1, 600_000).implemented(),
-    string("chronik.kafka.version", "4.3").one_of(allowed_values::KAFKA_RELEASES).implemented(),
+    string("chronik.kafka.version", "4.4").one_of(allowed_values::KAFKA_RELEASES).implemented(),
     int("chronik.node.heartbeat.interval.ms", "150")
         .between(10, 10_000)
         .unknown_to_controller()
@@ -184,6 +184,11 @@ static TOPICS: &[ConfigKey] = &[
     short("default.replication.factor", "-1").minus_one_or_at_least(1).policy(MostCommon).implemented(),
     boolean("delete.topic.enable", "true").policy(False).implemented(),
     int("fetch.max.bytes", "57671680").at_least(1_024).implemented(),
+    int("max.decompressed.message.bytes", "2147483639")
+        .between(1, 2_147_483_639)
+        .cluster_wide()
+        .needs_level(Level::V7)
+        .listed(true),
     int("max.incremental.fetch.session.cache.slots", "1000").at_least(0).implemented(),
     int("max.request.partition.size.limit", "2000").at_least(1).implemented(),
     int("message.max.bytes", "1048588").at_least(0).cluster_wide().policy(MostCommon).implemented(),
@@ -230,6 +235,8 @@ static LOG: &[ConfigKey] = &[
         .policy(MostCommon)
         .implemented(),
     boolean("log.preallocate", "false").cluster_wide(),
+    long("log.remote.copy.lag.bytes", "-1").at_least(-1).cluster_wide().needs_level(Level::V7).listed(true),
+    long("log.remote.copy.lag.ms", "0").at_least(-1).cluster_wide().needs_level(Level::V7).listed(true),
     long("log.retention.bytes", "-1").at_least(-1).cluster_wide().policy(Largest).implemented(),
     long("log.retention.check.interval.ms", "300000").at_least(1).implemented(),
     int("log.retention.hours", "168").policy(Largest).implemented(),
@@ -280,19 +287,22 @@ static REPLICATION: &[ConfigKey] = &[
     without_default("follower.replication.throttled.rate", ConfigKind::Long)
         .at_least(0)
         .per_broker()
+        .listed(false)
         .implemented(),
     long("leader.imbalance.check.interval.seconds", "300").at_least(1).implemented(),
     int("leader.imbalance.per.broker.percentage", "10"),
     without_default("leader.replication.throttled.rate", ConfigKind::Long)
         .at_least(0)
         .per_broker()
+        .listed(false)
         .implemented(),
     int("num.replica.fetchers", "1").cluster_wide(),
     int("delete.records.purgatory.purge.interval.requests", "1"),
     int("producer.purgatory.purge.interval.requests", "1000"),
     without_default("replica.alter.log.dirs.io.max.bytes.per.second", ConfigKind::Long)
         .at_least(0)
-        .per_broker(),
+        .per_broker()
+        .listed(false),
     int("replica.fetch.backoff.ms", "1000").at_least(0),
     int("replica.fetch.max.bytes", "1048576").at_least(0),
     int("replica.fetch.min.bytes", "1"),
@@ -335,7 +345,7 @@ static QUORUM: &[ConfigKey] = &[
 
 static GROUPS: &[ConfigKey] = &[
     int("group.consumer.assignment.interval.ms", "1000").at_least(0).cluster_wide(),
-    boolean("group.consumer.assignor.offload.enable", "true").cluster_wide(),
+    boolean("group.consumer.assignor.offload.enable", "true").cluster_wide().listed(false),
     list("group.consumer.assignors", "uniform,range").implemented(),
     int("group.consumer.heartbeat.interval.ms", "5000").at_least(1).implemented(),
     int("group.consumer.max.assignment.interval.ms", "15000").at_least(0),
@@ -361,8 +371,14 @@ static GROUPS: &[ConfigKey] = &[
     // Kafka's default is unlimited.
     int("group.max.size", "10000").at_least(1).implemented(),
     int("group.min.session.timeout.ms", "6000").implemented(),
+    long("group.streams.acceptable.recovery.lag", "10000")
+        .at_least(0)
+        .unknown_to_controller()
+        .listed(false)
+        .implemented(),
     int("group.streams.assignment.interval.ms", "1000").at_least(0).cluster_wide().implemented(),
-    boolean("group.streams.assignor.offload.enable", "true").cluster_wide(),
+    boolean("group.streams.assignor.offload.enable", "true").cluster_wide().listed(false),
+    list("group.streams.assignors", "sticky").unknown_to_controller(),
     int("group.streams.heartbeat.interval.ms", "5000").at_least(1).implemented(),
     int("group.streams.initial.rebalance.delay.ms", "3000").at_least(0).implemented(),
     int("group.streams.max.assignment.interval.ms", "15000").at_least(0).implemented(),
@@ -371,13 +387,18 @@ static GROUPS: &[ConfigKey] = &[
     // Kafka's default is unlimited.
     int("group.streams.max.size", "10000").at_least(1).implemented(),
     int("group.streams.max.standby.replicas", "2").at_least(0).implemented(),
+    int("group.streams.max.warmup.replicas", "20").at_least(0).unknown_to_controller().listed(false),
     int("group.streams.min.assignment.interval.ms", "0").at_least(0).implemented(),
     int("group.streams.min.heartbeat.interval.ms", "5000").at_least(1).implemented(),
     int("group.streams.min.session.timeout.ms", "45000").at_least(1).implemented(),
-    int("group.streams.min.task.offset.interval.ms", "15000").at_least(1),
+    int("group.streams.min.task.offset.interval.ms", "15000").at_least(1).listed(false).implemented(),
     int("group.streams.num.standby.replicas", "0").at_least(0).implemented(),
+    int("group.streams.num.warmup.replicas", "2").at_least(0).unknown_to_controller().listed(false),
+    list("group.streams.rack.aware.assignment.tags", "").unknown_to_controller(),
     int("group.streams.session.timeout.ms", "45000").at_least(1).implemented(),
-    int("group.streams.task.offset.interval.ms", "60000").at_least(1),
+    int("group.streams.task.offset.interval.ms", "60000").at_least(1).listed(false).implemented(),
+    without_default("group.streams.topology.description.plugin.class", ConfigKind::Class)
+        .unknown_to_controller(),
     int("offset.metadata.max.bytes", "4096").implemented(),
     int("offsets.commit.timeout.ms", "5000").at_least(1),
     int("offsets.load.buffer.size", "5242880").at_least(1),
@@ -390,10 +411,26 @@ static GROUPS: &[ConfigKey] = &[
 ];
 
 static SHARE: &[ConfigKey] = &[
+    boolean("errors.deadletterqueue.auto.create.topics.enable", "false")
+        .cluster_wide()
+        .needs_level(Level::V7)
+        .listed(true)
+        .implemented(),
+    string("errors.deadletterqueue.topic.name.prefix", "dlq.")
+        .cluster_wide()
+        .needs_level(Level::V7)
+        .listed(true)
+        .implemented(),
     int("group.share.assignment.interval.ms", "1000").at_least(0).cluster_wide(),
-    boolean("group.share.assignor.offload.enable", "true").cluster_wide(),
+    boolean("group.share.assignor.offload.enable", "true").cluster_wide().listed(false),
     list("group.share.assignors", "simple"),
     int("group.share.delivery.count.limit", "5").between(2, 10).implemented(),
+    string(
+        "group.share.dlq.manager.class.name",
+        "org.apache.kafka.server.share.dlq.DefaultShareGroupDLQManager",
+    )
+    .unknown_to_controller()
+    .listed(false),
     int("group.share.heartbeat.interval.ms", "5000").at_least(1).implemented(),
     int("group.share.initialize.retry.interval.ms", "30000").at_least(1).implemented(),
     int("group.share.max.assignment.interval.ms", "15000").at_least(0),
@@ -559,6 +596,8 @@ static SASL: &[ConfigKey] = &[
     long("sasl.login.retry.backoff.ms", "100"),
     string("sasl.mechanism.controller.protocol", "GSSAPI"),
     string("sasl.mechanism.inter.broker.protocol", "GSSAPI"),
+    boolean("sasl.oauthbearer.allow.unverified.audience", "false").unknown_to_controller(),
+    boolean("sasl.oauthbearer.allow.unverified.issuer", "false").unknown_to_controller(),
     without_default("sasl.oauthbearer.assertion.algorithm", ConfigKind::String),
     without_default("sasl.oauthbearer.assertion.claim.aud", ConfigKind::String),
     without_default("sasl.oauthbearer.assertion.claim.exp.seconds", ConfigKind::Int),

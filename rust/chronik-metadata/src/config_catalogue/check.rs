@@ -5,17 +5,17 @@ use std::collections::BTreeMap;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::level::Level;
 
-use super::key::{ConfigEffect, ConfigKey, ConfigKind, ConfigScope, ValueRule};
+use super::key::{ConfigKey, ConfigKind, ConfigScope, ValueRule};
 use super::{
-    AutoOffsetReset, SettingName, broker_key, controller_broker_key, displayable_name, group_key, security,
-    topic_key, unknown_broker_key_error, unknown_group_key_error, unknown_topic_key_error,
+    AutoOffsetReset, SettingName, broker_key, controller_broker_key, displayable_name, group_key, ignored,
+    security, topic_key, unknown_broker_key_error, unknown_group_key_error, unknown_topic_key_error,
 };
 use crate::command::ConfigRules;
 use crate::limits;
 use crate::reply::ItemError;
 
-/// The result of [`check_broker_config`]: the validated configuration, and one warning per key that has no
-/// effect.
+/// The result of [`check_broker_config`]: the validated configuration, and one warning per key that is wholly
+/// or partly ignored.
 pub type ValidatedBrokerConfig = (BTreeMap<String, String>, Vec<String>);
 
 /// Validates the static configuration that a broker is started with. The returned values are trimmed.
@@ -51,9 +51,7 @@ pub fn check_broker_config(config: &BTreeMap<String, String>) -> Result<Validate
                 }
                 Err(reason) => errors.push(format!("{name}={value}: {reason}")),
                 Ok(()) => {
-                    if key.effect == ConfigEffect::None {
-                        warnings.push(format!("{name} has no effect in chronik; it is accepted and ignored"));
-                    }
+                    warnings.extend(ignored::warning(name, key, value.trim()));
                     accepted.insert(name.clone(), value.trim().to_owned());
                 }
             },
@@ -71,6 +69,11 @@ pub(crate) fn check_topic_key_level(name: &str, level: Level) -> Result<(), Item
 /// Like [`check_topic_key_level`], for a dynamic change of a broker key.
 pub(crate) fn check_broker_key_level(name: &str, level: Level) -> Result<(), ItemError> {
     check_key_level("broker", controller_broker_key(name), level)
+}
+
+/// Like [`check_topic_key_level`], for a group key.
+pub(crate) fn check_group_key_level(name: &str, level: Level) -> Result<(), ItemError> {
+    check_key_level("group", group_key(name), level)
 }
 
 fn check_key_level(kind: &str, key: Option<&ConfigKey>, level: Level) -> Result<(), ItemError> {

@@ -83,6 +83,10 @@ static TOPICS: &[(&str, &str)] = &[
         "How long a compacted topic keeps tombstones, so that consumers can see the deletion.",
     ),
     (
+        "errors.deadletterqueue.group.enable",
+        "Whether share groups may use this topic as their dead-letter queue (KIP-1191).",
+    ),
+    (
         "follower.replication.throttled.replicas",
         "The replicas that `follower.replication.throttled.rate` applies to: `*`, or a list of \
          `PARTITION:NODE`.",
@@ -147,6 +151,16 @@ static GROUPS: &[(&str, &str)] = &[
         "How long a member of a consumer group (KIP-848) may go without a heartbeat before it is removed.",
     ),
     (
+        "errors.deadletterqueue.copy.record.enable",
+        "Whether a dead-letter record has the key and value of the original record. Otherwise it has only \
+         headers that identify the original.",
+    ),
+    (
+        "errors.deadletterqueue.topic.name",
+        "The topic to which a share group writes the records that are rejected or reach the delivery limit \
+         (KIP-1191). If it is empty, the group has no dead-letter queue.",
+    ),
+    (
         "share.auto.offset.reset",
         "Where a share group starts in a partition that it has not read before: at the first record, at the \
          end, or at the first record that is no older than an ISO 8601 duration.",
@@ -178,6 +192,11 @@ static GROUPS: &[(&str, &str)] = &[
         "How long a member of a share group may go without a heartbeat before it is removed.",
     ),
     (
+        "streams.acceptable.recovery.lag",
+        "The changelog lag, in offsets, up to which the members of a streams group are told to treat a task \
+         as caught up.",
+    ),
+    (
         "streams.assignment.interval.ms",
         "The minimum time between two task assignments of a streams group (KIP-1071).",
     ),
@@ -196,6 +215,10 @@ static GROUPS: &[(&str, &str)] = &[
     (
         "streams.session.timeout.ms",
         "How long a member of a streams group may go without a heartbeat before it is removed.",
+    ),
+    (
+        "streams.task.offset.interval.ms",
+        "How often the members of a streams group are told to report the changelog offsets of their tasks.",
     ),
 ];
 
@@ -402,6 +425,14 @@ static BROKERS: &[(&str, &str)] = &[
          invalidates all tokens.",
     ),
     ("delete.topic.enable", "Whether topics can be deleted."),
+    (
+        "errors.deadletterqueue.auto.create.topics.enable",
+        "Whether a share group's dead-letter topic is created if it does not exist.",
+    ),
+    (
+        "errors.deadletterqueue.topic.name.prefix",
+        "The prefix that the name of a dead-letter topic must have. If it is empty, any name is allowed.",
+    ),
     (
         "fetch.max.bytes",
         "The limit on the size of the records in one Fetch response. The first batch is returned even if it \

@@ -1,15 +1,24 @@
 //! The table of group configuration keys, and the broker keys that provide their defaults, minimums and
 //! maximums.
 
+use chronik_wire::level::Level;
+
 use super::allowed_values;
-use super::key::{ConfigKey, boolean, int, string};
+use super::key::{ConfigKey, boolean, int, list, long, string};
 
 /// The group keys of Kafka 4.x, sorted by name.
 pub(super) static GROUP_KEYS: &[ConfigKey] = &[
     int("consumer.assignment.interval.ms", "1000").at_least(0),
+    boolean("consumer.assignor.offload.enable", "true").needs_level(Level::V7),
     int("consumer.heartbeat.interval.ms", "5000").at_least(1).implemented(),
     int("consumer.session.timeout.ms", "45000").at_least(1).implemented(),
+    boolean("errors.deadletterqueue.copy.record.enable", "false")
+        .needs_level(Level::V7)
+        .listed(true)
+        .implemented(),
+    string("errors.deadletterqueue.topic.name", "").needs_level(Level::V7).listed(true).implemented(),
     int("share.assignment.interval.ms", "1000").at_least(0),
+    boolean("share.assignor.offload.enable", "true").needs_level(Level::V7),
     string("share.auto.offset.reset", "latest").offset_reset().implemented(),
     int("share.delivery.count.limit", "5").at_least(2).implemented(),
     int("share.heartbeat.interval.ms", "5000").at_least(1).implemented(),
@@ -18,11 +27,20 @@ pub(super) static GROUP_KEYS: &[ConfigKey] = &[
     int("share.record.lock.duration.ms", "30000").at_least(1_000).implemented(),
     boolean("share.renew.acknowledge.enable", "true").implemented(),
     int("share.session.timeout.ms", "45000").at_least(1).implemented(),
+    long("streams.acceptable.recovery.lag", "10000").at_least(0).needs_level(Level::V7).implemented(),
     int("streams.assignment.interval.ms", "1000").at_least(0).implemented(),
+    string("streams.assignor.name", "sticky")
+        .one_of(allowed_values::STREAMS_ASSIGNOR)
+        .needs_level(Level::V7)
+        .listed(true),
+    boolean("streams.assignor.offload.enable", "true").needs_level(Level::V7),
     int("streams.heartbeat.interval.ms", "5000").at_least(1).implemented(),
     int("streams.initial.rebalance.delay.ms", "3000").at_least(0).implemented(),
     int("streams.num.standby.replicas", "0").at_least(0).implemented(),
+    int("streams.num.warmup.replicas", "2").at_least(0).needs_level(Level::V7),
+    list("streams.rack.aware.assignment.tags", "").needs_level(Level::V7).listed(true),
     int("streams.session.timeout.ms", "45000").at_least(1).implemented(),
+    int("streams.task.offset.interval.ms", "60000").at_least(1).needs_level(Level::V7).implemented(),
 ];
 
 /// The names of the broker keys that provide the default and the bounds of a group key.
@@ -103,6 +121,12 @@ static BOUNDS: &[GroupBounds] = &[
         "group.share.min.session.timeout.ms",
         "group.share.max.session.timeout.ms",
     ),
+    GroupBounds {
+        key: "streams.acceptable.recovery.lag",
+        broker: "group.streams.acceptable.recovery.lag",
+        min: None,
+        max: None,
+    },
     with_bounds(
         "streams.assignment.interval.ms",
         "group.streams.assignment.interval.ms",
@@ -127,12 +151,24 @@ static BOUNDS: &[GroupBounds] = &[
         min: None,
         max: Some("group.streams.max.standby.replicas"),
     },
+    GroupBounds {
+        key: "streams.num.warmup.replicas",
+        broker: "group.streams.num.warmup.replicas",
+        min: None,
+        max: Some("group.streams.max.warmup.replicas"),
+    },
     with_bounds(
         "streams.session.timeout.ms",
         "group.streams.session.timeout.ms",
         "group.streams.min.session.timeout.ms",
         "group.streams.max.session.timeout.ms",
     ),
+    GroupBounds {
+        key: "streams.task.offset.interval.ms",
+        broker: "group.streams.task.offset.interval.ms",
+        min: Some("group.streams.min.task.offset.interval.ms"),
+        max: None,
+    },
 ];
 
 /// Pairs of session timeout key and heartbeat interval key. Each session timeout must be greater than its

@@ -119,6 +119,7 @@ pub struct ConfigKey {
     pub(super) is_known_to_controller: bool,
     /// The lowest cluster level at which a command can set this key. Releases without that level do not know the key.
     pub level: Level,
+    is_listed: bool,
 }
 
 impl ConfigKey {
@@ -136,6 +137,7 @@ impl ConfigKey {
             dynamic_since: ConfigRules::First,
             is_known_to_controller: true,
             level: Level::V1,
+            is_listed: true,
         }
     }
 
@@ -144,10 +146,9 @@ impl ConfigKey {
         self.name.starts_with("internal.") || self.name.starts_with("unstable.")
     }
 
-    /// Whether the key is listed where it is not set. A key that needs a higher level is not, because tools that
-    /// copy a listed configuration would fail on Kafka, and on a cluster below that level.
+    /// Whether the key is listed where it is not set.
     pub fn is_listed_if_unset(&self) -> bool {
-        !self.is_internal() && self.level == Level::V1
+        !self.is_internal() && self.is_listed
     }
 
     /// Returns the documentation string of the key: its valid values, and a note if it has no effect in
@@ -233,8 +234,16 @@ impl ConfigKey {
         self
     }
 
+    /// Also stops listing the key where it is not set, because tools that copy a listed configuration would fail on
+    /// a cluster below that level, and on a Kafka release without the key.
     pub(super) const fn needs_level(mut self, level: Level) -> Self {
         self.level = level;
+        self.listed(false)
+    }
+
+    /// Sets whether the key is listed where it is not set, to match Kafka.
+    pub(super) const fn listed(mut self, is_listed: bool) -> Self {
+        self.is_listed = is_listed;
         self
     }
 

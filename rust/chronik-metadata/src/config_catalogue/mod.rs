@@ -9,6 +9,7 @@ mod check;
 #[cfg(test)]
 mod descriptions;
 mod group_keys;
+mod ignored;
 mod key;
 mod listener_prefix;
 mod nearest;
@@ -27,7 +28,7 @@ pub use check::{
     ValidatedBrokerConfig, check_broker_config, check_dynamic_broker_config, check_group_config,
     check_topic_config, is_secret,
 };
-pub(crate) use check::{check_broker_key_level, check_topic_key_level};
+pub(crate) use check::{check_broker_key_level, check_group_key_level, check_topic_key_level};
 pub(crate) use group_keys::{SESSION_AND_HEARTBEAT_KEYS, bounds as group_bounds};
 pub use key::{ConfigEffect, ConfigKey, ConfigKind, ConfigOwner, ConfigScope, ConflictRule, ValueRule};
 pub use listener_prefix::SettingName;

@@ -11,7 +11,7 @@ use super::{
 
 const INTRODUCTION: &str = "# Settings
 
-chronik accepts every broker, topic and group setting of Apache Kafka 4.3, and a few of its own that begin with
+chronik accepts every broker, topic and group setting of Apache Kafka 4.4, and a few of its own that begin with
 `chronik.`. The tables describe the settings that have an effect. [The others](#settings-without-effect) are accepted so
 that existing configurations keep working. An unknown name or an invalid value is an error.
 

@@ -101,8 +101,9 @@ impl MetaImage {
     /// Changes to other resources are accepted.
     ///
     /// # Errors
-    /// INVALID_CONFIG if a value is out of bounds or a session timeout is not greater than its heartbeat
-    /// interval, or the error that the controller would return for an invalid change.
+    /// INVALID_CONFIG if a value is out of bounds, a session timeout is not greater than its heartbeat
+    /// interval or the dead-letter topic has a reserved name, or the error that the controller would return for
+    /// an invalid change.
     pub fn check_group_change(
         &self,
         change: &ConfigChange,
@@ -112,6 +113,11 @@ impl MetaImage {
         let ConfigResource::Group(group) = &change.resource else { return Ok(()) };
         let after =
             configs::overrides_after_change(self.group_overrides(group), change, ConfigRules::CURRENT)?;
+        let name = "errors.deadletterqueue.topic.name";
+        if after.get(name).is_some_and(|topic| topic.trim().starts_with("__")) {
+            let message = format!("{name}: DLQ topic name must not start with '__'");
+            return Err(ItemError::new(ErrorCode::INVALID_CONFIG, message));
+        }
         check_overrides(&after, self, node, static_config)
     }
 }

@@ -175,8 +175,8 @@ impl ConfigAdmin {
 fn is_known_key(resource: &ConfigResource, name: &str, level: Level) -> bool {
     match resource {
         ConfigResource::Topic(_) => config_catalogue::topic_key(name).is_some_and(|key| key.level <= level),
-        ConfigResource::Broker(_) => config_catalogue::broker_key(name).is_some(),
-        ConfigResource::Group(_) => config_catalogue::group_key(name).is_some(),
+        ConfigResource::Broker(_) => config_catalogue::broker_key(name).is_some_and(|key| key.level <= level),
+        ConfigResource::Group(_) => config_catalogue::group_key(name).is_some_and(|key| key.level <= level),
     }
 }
 

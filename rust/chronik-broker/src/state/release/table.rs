@@ -45,7 +45,7 @@ pub(super) static CHANGES: &[&[Change]] = &[
     // 17: SaslHandshake
     &[(2, 1, 1)],
     // 18: ApiVersions
-    &[(2, 1, 2), (2, 4, 3), (3, 9, 4)],
+    &[(2, 1, 2), (2, 4, 3), (3, 9, 4), (4, 4, 5)],
     // 19: CreateTopics
     &[(2, 1, 3), (2, 4, 5), (2, 7, 6), (2, 8, 7)],
     // 20: DeleteTopics
@@ -65,7 +65,7 @@ pub(super) static CHANGES: &[&[Change]] = &[
     // 27: WriteTxnMarkers
     &[(2, 1, 0), (2, 8, 1), (4, 2, 2)],
     // 28: TxnOffsetCommit
-    &[(2, 1, 2), (2, 5, 3), (3, 8, 4), (4, 0, 5)],
+    &[(2, 1, 2), (2, 5, 3), (3, 8, 4), (4, 0, 5), (4, 4, 6)],
     // 29: DescribeAcls
     &[(2, 1, 1), (2, 5, 2), (3, 3, 3)],
     // 30: CreateAcls
@@ -93,7 +93,7 @@ pub(super) static CHANGES: &[&[Change]] = &[
     // 41: DescribeDelegationToken
     &[(2, 1, 1), (2, 5, 2), (3, 3, -1), (3, 6, 3)],
     // 42: DeleteGroups
-    &[(2, 1, 1), (2, 4, 2)],
+    &[(2, 1, 1), (2, 4, 2), (4, 4, 3)],
     // 43: ElectLeaders
     &[(2, 2, 0), (2, 4, 2)],
     // 44: IncrementalAlterConfigs
@@ -185,13 +185,17 @@ pub(super) static CHANGES: &[&[Change]] = &[
     // 87: ReadShareGroupStateSummary
     &[(4, 1, 0), (4, 2, 1)],
     // 88: StreamsGroupHeartbeat
-    &[(4, 2, 0)],
+    &[(4, 2, 0), (4, 4, 1)],
     // 89: StreamsGroupDescribe
-    &[(4, 2, 0)],
+    &[(4, 2, 0), (4, 4, 1)],
     // 90: DescribeShareGroupOffsets
     &[(4, 1, 0), (4, 2, 1)],
     // 91: AlterShareGroupOffsets
     &[(4, 1, 0)],
     // 92: DeleteShareGroupOffsets
     &[(4, 1, 0)],
+    // 93: StreamsGroupTopologyDescriptionUpdate
+    &[(4, 4, 0)],
+    // 94: UnregisterController
+    &[(4, 4, 0)],
 ];
