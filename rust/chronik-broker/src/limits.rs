@@ -228,6 +228,16 @@ pub const SHARE_LOAD_MS: u64 = 10_000;
 pub const SHARE_WRITE_MS: u64 = 5_000;
 /// Timeout of a single request to a share coordinator on another node.
 pub const SHARE_CALL_MS: u64 = 1_000;
+/// Maximum records in one write to a dead-letter queue.
+pub const DEAD_LETTER_RECORDS_MAX: usize = 1_000;
+/// Maximum bytes that one such write reads and writes, unless a single batch or record is larger.
+pub const DEAD_LETTER_BYTES_MAX: usize = 1 << 20;
+/// The pause after a failed write to a dead-letter queue.
+pub const DEAD_LETTER_RETRY_MS: u64 = 250;
+/// The consecutive failures of that write at which it is first reported. An election causes fewer.
+pub const DEAD_LETTER_FAILURES_BEFORE_REPORT: u64 = 6;
+/// The failures between two reports, and after which a group without members leaves the write to its next fetch.
+pub const DEAD_LETTER_FAILURES_MAX: u64 = 240;
 /// Backoff before retrying to open a replica that failed for lack of file descriptors or disk space.
 pub const REOPEN_MS: u64 = 1_000;
 /// Maximum logs that one shard opens concurrently. It is lower than the number of the shard's disk threads,

@@ -1,6 +1,8 @@
 //! Tests of ShareFetch and ShareAcknowledge (KIP-932). Several consumers read one partition, and each record
 //! is acquired by only one of them at a time, even if a consumer, the leader or the share coordinator fails.
 
+mod dead_letters;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::task::Poll;

@@ -110,6 +110,10 @@ pub struct ShareSettings {
     pub isolation: ShareIsolationLevel,
     /// Whether members may renew the locks of their records.
     pub renew_acknowledge: bool,
+    /// The topic of the group's dead-letter queue, if it has one.
+    pub dead_letter_topic: Option<String>,
+    /// Whether dead letters have the key and value of the original record.
+    pub copies_dead_letters: bool,
 }
 
 impl ShareSettings {
@@ -139,6 +143,11 @@ impl ShareSettings {
                 .unwrap_or(0),
             auto_offset_reset: reset.unwrap_or(AutoOffsetReset::Latest),
             isolation,
+            dead_letter_topic: override_value("errors.deadletterqueue.topic.name")
+                .filter(|name| !name.is_empty())
+                .map(str::to_owned),
+            copies_dead_letters: override_value("errors.deadletterqueue.copy.record.enable")
+                .is_some_and(|copies| copies.eq_ignore_ascii_case("true")),
             renew_acknowledge: renew.is_none_or(|renew| renew.eq_ignore_ascii_case("true")),
         }
     }
@@ -203,6 +212,8 @@ mod tests {
             auto_offset_reset: AutoOffsetReset::Latest,
             isolation: ShareIsolationLevel::ReadUncommitted,
             renew_acknowledge: true,
+            dead_letter_topic: None,
+            copies_dead_letters: false,
         };
         assert_eq!(settings(&image, "other"), defaults);
         let overridden = ShareSettings {

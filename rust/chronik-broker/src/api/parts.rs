@@ -29,6 +29,7 @@ use crate::shard::produce::schema_validator::SchemaValidator;
 use crate::shard::produce::verification::TransactionVerifier;
 use crate::shard::schemas::client::RegistryClient;
 use crate::shard::share_groups::coordinator_client::ShareCoordinatorClient;
+use crate::shard::share_groups::dead_letters::DeadLetterWriter;
 use crate::shard::share_groups::leader::ShareLeaders;
 use crate::state::hosts::Hosts;
 use crate::state::node_state::NodeState;
@@ -135,6 +136,13 @@ impl BrokerParts {
             Rc::clone(&logs),
             Rc::clone(&coordinators),
             Rc::clone(&share_states),
+            DeadLetterWriter {
+                context: context.clone(),
+                controller: Rc::clone(&controller),
+                topics: Rc::clone(&topics),
+                logs: Rc::clone(&logs),
+                peers: Rc::clone(&peers),
+            },
         ));
         let own_coordinators =
             Rc::new(Coordinators::new(context.clone(), Rc::clone(&controller), Rc::clone(&peers)));

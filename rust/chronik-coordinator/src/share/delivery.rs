@@ -20,6 +20,8 @@ pub enum DeliveryState {
     /// Never delivered again: the record was rejected or reached the delivery limit, or the offset has no
     /// deliverable record.
     Archived,
+    /// Never delivered again, and archived once it is in the group's dead-letter queue (KIP-1191). Needs cluster level 7.
+    Archiving,
 }
 
 impl DeliveryState {
@@ -28,6 +30,7 @@ impl DeliveryState {
         match self {
             DeliveryState::Available => 0,
             DeliveryState::Acknowledged => 2,
+            DeliveryState::Archiving => 3,
             DeliveryState::Archived => 4,
         }
     }
@@ -37,14 +40,15 @@ impl DeliveryState {
         match number {
             0 => Some(DeliveryState::Available),
             2 => Some(DeliveryState::Acknowledged),
+            3 => Some(DeliveryState::Archiving),
             4 => Some(DeliveryState::Archived),
             _ => None,
         }
     }
 
-    /// Whether the record is never delivered again.
+    /// Whether the state never changes again.
     pub fn is_final(self) -> bool {
-        self != DeliveryState::Available
+        matches!(self, DeliveryState::Acknowledged | DeliveryState::Archived)
     }
 }
 
@@ -136,13 +140,13 @@ impl DeliveryStates {
     }
 }
 
-/// Merges two states of one record. The first final state wins; if neither is final, the higher delivery
-/// count does.
+/// Merges two states of one record. The first final state wins; if neither is final, `Archiving` and
+/// the higher delivery count do.
 fn merge_delivery(existing: Delivery, update: Delivery) -> Delivery {
     match (existing.0.is_final(), update.0.is_final()) {
         (true, _) => existing,
         (false, true) => update,
-        (false, false) => (DeliveryState::Available, existing.1.max(update.1)),
+        (false, false) => (existing.0.max(update.0), existing.1.max(update.1)),
     }
 }
 
@@ -172,7 +176,7 @@ mod tests {
         for number in -1..=5 {
             let state = DeliveryState::from_code(number);
             assert_eq!(state.map(DeliveryState::to_code).unwrap_or(number), number);
-            assert_eq!(state.is_some(), [0, 2, 4].contains(&number));
+            assert_eq!(state.is_some(), [0, 2, 3, 4].contains(&number));
         }
     }
 

@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use chronik_metadata::MetaImage;
 use chronik_wire::error_code::ErrorCode;
+use chronik_wire::level::Level;
 use chronik_wire::types::{LeaderEpoch, NodeId, Offset};
 
 use super::delivery::{self, StateBatch};
@@ -138,7 +139,9 @@ impl ShareCoordinator {
                 if state_epoch != UNSPECIFIED && state.state_epoch > state_epoch {
                     return Err(ErrorCode::FENCED_STATE_EPOCH);
                 }
-                if start.0 < -1 || !batches.iter().all(StateBatch::is_valid) {
+                let is_supported = self.config.topics.level >= Level::V7
+                    || batches.iter().all(|batch| batch.state != delivery::DeliveryState::Archiving);
+                if start.0 < -1 || !batches.iter().all(StateBatch::is_valid) || !is_supported {
                     return Err(ErrorCode::INVALID_REQUEST);
                 }
                 let merged = delivery::merge_batches(&state.batches, &batches, state.start.max(start));

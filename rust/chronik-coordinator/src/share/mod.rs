@@ -34,7 +34,7 @@ pub use delivery::{DeliveryState, StateBatch};
 pub use machine::{ShareConfig, ShareCoordinator};
 pub use partition::{
     AcknowledgeOutcome, AcknowledgeType, Acknowledgement, AcquireMode, AcquireRequest, AcquiredRange,
-    DeliveryRules, LogBatchRange, SharePartition, StateWrite,
+    DeadLetter, DeliveryRules, LogBatchRange, SharePartition, StateWrite,
 };
 pub use record::{from_wire_batches, to_wire_batches};
 pub use request::{

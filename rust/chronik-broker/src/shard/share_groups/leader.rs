@@ -12,8 +12,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use chronik_coordinator::share::{
-    AcknowledgeOutcome, AcknowledgeType, Acknowledgement, AcquireRequest, AcquiredRange, LogBatchRange,
-    ShareCall, ShareKey, SharePartition, SharePartitionState, ShareReply, ShareResponse,
+    AcknowledgeOutcome, AcknowledgeType, Acknowledgement, AcquireRequest, AcquiredRange, DeadLetter,
+    LogBatchRange, ShareCall, ShareKey, SharePartition, SharePartitionState, ShareReply, ShareResponse,
 };
 use chronik_metadata::config_catalogue::AutoOffsetReset;
 use chronik_wire::error_code::ErrorCode;
@@ -21,6 +21,7 @@ use chronik_wire::types::{LeaderEpoch, Offset, PartitionKey};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::coordinator_client::ShareCoordinatorClient;
+use super::dead_letters::DeadLetterWriter;
 use super::log_read::{ShareLogRead, acquired_batches, read_log};
 use super::rules::ShareRules;
 use crate::limits;
@@ -49,6 +50,7 @@ pub(crate) struct ShareLeaders {
     runtime: Rc<dyn Runtime>,
     logs: Rc<LogReader>,
     states: Rc<ShareCoordinatorClient>,
+    dead_letters: DeadLetterWriter,
 }
 
 impl ShareLeaders {
@@ -57,6 +59,7 @@ impl ShareLeaders {
         logs: Rc<LogReader>,
         coordinators: Rc<CoordinatorFinder>,
         states: Rc<ShareCoordinatorClient>,
+        dead_letters: DeadLetterWriter,
     ) -> ShareLeaders {
         let ShardContext { node, hosts, runtime } = context;
         ShareLeaders {
@@ -69,6 +72,7 @@ impl ShareLeaders {
             runtime,
             logs,
             states,
+            dead_letters,
         }
     }
 
@@ -125,6 +129,8 @@ async fn run_leader(
         inbox,
         changes,
         write: None,
+        dead_letter_write: None,
+        dead_letter_failures: 0,
         waiting: BTreeMap::new(),
         is_closing: false,
     };
@@ -219,6 +225,9 @@ struct ShareLeader {
     inbox: mpsc::Receiver<ShareLeaderRequest>,
     changes: watch::Sender<u64>,
     write: Option<StateWrite>,
+    dead_letter_write: Option<LocalFuture<Result<Vec<DeadLetter>, String>>>,
+    /// The number of consecutive failed writes to the dead-letter queue.
+    dead_letter_failures: u64,
     /// The replies to acknowledgements, by the number of the state write that they wait for.
     waiting: BTreeMap<u64, Vec<oneshot::Sender<ErrorCode>>>,
     /// Whether the inbox has closed. Acknowledgements that were already received are still persisted.
@@ -228,7 +237,8 @@ struct ShareLeader {
 impl ShareLeader {
     async fn serve(mut self) {
         let leaders = Rc::clone(&self.leaders);
-        while !(self.is_closing && self.write.is_none()) {
+        self.start_dead_letter_write();
+        while !(self.is_closing && self.write.is_none() && self.dead_letter_write.is_none()) {
             let deadline_ms = self.share.next_deadline_ms().filter(|_| !self.is_closing);
             tokio::select! {
                 biased;
@@ -237,6 +247,7 @@ impl ShareLeader {
                         return;
                     }
                 }
+                written = await_write(&mut self.dead_letter_write) => self.on_dead_letter_write(written),
                 leader_request = self.inbox.recv(), if !self.is_closing => match leader_request {
                     Some(leader_request) => self.handle_request(leader_request).await,
                     None => self.is_closing = true,
@@ -245,6 +256,7 @@ impl ShareLeader {
             }
             self.expire_locks();
             self.start_state_write();
+            self.start_dead_letter_write();
         }
     }
 
@@ -396,13 +408,64 @@ impl ShareLeader {
         should_continue
     }
 
+    /// Starts writing to the dead-letter queue, unless no record is waiting or a write is in flight.
+    fn start_dead_letter_write(&mut self) {
+        if self.dead_letter_write.is_some() || !self.share.has_dead_letters() {
+            return;
+        }
+        // The letters are persisted, so the next leader of this share-partition writes them.
+        let has_moved = self
+            .leaders
+            .coordinators
+            .leader_of(self.key)
+            .is_some_and(|node| node != self.leaders.config.node);
+        let has_successor = || self.leaders.share.handle(&self.id.group, self.key).is_some();
+        if has_moved
+            || self.is_closing
+                && (self.dead_letter_failures >= limits::DEAD_LETTER_FAILURES_MAX || has_successor())
+        {
+            return;
+        }
+        let letters: Vec<_> =
+            self.share.dead_letters(&self.rules().delivery).take(limits::DEAD_LETTER_RECORDS_MAX).collect();
+        if letters.is_empty() {
+            return;
+        }
+        let (leaders, id, epoch) = (Rc::clone(&self.leaders), self.id.clone(), self.epoch);
+        self.dead_letter_write = Some(Box::pin(async move {
+            let written = leaders.dead_letters.write(&id, epoch, letters).await;
+            if written.is_err() {
+                leaders.runtime.sleep_until(leaders.runtime.now_ms() + limits::DEAD_LETTER_RETRY_MS).await;
+            }
+            written
+        }));
+    }
+
+    fn on_dead_letter_write(&mut self, written: Result<Vec<DeadLetter>, String>) {
+        self.dead_letter_write = None;
+        match written {
+            Ok(letters) => {
+                self.dead_letter_failures = 0;
+                self.share.on_dead_letters_written(&letters);
+            }
+            Err(cause) => {
+                self.dead_letter_failures += 1;
+                if self.dead_letter_failures % limits::DEAD_LETTER_FAILURES_MAX
+                    == limits::DEAD_LETTER_FAILURES_BEFORE_REPORT
+                {
+                    self.leaders.dead_letters.report(&self.id, &format!("dead letters are waiting: {cause}"));
+                }
+            }
+        }
+    }
+
     fn wake_fetches(&self) {
         self.changes.send_modify(|version| *version = version.wrapping_add(1));
     }
 }
 
 /// Waits for the result of the write in flight. Never completes if there is none.
-async fn await_write(write: &mut Option<StateWrite>) -> ShareReply {
+async fn await_write<T>(write: &mut Option<LocalFuture<T>>) -> T {
     match write {
         Some(writing) => writing.await,
         None => pending().await,

@@ -9,6 +9,7 @@
 //!    available records for the member. If there are none, the request waits for new or released records.
 //! 4. The member's acknowledgements go to the same task. It replies once [`coordinator_client`] has persisted
 //!    them at the share coordinator, which may be on another node.
+//! 5. The task writes the records that have failed to the group's dead-letter queue ([`dead_letters`]), if it has one.
 //!
 //! The delivery rules themselves are in `chronik-coordinator`.
 //!
@@ -19,6 +20,8 @@
 
 pub(crate) mod acknowledgements;
 pub(crate) mod coordinator_client;
+mod dead_letter_batch;
+pub(crate) mod dead_letters;
 pub(crate) mod leader;
 mod log_read;
 pub(crate) mod rules;

@@ -30,6 +30,7 @@ impl ShareRules {
                 lock_duration_ms: settings.record_lock_duration_ms,
                 delivery_count_max: settings.delivery_count_limit,
                 in_flight_records_max: i64::try_from(settings.partition_max_record_locks).unwrap_or(i64::MAX),
+                has_dead_letter_queue: settings.dead_letter_topic.is_some(),
             },
             committed_only: settings.isolation == ShareIsolationLevel::ReadCommitted,
             auto_offset_reset: settings.auto_offset_reset,

@@ -79,9 +79,12 @@ pub(super) fn acknowledge(
                 let target_state = rules.target_state(kind, run.delivery_count);
                 needs_write |= target_state.is_some();
                 let state = match target_state {
-                    Some(target) => {
-                        RecordState::Acknowledging { lock: lock.clone(), target, write: write_number }
-                    }
+                    Some(target) => RecordState::Acknowledging {
+                        lock: lock.clone(),
+                        target,
+                        write: write_number,
+                        was_rejected: kind == AcknowledgeType::Reject,
+                    },
                     None => RecordState::Acquired(AcquisitionLock {
                         expires_ms: now_ms.saturating_add(rules.lock_duration_ms),
                         ..lock.clone()
@@ -183,7 +186,8 @@ impl DeliveryRules {
     fn target_state(&self, kind: AcknowledgeType, delivery_count: i16) -> Option<DeliveryState> {
         match kind {
             AcknowledgeType::Accept => Some(DeliveryState::Acknowledged),
-            AcknowledgeType::Gap | AcknowledgeType::Reject => Some(DeliveryState::Archived),
+            AcknowledgeType::Gap => Some(DeliveryState::Archived),
+            AcknowledgeType::Reject => Some(self.state_after_failure()),
             AcknowledgeType::Release => Some(self.state_after_release(delivery_count)),
             AcknowledgeType::Renew => None,
         }
@@ -192,9 +196,13 @@ impl DeliveryRules {
     /// Returns the state of a released record: available, or archived if it has reached the delivery limit.
     fn state_after_release(&self, delivery_count: i16) -> DeliveryState {
         if delivery_count >= self.delivery_count_max {
-            DeliveryState::Archived
+            self.state_after_failure()
         } else {
             DeliveryState::Available
         }
+    }
+
+    fn state_after_failure(&self) -> DeliveryState {
+        if self.has_dead_letter_queue { DeliveryState::Archiving } else { DeliveryState::Archived }
     }
 }

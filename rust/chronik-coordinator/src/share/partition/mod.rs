@@ -8,7 +8,9 @@
 //!    becomes available again, or is archived if it has reached the delivery limit.
 //! 3. The new state is persisted (`write`), and only then does an acknowledgement take effect. If the write
 //!    fails, the member holds the record again.
-//! 4. When the record and all records before it are complete (acknowledged or archived), the start offset
+//! 4. If the group has a dead-letter queue, a record that was rejected or has reached the limit is first persisted as
+//!    archiving. It is archived after the caller has written it to that queue, so a new leader repeats a lost write.
+//! 5. When the record and all records before it are complete (acknowledged or archived), the start offset
 //!    moves past it and it is dropped from memory.
 //!
 //! The caller passes in the current [`DeliveryRules`] and the broker clock. This module must not read a
@@ -30,7 +32,7 @@ pub use self::acquire::{AcquireMode, AcquireRequest, AcquiredRange, LogBatchRang
 use self::window::{InFlightWindow, Persisted, RecordRun, RecordState};
 pub use self::write::StateWrite;
 use self::write::WriteTracker;
-use super::delivery::{self, StateBatch};
+use super::delivery::{self, DeliveryState, StateBatch};
 
 /// The current delivery configuration of a share group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,6 +44,17 @@ pub struct DeliveryRules {
     /// `share.partition.max.record.locks`: the number of incomplete records at which a share-partition stops
     /// acquiring new ones.
     pub in_flight_records_max: i64,
+    /// Whether `errors.deadletterqueue.topic.name` is set.
+    pub has_dead_letter_queue: bool,
+}
+
+/// A record that must be written to the group's dead-letter queue.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct DeadLetter {
+    pub offset: Offset,
+    pub delivery_count: i16,
+    /// Whether a member rejected the record. Otherwise it reached the delivery limit.
+    pub was_rejected: bool,
 }
 
 /// The delivery state of one partition for one share group.
@@ -96,9 +109,48 @@ impl SharePartition {
             .any(|(_, run)| matches!(run.state, RecordState::Acquired(_) | RecordState::Acknowledging { .. }))
     }
 
-    /// Drops all records below `log_start`, including those that members hold.
+    /// Drops all records below `log_start`, including those that members hold, but not the dead letters.
     pub fn on_log_start(&mut self, log_start: Offset) {
-        self.window.advance_start(log_start.0);
+        self.window.update_runs(self.window.start()..log_start.0, |run| match run.state {
+            RecordState::Archiving { .. }
+            | RecordState::Acknowledging { target: DeliveryState::Archiving, .. }
+            | RecordState::Complete(_) => None,
+            _ => Some(RecordRun::GAP),
+        });
+        self.window.extend_to(log_start.0, RecordRun::GAP);
+        self.window.drop_complete_prefix();
+    }
+
+    /// Whether any record waits for its write to the dead-letter queue.
+    pub fn has_dead_letters(&self) -> bool {
+        self.window.runs().any(|(_, run)| matches!(run.state, RecordState::Archiving { .. }))
+    }
+
+    /// Iterates over the records that are persisted as archiving, in offset order.
+    pub fn dead_letters(&self, rules: &DeliveryRules) -> impl Iterator<Item = DeadLetter> {
+        let letters = self.window.runs().filter_map(|(range, run)| {
+            let RecordRun {
+                state: RecordState::Archiving { was_rejected },
+                delivery_count,
+                persisted: Persisted::Yes,
+            } = *run
+            else {
+                return None;
+            };
+            // After a failover, only the delivery count indicates the cause.
+            let was_rejected = was_rejected || delivery_count < rules.delivery_count_max;
+            Some(range.map(move |offset| DeadLetter { offset: Offset(offset), delivery_count, was_rejected }))
+        });
+        letters.flatten()
+    }
+
+    /// Archives records that the dead-letter queue has committed.
+    pub fn on_dead_letters_written(&mut self, letters: &[DeadLetter]) {
+        for &DeadLetter { offset, delivery_count, .. } in letters {
+            self.window.update_runs(offset.0..offset.0 + 1, |_| {
+                Some(RecordRun { delivery_count, ..RecordRun::GAP })
+            });
+        }
         self.window.drop_complete_prefix();
     }
 

@@ -13,8 +13,12 @@ use super::*;
 use crate::share::delivery::DeliveryState;
 use crate::share::limits;
 
-const RULES: DeliveryRules =
-    DeliveryRules { lock_duration_ms: 30_000, delivery_count_max: 5, in_flight_records_max: 100 };
+const RULES: DeliveryRules = DeliveryRules {
+    lock_duration_ms: 30_000,
+    delivery_count_max: 5,
+    in_flight_records_max: 100,
+    has_dead_letter_queue: false,
+};
 
 fn acquire_request(member: &str, records_max: i64) -> AcquireRequest {
     AcquireRequest {
@@ -95,6 +99,28 @@ fn acquired_ranges_are_split_at_batch_boundaries() {
 }
 
 #[test]
+fn dead_letters_hold_the_start_offset_until_written_even_after_retention() {
+    let rules = DeliveryRules { has_dead_letter_queue: true, delivery_count_max: 1, ..RULES };
+    let mut share = SharePartition::load(Offset(0), &[]);
+    share.fetch("one", 10, 0);
+    let acks = [ack_range(0, 0, AcknowledgeType::Reject), ack_range(1, 8, AcknowledgeType::Gap)];
+    share.acknowledge("one", &acks, &rules, 0).expect("acquired");
+    share.expire_locks(&rules, rules.lock_duration_ms);
+    assert_eq!(share.dead_letters(&rules).count(), 0, "not persisted yet");
+    share.on_log_start(Offset(20));
+    let write = share.complete_next_write();
+    let letters: Vec<_> = share.dead_letters(&rules).collect();
+    let letter =
+        |offset, was_rejected| DeadLetter { offset: Offset(offset), delivery_count: 1, was_rejected };
+    assert_eq!(letters, [letter(0, true), letter(9, false)]);
+    let mut successor = SharePartition::load(write.start, &write.batches);
+    assert_eq!(successor.dead_letters(&rules).count(), 2);
+    assert_eq!(successor.next_fetch_offset(&rules), Some(Offset(20)));
+    successor.on_dead_letters_written(&letters);
+    assert_eq!(successor.complete_next_write().start, Offset(20));
+}
+
+#[test]
 fn fourth_delivery_halves_the_range_that_was_first_acquired() {
     let mut share = SharePartition::load(Offset(0), &[]);
     for count in 1..=3 {
@@ -156,16 +182,11 @@ fn released_records_go_to_the_next_member_with_a_higher_count_up_to_the_limit() 
     assert_eq!((write.complete_count, &write.batches[..]), (8, &batches[..]));
     let log = [log_batch(0, 9)];
     for count in 2..=5_i16 {
-        // From the fourth delivery on, the records are delivered one at a time.
-        for range in if count <= 3 { vec![(0, 1)] } else { vec![(0, 0), (1, 1)] } {
+        // In the last delivery, the records are delivered one at a time.
+        for range in if count <= 4 { vec![(0, 1)] } else { vec![(0, 0), (1, 1)] } {
             let from = share.next_fetch_offset(&RULES).expect("a record is available");
             let got = share.acquire(&acquire_request("two", 100), from, &log, &RULES, 0);
-            let expected = if count == 3 {
-                vec![acquired_range(0, 1, 3)]
-            } else {
-                vec![acquired_range(range.0, range.1, count)]
-            };
-            assert_eq!(got, expected);
+            assert_eq!(got, [acquired_range(range.0, range.1, count)]);
         }
         share.ack("two", ack_range(0, 1, AcknowledgeType::Release), 0).expect("the member holds the records");
         share.complete_next_write();
@@ -401,7 +422,7 @@ const KINDS: [AcknowledgeType; 5] = [
     AcknowledgeType::Renew,
 ];
 const TIGHT_RULES: DeliveryRules =
-    DeliveryRules { lock_duration_ms: 30_000, delivery_count_max: 3, in_flight_records_max: 20 };
+    DeliveryRules { delivery_count_max: 3, in_flight_records_max: 20, ..RULES };
 
 /// The expected state of each record, by offset.
 #[derive(Debug, Default)]

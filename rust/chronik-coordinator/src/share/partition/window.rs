@@ -28,7 +28,9 @@ pub(super) enum RecordState {
     Acquired(AcquisitionLock),
     /// The member has acknowledged the record. It moves to `target` when the write numbered `write` succeeds;
     /// the lock is kept in case the write fails.
-    Acknowledging { lock: AcquisitionLock, target: DeliveryState, write: u64 },
+    Acknowledging { lock: AcquisitionLock, target: DeliveryState, write: u64, was_rejected: bool },
+    /// The record waits for its write to the dead-letter queue. `was_rejected` is not persisted.
+    Archiving { was_rejected: bool },
     /// Acknowledged or archived; never delivered again.
     Complete(DeliveryState),
 }
@@ -70,7 +72,7 @@ impl RecordRun {
             RecordState::Acknowledging { target, write: write_number, .. } => {
                 target.is_final() && *write_number <= write
             }
-            RecordState::Available | RecordState::Acquired(_) => false,
+            RecordState::Available | RecordState::Acquired(_) | RecordState::Archiving { .. } => false,
         }
     }
 }

@@ -63,8 +63,9 @@ impl WriteTracker {
             }
         }
         window.update_runs(window.start()..window.end(), |run| {
-            let unwritten = matches!(run.state, RecordState::Available | RecordState::Complete(_))
-                && run.persisted == Persisted::No;
+            let unwritten =
+                !matches!(run.state, RecordState::Acquired(_) | RecordState::Acknowledging { .. })
+                    && run.persisted == Persisted::No;
             unwritten.then(|| RecordRun { persisted: Persisted::Writing(number), ..run.clone() })
         });
         self.in_flight = Some((number, start));
@@ -78,10 +79,15 @@ impl WriteTracker {
         let Some((number, start)) = self.in_flight.take() else { return false };
         let mut released_any = false;
         window.update_runs(window.start()..window.end(), |run| match (&run.state, run.persisted) {
-            (RecordState::Acknowledging { target, write, .. }, _) if *write == number && succeeded => {
+            (RecordState::Acknowledging { target, write, was_rejected, .. }, _)
+                if *write == number && succeeded =>
+            {
                 released_any |= *target == DeliveryState::Available;
                 Some(RecordRun {
-                    state: RecordState::from_delivery_state(*target),
+                    state: match target {
+                        DeliveryState::Archiving => RecordState::Archiving { was_rejected: *was_rejected },
+                        _ => RecordState::from_delivery_state(*target),
+                    },
                     persisted: Persisted::Yes,
                     ..*run
                 })
@@ -115,7 +121,9 @@ impl WriteTracker {
             || window.runs().any(|(_, run)| match &run.state {
                 RecordState::Acknowledging { write, .. } => *write == number,
                 RecordState::Acquired(_) => false,
-                RecordState::Available | RecordState::Complete(_) => run.persisted == Persisted::No,
+                RecordState::Available | RecordState::Archiving { .. } | RecordState::Complete(_) => {
+                    run.persisted == Persisted::No
+                }
             })
     }
 }
@@ -123,7 +131,11 @@ impl WriteTracker {
 impl RecordState {
     /// Converts a persisted state to the state of a record that no member holds.
     pub(super) fn from_delivery_state(state: DeliveryState) -> RecordState {
-        if state.is_final() { RecordState::Complete(state) } else { RecordState::Available }
+        match state {
+            DeliveryState::Available => RecordState::Available,
+            DeliveryState::Archiving => RecordState::Archiving { was_rejected: false },
+            DeliveryState::Acknowledged | DeliveryState::Archived => RecordState::Complete(state),
+        }
     }
 }
 
@@ -135,7 +147,8 @@ impl RecordRun {
             (RecordState::Acknowledging { target, .. }, _) => Some(*target),
             (RecordState::Available, Persisted::No) => Some(DeliveryState::Available),
             (RecordState::Complete(state), Persisted::No) => Some(*state),
-            (RecordState::Available | RecordState::Complete(_) | RecordState::Acquired(_), _) => None,
+            (RecordState::Archiving { .. }, Persisted::No) => Some(DeliveryState::Archiving),
+            (RecordState::Acquired(_), _) | (_, Persisted::Writing(_) | Persisted::Yes) => None,
         }
     }
 }

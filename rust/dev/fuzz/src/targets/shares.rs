@@ -21,8 +21,12 @@ use crate::input::Input;
 /// The maximum number of records, and of requests, per input.
 const EVENTS_MAX: usize = 64;
 const HAS_VALUE: u8 = 1;
-const RULES: DeliveryRules =
-    DeliveryRules { lock_duration_ms: 1_000, delivery_count_max: 3, in_flight_records_max: 100 };
+const RULES: DeliveryRules = DeliveryRules {
+    lock_duration_ms: 1_000,
+    delivery_count_max: 3,
+    in_flight_records_max: 100,
+    has_dead_letter_queue: false,
+};
 
 /// Applies `data` as a log of records. A record that cannot be decoded must change nothing. The same bytes
 /// are then used as requests to the coordinator, and decoded as a snapshot.
