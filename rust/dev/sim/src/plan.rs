@@ -3,6 +3,36 @@
 //!
 //! All randomness during the run (latencies, which bytes survive a crash, what clients write) derives from
 //! the plan's seed, so the plan fully determines the run.
+//!
+//! The simulator injects these faults and events:
+//!
+//! - Nodes: crashes in which unsynced bytes are lost or torn at sector boundaries, power failures in the
+//!   middle of a write or on all nodes, pauses, and clocks that drift and jump.
+//! - Network: partitions of every shape; lost, duplicated, reordered and delayed messages; and nodes that go
+//!   silent, with the messages in flight to them delayed or lost. Some schedules have round trips of up to
+//!   300 ms between all nodes, or to one node, and use the server's timeouts. Others deliver most messages
+//!   twice, so that old responses reach new reads.
+//! - Disks: slow, stalled, full, failing, corrupted and wiped disks; exhausted file descriptors; reads and
+//!   starts that wait for the disk; a nearly empty cache of recent entries; journals that fill up, fail and
+//!   are replayed; and hundreds of segments with missing or corrupt index files.
+//! - Administration: leadership transfers, recreated and compacted topics, expiring records, nodes that join
+//!   and leave, replica reassignments, and restoring the whole cluster to an earlier state.
+//! - Operators: deleted files and directories, disks restored from an older copy, the removal of a live node
+//!   while another is down, one full disk, and rolling upgrades and rollbacks between cluster levels.
+//! - Clones: a second process on a copy of a running node's disk, which calls the peers while other faults
+//!   continue.
+//! - Repairs: volumes that vanish and return, corruption under a node that scrubs, and power failures with
+//!   durability `os`. Whenever a node deletes a replica's directory, another disk must have its committed
+//!   records.
+//! - Wrong inputs: one node with a shorter retention, a clock that is off by a month, or an unreadable file.
+//!   Records may expire only by the cluster's policy and the true time.
+//! - Balancing: continuous balancing of replicas and leaders, and replication throttles down to zero. Such a
+//!   schedule must end balanced. A node then loses a replica, which must be replaced while throttled moves to
+//!   that node are pending.
+//! - Lost majorities: unclean elections during crashes, network partitions and disk losses. Only the records
+//!   that an election reports may be lost, and no old replica may reach a term of the new group.
+//! - Backups: separate scenarios take backups during these faults. Each backup that succeeds must have
+//!   everything that was committed before it began, and exactly-once copies must stay exact across a restore.
 
 mod balancing;
 mod clones;
