@@ -18,12 +18,6 @@ pub(super) fn validate_request(request: &StreamsGroupHeartbeatRequest) -> Result
     if request.instance_id.is_some() {
         return invalid("Static membership is not yet supported. Leave group.instance.id unset.");
     }
-    if request.task_offsets.is_some() || request.task_end_offsets.is_some() {
-        return invalid("TaskOffsets are not supported yet. Omit TaskOffsets and TaskEndOffsets.");
-    }
-    if request.warmup_tasks.as_ref().is_some_and(|tasks| !tasks.is_empty()) {
-        return invalid("WarmupTasks are not supported yet.");
-    }
     if request.member_id.is_empty() {
         return invalid("MemberId can't be empty.");
     }

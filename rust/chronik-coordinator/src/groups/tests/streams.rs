@@ -431,7 +431,6 @@ fn invalid_heartbeats_are_rejected() {
         Request { rebalance_timeout_ms: -1, ..good() },
         Request { topology: None, ..good() },
         Request { active_tasks: None, ..good() },
-        Request { task_offsets: Some(vec![]), ..good() },
         Request { warmup_tasks: Some(vec![TaskIds::default()]), ..good() },
         Request { active_tasks: Some(vec![TaskIds::default()]), ..good() },
         Request { member_epoch: -2, ..good() },
