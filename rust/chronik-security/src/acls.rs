@@ -12,6 +12,7 @@ use chronik_metadata::Acl;
 use chronik_metadata::acl_kinds::{PREFIXED, WILDCARD};
 
 use crate::USER;
+use crate::address_range::AddressRange;
 use crate::operation::{Operation, ResourceType};
 use crate::principal::LegacyPrincipal;
 
@@ -35,15 +36,13 @@ pub struct AclRequester<'a> {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AclRule {
     acl: Acl,
-    /// The host, if it is an IP address. An IPv6 address has many spellings, and Java's differs from Rust's.
-    address: Option<IpAddr>,
+    /// The host, if it is an IP address or a range.
+    addresses: Option<AddressRange>,
 }
 
 impl AclRule {
     fn new(acl: &Acl) -> AclRule {
-        // Java appends the interface to a link-local address, as in `fe80:0:0:0:0:0:0:1%2`.
-        let host = acl.host.trim_matches(['[', ']']).split('%').next().unwrap_or_default();
-        AclRule { acl: acl.clone(), address: host.parse().ok().map(|address: IpAddr| address.to_canonical()) }
+        AclRule { acl: acl.clone(), addresses: AddressRange::parse(&acl.host) }
     }
 }
 
@@ -209,8 +208,10 @@ fn applicable_rules<'a>(
         let rules = by_principal.get(&legacy.name).into_iter().flatten();
         rules.filter(|rule| legacy.grants || rule.acl.permission == DENY)
     });
-    let address = requester.host.to_canonical();
-    let matches_host = move |rule: &&AclRule| rule.acl.host == WILDCARD || rule.address == Some(address);
+    let address = requester.host;
+    let matches_host = move |rule: &&AclRule| {
+        rule.acl.host == WILDCARD || rule.addresses.is_some_and(|range| range.contains(address))
+    };
     named.into_iter().chain(wildcard).flatten().chain(legacy).filter(matches_host)
 }
 
@@ -291,6 +292,8 @@ mod tests {
             ("fe80::a", true),
             ("FE80:0:0:0:0:0:0:A%2", true),
             ("[fe80::a]", true),
+            ("fe80::/64", true),
+            ("fe80::/125", false),
             ("fe80::b", false),
             ("a", false),
         ] {

@@ -9,6 +9,7 @@
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
 mod acls;
+mod address_range;
 mod delegation;
 mod jaas;
 mod limits;
@@ -24,6 +25,7 @@ mod token;
 mod untrusted_json;
 
 pub use acls::{AclDecision, AclIndex, AclRequester, AclRule};
+pub use address_range::AddressRange;
 pub use delegation::{DelegationKey, encode_token_id, hmac_digest};
 pub use jaas::parse_plain_users;
 pub use operation::{CLUSTER_NAME, Operation, ResourceType};
