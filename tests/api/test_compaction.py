@@ -127,3 +127,13 @@ def test_kafka_python_reads_a_topic_that_ends_in_an_expired_transaction_marker(c
 
         wait_for(is_past_the_marker, SECONDS)
     assert values == [b"1"]
+
+
+@pytest.mark.parametrize("config", [{"log.cleaner.enable": False}, {"log.cleaner.threads": 0}])
+def test_a_disabled_cleaner_keeps_every_record(config):
+    with chronik.Cluster(1, config=config) as cluster:
+        cluster.create_topic("prices", config=COMPACT)
+        write(cluster, UPDATES)
+        with pytest.raises(chronik.ChronikError, match=r"log\.cleaner\.enable"):
+            cluster.compact("prices")
+        assert stored_records(cluster.nodes[0]) == UPDATES

@@ -66,8 +66,8 @@ def test_error_names_the_invalid_broker_setting(config, fragments):
 
 def test_kafka_configuration_without_effect_is_accepted_with_a_warning():
     with (
-        pytest.warns(chronik.ChronikWarning, match=r"log\.cleaner\.threads"),
-        chronik.Cluster(1, config={"log.cleaner.threads": 2}) as cluster,
+        pytest.warns(chronik.ChronikWarning, match=r"num\.io\.threads"),
+        chronik.Cluster(1, config={"num.io.threads": 2}) as cluster,
     ):
         assert cluster.is_running
 

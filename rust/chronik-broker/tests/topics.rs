@@ -329,3 +329,22 @@ fn scenarios_kill_their_mutants() {
 
     assert_mutant_killed(Mutant::TopicIdReused, a_deleted_topic_is_gone_at_every_node_and_its_name_is_free);
 }
+
+#[test]
+fn minimum_isr_of_the_transaction_log_applies_above_a_majority() {
+    for (configured, expected) in [("2", "1"), ("3", "3")] {
+        let config = [("transaction.state.log.min.isr".to_owned(), configured.to_owned())].into();
+        let mut cluster = TestCluster::start(3, &Options { config, ..Options::default() });
+        let name = "__transaction_state";
+        let topic = CreatableTopic {
+            name: name.to_owned(),
+            num_partitions: 1,
+            replication_factor: -1,
+            ..Default::default()
+        };
+        let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 5_000, ..Default::default() };
+        cluster.call(NodeId(1), CREATE_VERSION, &request);
+        let image = cluster.node(NodeId(1)).broker.node().image();
+        assert_eq!(image.topic(name).expect("created").configs["min.insync.replicas"], expected);
+    }
+}

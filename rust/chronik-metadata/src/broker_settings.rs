@@ -37,6 +37,8 @@ pub struct BrokerSettings {
     pub replica_lag_time_max_ms: u64,
     /// The interval between checks for partitions to compact and producers to expire.
     pub compaction_backoff_ms: u64,
+    /// False if `log.cleaner.enable` or `log.cleaner.threads` turns compaction off.
+    pub compacts: bool,
     /// How long a partition remembers an idle producer.
     pub producer_expiry_ms: u64,
     /// The maximum read rate of scrubbing; 0 disables it.
@@ -114,6 +116,7 @@ impl BrokerSettings {
             compaction_backoff_ms: duration("log.cleaner.backoff.ms")
                 .min(duration("producer.id.expiration.check.interval.ms"))
                 .max(COMPACTION_BACKOFF_MS_MIN),
+            compacts: boolean("log.cleaner.enable") && size("log.cleaner.threads") > 0,
             producer_expiry_ms: duration("producer.id.expiration.ms"),
             scrub_bytes_per_second: size("chronik.scrub.bytes.per.second") as u64,
             scrub_interval_ms: duration("chronik.scrub.interval.ms"),

@@ -266,7 +266,7 @@ static LOG_CLEANER: &[ConfigKey] = &[
         .cluster_wide()
         .policy(Largest)
         .implemented(),
-    boolean("log.cleaner.enable", "true"),
+    boolean("log.cleaner.enable", "true").implemented(),
     double("log.cleaner.io.buffer.load.factor", "0.9").cluster_wide(),
     int("log.cleaner.io.buffer.size", "524288").at_least(0).cluster_wide(),
     double("log.cleaner.io.max.bytes.per.second", "1.7976931348623157E308").cluster_wide(),
@@ -277,7 +277,7 @@ static LOG_CLEANER: &[ConfigKey] = &[
         .implemented(),
     double("log.cleaner.min.cleanable.ratio", "0.5").fraction().cluster_wide().policy(Largest).implemented(),
     long("log.cleaner.min.compaction.lag.ms", "0").at_least(0).cluster_wide().policy(Largest).implemented(),
-    int("log.cleaner.threads", "1").at_least(0).cluster_wide(),
+    int("log.cleaner.threads", "1").at_least(0).cluster_wide().implemented(),
 ];
 
 static REPLICATION: &[ConfigKey] = &[
@@ -460,7 +460,7 @@ static SHARE: &[ConfigKey] = &[
     int("share.coordinator.load.buffer.size", "5242880").at_least(1),
     int("share.coordinator.snapshot.update.records.per.snapshot", "500").between(0, 500).implemented(),
     int("share.coordinator.state.topic.compression.codec", "0"),
-    short("share.coordinator.state.topic.min.isr", "2").at_least(1),
+    short("share.coordinator.state.topic.min.isr", "2").at_least(1).implemented(),
     int("share.coordinator.state.topic.num.partitions", "50").at_least(1).policy(MostCommon).implemented(),
     int("share.coordinator.state.topic.prune.interval.ms", "300000").at_least(1),
     short("share.coordinator.state.topic.replication.factor", "3")
@@ -481,7 +481,7 @@ static TRANSACTIONS: &[ConfigKey] = &[
     boolean("transaction.partition.verification.enable", "true").cluster_wide().implemented(),
     int("transaction.remove.expired.transaction.cleanup.interval.ms", "3600000").at_least(1),
     int("transaction.state.log.load.buffer.size", "5242880").at_least(1),
-    int("transaction.state.log.min.isr", "2").at_least(1),
+    int("transaction.state.log.min.isr", "2").at_least(1).implemented(),
     int("transaction.state.log.num.partitions", "50").at_least(1).policy(MostCommon).implemented(),
     short("transaction.state.log.replication.factor", "3").at_least(1).policy(MostCommon).implemented(),
     int("transaction.state.log.segment.bytes", "104857600").at_least(1).implemented(),

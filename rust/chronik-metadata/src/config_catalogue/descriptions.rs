@@ -501,6 +501,8 @@ static BROKERS: &[(&str, &str)] = &[
         "log.cleaner.backoff.ms",
         "How often the broker checks for partitions to compact. Values below 100 count as 100.",
     ),
+    ("log.cleaner.enable", "Whether this broker starts compactions of the partitions that it leads."),
+    ("log.cleaner.threads", "0 is the same as `log.cleaner.enable=false`. All other values are equivalent."),
     ("log.dir", "The data directory of a server that sets neither `data_dir` nor `log.dirs`."),
     (
         "log.dirs",
@@ -618,6 +620,10 @@ static BROKERS: &[(&str, &str)] = &[
          state again.",
     ),
     (
+        "share.coordinator.state.topic.min.isr",
+        "The `min.insync.replicas` of a new `__share_group_state`, if it exceeds a majority.",
+    ),
+    (
         "share.coordinator.state.topic.num.partitions",
         "The number of partitions that `__share_group_state` is created with. That topic stores the delivery \
          state of share groups.",
@@ -693,6 +699,10 @@ static BROKERS: &[(&str, &str)] = &[
         "Whether a broker verifies with the transaction coordinator that a partition belongs to the \
          transaction before it appends (KIP-890). Producers that use transaction version 2 are always \
          verified.",
+    ),
+    (
+        "transaction.state.log.min.isr",
+        "The `min.insync.replicas` of a new `__transaction_state`, if it exceeds a majority.",
     ),
     (
         "transaction.state.log.num.partitions",

@@ -54,6 +54,12 @@ impl Cluster {
         let (Some(found), Some(state)) = (quorums.image.topic(topic), self.nodes.live_states().pop()) else {
             return Err(ClusterError::NoLiveNode);
         };
+        if !state.settings().compacts {
+            return Err(ClusterError::InvalidOption(
+                "compaction is turned off; remove log.cleaner.enable and log.cleaner.threads from config"
+                    .to_owned(),
+            ));
+        }
         if !quorums
             .image
             .effective_topic_config(found, state.config.node, &state.config.broker_config)

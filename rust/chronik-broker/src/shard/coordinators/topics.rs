@@ -100,12 +100,19 @@ impl InternalTopic {
         };
         let [partitions, replicas, segment_bytes] = self.broker_config_keys().map(read_number);
         let brokers = image.brokers.keys().filter(|node| !image.is_draining(**node)).count().max(1) as i64;
+        let replicas = replicas.unwrap_or(1).min(brokers);
+        let min_isr = match self {
+            InternalTopic::TransactionState => read_number("transaction.state.log.min.isr"),
+            InternalTopic::ShareGroupState => read_number("share.coordinator.state.topic.min.isr"),
+            InternalTopic::ConsumerOffsets | InternalTopic::Schemas => None,
+        };
+        let min_isr = min_isr.map(|count| count.min(replicas)).filter(|count| *count > replicas / 2 + 1);
         let configs = [
             ("cleanup.policy", Some("compact".to_owned())),
             ("compression.type", Some("producer".to_owned())),
             // Every committed record is on a Raft quorum anyway. A higher value inherited from the broker
             // could block the coordinators' writes when one replica is missing.
-            ("min.insync.replicas", Some("1".to_owned())),
+            ("min.insync.replicas", Some(min_isr.unwrap_or(1).to_string())),
             (segment_bytes_key(segment_bytes), segment_bytes.map(|bytes| bytes.to_string())),
         ];
         let (id, partitions) = match self {
@@ -116,7 +123,7 @@ impl InternalTopic {
             name: self.name().to_owned(),
             id,
             partitions: partitions.and_then(|count| i32::try_from(count).ok()).unwrap_or(1),
-            replication_factor: i16::try_from(replicas.unwrap_or(1).min(brokers)).unwrap_or(1),
+            replication_factor: i16::try_from(replicas).unwrap_or(1),
             assignments: Vec::new(),
             configs: configs
                 .into_iter()

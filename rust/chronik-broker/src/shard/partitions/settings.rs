@@ -15,7 +15,7 @@ pub(super) fn topic_settings(config: &TopicConfig, broker: &BrokerSettings) -> T
         replica_lag_max_ms: broker.replica_lag_time_max_ms,
         retention_ms: retention_limit(config.retention_ms),
         retention_bytes: retention_limit(config.retention_bytes),
-        compaction: config.cleanup.compact.then(|| CompactionRules {
+        compaction: (config.cleanup.compact && broker.compacts).then(|| CompactionRules {
             min_lag_ms: config.min_compaction_lag_ms,
             max_lag_ms: max_compaction_lag_ms(config),
             min_dirty_millionths: config.min_cleanable_dirty_millionths,
