@@ -15,7 +15,7 @@ from chronik.testing import Connection, wait_for
 from tests.support.certificates import CertificateAuthority, needs_openssl
 from tests.support.disks import NO_DISK_FAULTS, READ, SYNC, WRITE, can_delay_disks
 from tests.support.platforms import skip_on_windows
-from tests.support.servers import NODES, single_server
+from tests.support.servers import NODES, server_cluster, single_server
 from tests.support.tiers import slow
 from tests.support.write_load import WriteLoad
 from tests.tools.bench.clients import round_trip_with_new_clients
@@ -372,3 +372,12 @@ def test_invalid_timers_are_rejected_with_their_values_and_a_remedy(tmp_path, fl
         wait_for(lambda: not server.is_running() or server.ready_text in server.log(), TIMEOUT)
     assert [text for text in expected if text not in server.log()] == [], server.log()
     assert server.process.returncode > 0
+
+
+@skip_on_windows("there is no SIGTERM")
+def test_peers_notice_an_orderly_shutdown_before_the_node_timeout(tmp_path):
+    with server_cluster(tmp_path, lambda _: {"config": {"chronik.node.timeout.ms": "20000"}}) as servers:
+        assert servers[3].terminate() == 0
+        for peer in (servers[1], servers[2]):
+            peer.wait_for_log("peer is down")
+            assert "certain=true" in peer.log_lines("peer is down")[0]

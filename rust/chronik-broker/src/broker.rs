@@ -309,6 +309,20 @@ impl Broker {
         self.parts.cluster.on_peer_stopped(node);
     }
 
+    /// Notifies the other nodes that this one is about to stop. Does nothing except on shard 0.
+    pub fn announce_shutdown(&self) {
+        if self.shard == 0 {
+            self.parts.cluster.announce_shutdown();
+        }
+    }
+
+    /// Handles the end of a peer's connection, which shows that the peer has stopped only if it has announced that.
+    pub fn on_peer_disconnected(&self, node: NodeId) {
+        if self.parts.node.view.with(|view| view.is_stopping(node)) {
+            self.on_peer_stopped(node);
+        }
+    }
+
     /// Handles a message from another node. Must be called on shard 0.
     pub fn on_node_message(&self, from: NodeId, message: NodeMessage) {
         peer_messages::dispatch_node_message(&self.parts, from, message);

@@ -69,6 +69,7 @@ fn node_messages() -> Vec<NodeMessage> {
         Relayed { from: NodeId(1), to: NodeId(2), message: PAYLOAD },
         DetourProbe { incarnation, leadership_version: 4, is_response: true },
         ClockRequest { call_id },
+        Stopping { incarnation },
     ]
 }
 

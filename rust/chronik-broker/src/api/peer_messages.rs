@@ -37,6 +37,7 @@ pub(crate) fn dispatch_node_message(broker: &Rc<BrokerParts>, from: NodeId, mess
         NodeMessage::DiskHistoryReply { incarnation, checked, missing } => {
             cluster.on_disk_history_reply(from, incarnation, checked, missing);
         }
+        NodeMessage::Stopping { incarnation } => node.view.with(|view| view.on_stopping(from, incarnation)),
         NodeMessage::LeadershipRequest => cluster.send_leaderships(from),
         NodeMessage::Leadership { from_version, to_version, changes } => {
             cluster.on_leadership_announcement(from, from_version, to_version, &changes);

@@ -18,6 +18,7 @@ pub(crate) fn transfer_leaderships(shard: Rc<Shard>, node: NodeId) -> LocalFutur
         if hosted.state.with_cluster_view(|view| view.live_peers()).is_empty() {
             return;
         }
+        hosted.broker.announce_shutdown();
         hosted.host.borrow_mut().step_down_all();
         drop(hosted);
         shard

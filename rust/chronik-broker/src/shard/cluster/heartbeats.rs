@@ -2,6 +2,7 @@
 //! `view` describes the protocol.
 
 use chronik_replica::LeaderChange;
+use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 
 use super::Cluster;
@@ -125,6 +126,14 @@ impl Cluster {
     pub(crate) fn send_heartbeats(&self) {
         for peer in self.peers() {
             self.send_heartbeat(peer);
+        }
+    }
+
+    pub(crate) fn announce_shutdown(&self) {
+        if self.membership.active_level() >= Level::V7 {
+            for peer in self.peers() {
+                self.rpc.send(peer, NodeMessage::Stopping { incarnation: self.config.incarnation });
+            }
         }
     }
 

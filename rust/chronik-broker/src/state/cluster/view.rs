@@ -67,6 +67,8 @@ struct PeerState {
     is_stuck: bool,
     /// Whether the peer's last heartbeat reported that it needs a detour to some node.
     needs_detour: bool,
+    /// The last incarnation that has announced its shutdown.
+    stopping: Option<u64>,
 }
 
 impl PeerState {
@@ -281,6 +283,15 @@ impl ClusterView {
         if let Some(entry) = self.peers.get_mut(&peer) {
             entry.last_contact_ms = now_ms;
         }
+    }
+
+    pub(crate) fn on_stopping(&mut self, peer: NodeId, incarnation: u64) {
+        self.peers.entry(peer).and_modify(|state| state.stopping = Some(incarnation));
+    }
+
+    /// Whether the current incarnation of `peer` has announced its shutdown.
+    pub(crate) fn is_stopping(&self, peer: NodeId) -> bool {
+        self.peers.get(&peer).is_some_and(|state| state.stopping == Some(state.incarnation))
     }
 
     /// Marks `peer` as down. Returns true if it was alive.

@@ -195,6 +195,11 @@ pub enum NodeMessage {
         /// The id that the reply echoes.
         call_id: u64,
     },
+    /// Announces an orderly shutdown. The sender is down once its connection ends.
+    Stopping {
+        /// The sender's incarnation.
+        incarnation: u64,
+    },
     /// The response to `StandingRequest`, `EntryRequest` or `ClockRequest`.
     ReplicaReply {
         /// The id from the request.
@@ -305,6 +310,7 @@ coded_enum!(NodeMessage, "node message" {
     44 => Relayed { from, to, message as Rest },
     45 => DetourProbe { incarnation, leadership_version, is_response },
     60 => ClockRequest { call_id },
+    61 => Stopping { incarnation },
 });
 
 impl Coded for PeerMessage {
@@ -447,7 +453,7 @@ impl NodeMessage {
             | NodeMessage::Relayed { .. }
             | NodeMessage::DetourProbe { .. }
             | NodeMessage::ReplicaReply { .. } => Level::V6,
-            NodeMessage::ClockRequest { .. } => Level::V7,
+            NodeMessage::ClockRequest { .. } | NodeMessage::Stopping { .. } => Level::V7,
             // The receiver sent a `DiskHistory`, so it supports level 2. It may be the only node that can
             // bring the sender to that level, so the reply must not be dropped.
             NodeMessage::DiskHistoryReply { .. } => Level::V1,

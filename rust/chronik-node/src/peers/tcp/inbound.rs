@@ -131,6 +131,9 @@ impl Peers {
             .is_some_and(|known| *known.newest_inbound.borrow() == connection_id);
         if still_newest {
             self.close_inbound(from);
+            if let Some(hosted) = shard.upgrade().and_then(|shard| shard.hosted_node(self.config.node)) {
+                hosted.broker.on_peer_disconnected(from);
+            }
             if self.joining.borrow().contains(&from) {
                 self.forget_peer(from);
             }
