@@ -65,6 +65,10 @@ const fn with_bounds(
     GroupBounds { key, broker, min: Some(min), max: Some(max) }
 }
 
+const fn unbounded(key: &'static str, broker: &'static str) -> GroupBounds {
+    GroupBounds { key, broker, min: None, max: None }
+}
+
 /// The group keys that have a corresponding broker key, sorted by name.
 static BOUNDS: &[GroupBounds] = &[
     with_bounds(
@@ -73,6 +77,7 @@ static BOUNDS: &[GroupBounds] = &[
         "group.consumer.min.assignment.interval.ms",
         "group.consumer.max.assignment.interval.ms",
     ),
+    unbounded("consumer.assignor.offload.enable", "group.consumer.assignor.offload.enable"),
     with_bounds(
         "consumer.heartbeat.interval.ms",
         "group.consumer.heartbeat.interval.ms",
@@ -91,6 +96,7 @@ static BOUNDS: &[GroupBounds] = &[
         "group.share.min.assignment.interval.ms",
         "group.share.max.assignment.interval.ms",
     ),
+    unbounded("share.assignor.offload.enable", "group.share.assignor.offload.enable"),
     with_bounds(
         "share.delivery.count.limit",
         "group.share.delivery.count.limit",
@@ -121,30 +127,22 @@ static BOUNDS: &[GroupBounds] = &[
         "group.share.min.session.timeout.ms",
         "group.share.max.session.timeout.ms",
     ),
-    GroupBounds {
-        key: "streams.acceptable.recovery.lag",
-        broker: "group.streams.acceptable.recovery.lag",
-        min: None,
-        max: None,
-    },
+    unbounded("streams.acceptable.recovery.lag", "group.streams.acceptable.recovery.lag"),
     with_bounds(
         "streams.assignment.interval.ms",
         "group.streams.assignment.interval.ms",
         "group.streams.min.assignment.interval.ms",
         "group.streams.max.assignment.interval.ms",
     ),
+    unbounded("streams.assignor.name", "group.streams.assignors"),
+    unbounded("streams.assignor.offload.enable", "group.streams.assignor.offload.enable"),
     with_bounds(
         "streams.heartbeat.interval.ms",
         "group.streams.heartbeat.interval.ms",
         "group.streams.min.heartbeat.interval.ms",
         "group.streams.max.heartbeat.interval.ms",
     ),
-    GroupBounds {
-        key: "streams.initial.rebalance.delay.ms",
-        broker: "group.streams.initial.rebalance.delay.ms",
-        min: None,
-        max: None,
-    },
+    unbounded("streams.initial.rebalance.delay.ms", "group.streams.initial.rebalance.delay.ms"),
     GroupBounds {
         key: "streams.num.standby.replicas",
         broker: "group.streams.num.standby.replicas",
@@ -157,6 +155,7 @@ static BOUNDS: &[GroupBounds] = &[
         min: None,
         max: Some("group.streams.max.warmup.replicas"),
     },
+    unbounded("streams.rack.aware.assignment.tags", "group.streams.rack.aware.assignment.tags"),
     with_bounds(
         "streams.session.timeout.ms",
         "group.streams.session.timeout.ms",
