@@ -60,6 +60,7 @@ nav:
       - operating/security.md
       - operating/migrate-from-kafka.md
       - operating/schema-registry.md
+      - operating/dead-letters.md
       - operating/monitoring.md
       - operating/slow-parts.md
       - operating/scaling.md
