@@ -23,6 +23,7 @@ use crate::shard::coordinators::kinds::CoordinatorKind;
 use crate::shard::coordinators::topics;
 use crate::shard::internal_rpc::peer_requests::RequestOrigin;
 use crate::shard::metadata::lookup::PartitionLookupError;
+use crate::shard::metadata::topics::find_topic;
 use crate::state::connection::CloseReason;
 use crate::state::coordinators::VerifiedTransaction;
 use crate::state::counters::increment;
@@ -238,13 +239,17 @@ impl Context {
         let deadline_ms = self.gate_deadline_ms();
         let found =
             self.broker.lookup.resolve_partitions(deadline_ms, partitions, |_, _, target| target.topic).await;
-        let topic = |found: Result<Arc<Topic>, PartitionLookupError>| {
+        let image = self.broker.node.image();
+        let topic = |(found, (topic, _)): (Result<_, PartitionLookupError>, &(TopicNameOrId, i32))| {
             found.map_err(|absent| match absent {
+                PartitionLookupError::Unknown(_) if find_topic(&image, topic).is_some() => {
+                    ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
+                }
                 PartitionLookupError::Unknown(code) => code,
                 PartitionLookupError::Unconfirmed => ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,
             })
         };
-        found.into_iter().map(topic).collect()
+        found.into_iter().zip(partitions).map(topic).collect()
     }
 
     /// Forwards a request once to every other node that leads a coordinator partition of kind `K`.
