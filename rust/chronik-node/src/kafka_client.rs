@@ -114,7 +114,7 @@ impl KafkaClient {
 }
 
 /// Opens a socket with `TCP_NODELAY`, and with `timeout` for each connection attempt, read and write.
-pub fn connect_stream(address: impl ToSocketAddrs, timeout: Duration) -> io::Result<TcpStream> {
+fn connect_stream(address: impl ToSocketAddrs, timeout: Duration) -> io::Result<TcpStream> {
     let mut last_error = io::Error::new(io::ErrorKind::InvalidInput, "could not resolve to any address");
     for resolved in address.to_socket_addrs()? {
         match TcpStream::connect_timeout(&resolved, timeout) {

@@ -17,14 +17,13 @@ from tests.support.paths import ROOT
 
 from . import headlines, machine
 from .comparison import Comparison
-from .measurements import DEFAULT_ROUNDS, TABLES, Compared, explore, load_generator
+from .measurements import TABLES, Compared, explore
 from .page import PAGE, Table, replace_table
 from .run import Run
 from .tables import exceeded_limits, summarize
 
 # The caption marks a table if other processes used more than this share of the CPUs.
 BUSY_SHARE = 0.1
-SCENARIO_PREFIX = "scenario:"
 
 
 def main() -> int:
@@ -49,9 +48,10 @@ def main() -> int:
 
 
 def measure(name: str, folder: Path, options: argparse.Namespace, comparison: Comparison) -> None:
+    source = TABLES[name]
     run = Run(
         folder=folder,
-        rounds=options.rounds or (TABLES[name].rounds if name in TABLES else DEFAULT_ROUNDS),
+        rounds=options.rounds or source.rounds,
         scale=options.scale,
         with_kafka=not options.no_kafka,
         baseline=options.baseline,
@@ -59,12 +59,8 @@ def measure(name: str, folder: Path, options: argparse.Namespace, comparison: Co
         must_be_complete=options.write,
         explore_only=options.explore_only,
     )
-    source = TABLES.get(name)
     if not isinstance(source, Compared):
         comparison.close()
-    if source is None:
-        load_generator.print_report(run, name.removeprefix(SCENARIO_PREFIX), strict=options.strict)
-        return
     began, foreign_before = time.monotonic(), machine.foreign_cpu_seconds(comparison.process_ids())
     samples = list(comparison.measure(run, source.loads) if isinstance(source, Compared) else source.measure(run))
     foreign_seconds = machine.foreign_cpu_seconds(comparison.process_ids()) - foreign_before
@@ -90,7 +86,7 @@ def caption(run: Run, *, is_busy: bool) -> str:
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m tests.tools.bench", description=__doc__)
     add = parser.add_argument
-    names = f"{', '.join(TABLES)}, or {SCENARIO_PREFIX}COMMAND for the full report of a chronik-bench command"
+    names = ", ".join(TABLES)
     add("names", nargs="*", metavar="NAME", help=f"{names} (default: all)")
     add("--write", action="store_true", help="rewrite the measured tables in the manual, the README and the charts")
     add("--rounds", type=int, help="how often to measure each figure (default: 5, and fewer for slow tables)")
@@ -104,9 +100,9 @@ def parse_arguments() -> argparse.Namespace:
     add("--strict", action="store_true", help="exit with 1 if a figure exceeds its limit")
     options = parser.parse_intermixed_args()
     if not options.names:
-        options.names = [*(name for name in TABLES if name != "builds" or options.baseline), f"{SCENARIO_PREFIX}all"]
+        options.names = [name for name in TABLES if name != "builds" or options.baseline]
     for name in options.names:
-        if name not in TABLES and not name.startswith(SCENARIO_PREFIX):
+        if name not in TABLES:
             parser.error(f"unknown name {name!r}; expected {names}")
     if "builds" in options.names and not options.baseline:
         parser.error("the table `builds` needs --baseline")

@@ -12,6 +12,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 
 use crate::error::BenchError;
+use crate::machine;
 
 /// The first word of the line that a child prints once it listens.
 pub(crate) const READY: &str = "ready";
@@ -30,12 +31,7 @@ impl ChildServer {
         let program = std::env::current_exe().map_err(BenchError::io("finding this program"))?;
         let mut command = Command::new(program);
         command.arg("serve").args(args);
-        ChildServer::launch(command, &format!("starting serve {}", args.join(" ")))
-    }
-
-    /// Starts any program that follows the line protocol of this module. `action` describes the start in
-    /// error messages.
-    pub fn launch(mut command: Command, action: &str) -> Result<ChildServer, BenchError> {
+        let action = &format!("starting serve {}", args.join(" "));
         let mut process =
             command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().map_err(BenchError::io(action))?;
         let input = process.stdin.take();
@@ -49,6 +45,16 @@ impl ChildServer {
             line.strip_prefix(READY).ok_or_else(|| BenchError::Unexpected(format!("{action}: {line}")))?;
         server.values = parse_values(values);
         Ok(server)
+    }
+
+    /// Like [`ChildServer::start`], but pins the server and the calling thread to a core each, if there are two. The
+    /// kernel's own placement changes latencies by a factor of four between runs.
+    pub fn start_pinned(args: &[&str]) -> Result<ChildServer, BenchError> {
+        if machine::machine_cores() < 2 {
+            return ChildServer::start(args);
+        }
+        machine::pin_thread_to_core(0)?;
+        ChildServer::start(&[args, &["--core", "1"]].concat())
     }
 
     /// Returns the child's process id.

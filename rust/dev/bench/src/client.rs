@@ -4,11 +4,10 @@
 //! possible. Hot loops send pre-encoded frames and check only a few bytes of each response. Other code uses
 //! [`Client::call`].
 
-use std::net::TcpStream;
 use std::time::Duration;
 
 use bytes::Bytes;
-use chronik_node::kafka_client::{self, ClientError, ClientOptions, KafkaClient};
+use chronik_node::kafka_client::{ClientError, ClientOptions, KafkaClient};
 use chronik_wire::api::Request;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::frame::FrameLimits;
@@ -36,18 +35,13 @@ pub struct Client {
 }
 
 impl Client {
-    /// Connects without sending ApiVersions, for servers that exchange frames but are not Kafka brokers.
-    pub fn connect_raw(address: &str) -> Result<Client, BenchError> {
+    /// Connects and requests the broker's API versions.
+    pub fn connect(address: &str) -> Result<Client, BenchError> {
         let connection = KafkaClient::connect(address, OPTIONS).map_err(|error| match error {
             ClientError::Connect(source) => BenchError::io(format!("connecting to {address}"))(source),
             other => other.into(),
         })?;
-        Ok(Client { connection, last_correlation_id: 0, versions: Vec::new() })
-    }
-
-    /// Connects and requests the broker's API versions.
-    pub fn connect(address: &str) -> Result<Client, BenchError> {
-        let mut client = Client::connect_raw(address)?;
+        let mut client = Client { connection, last_correlation_id: 0, versions: Vec::new() };
         // Every broker supports version 0.
         let response = client.call(0, &ApiVersionsRequest::default())?;
         if response.error_code != ErrorCode::NONE {
@@ -100,12 +94,6 @@ impl Client {
     pub fn receive_frame(&mut self) -> Result<&[u8], BenchError> {
         Ok(self.connection.receive_frame()?)
     }
-}
-
-/// Opens a socket with `TCP_NODELAY` and the load generator's timeout.
-pub(crate) fn connect_stream(address: &str) -> Result<TcpStream, BenchError> {
-    kafka_client::connect_stream(address, OPTIONS.timeout)
-        .map_err(BenchError::io(format!("connecting to {address}")))
 }
 
 /// Encodes a request into one buffer, so that a hot loop writes it with one call.

@@ -1,6 +1,5 @@
 //! The command-line options of a chronik cluster under test, and its start in the current process.
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use chronik_node::{Cluster, ClusterOptions, Durability, Transport};
@@ -15,8 +14,6 @@ pub enum Storage {
     Memory,
     /// In files, acknowledged after a sync.
     Fsync,
-    /// In files, acknowledged after the write.
-    Os,
 }
 
 /// How the nodes of a cluster communicate.
@@ -43,9 +40,6 @@ pub struct ClusterArgs {
     /// How the nodes communicate
     #[arg(long, value_enum, default_value_t = PeerTransport::Inproc)]
     pub transport: PeerTransport,
-    /// Threads that serve partitions
-    #[arg(long, default_value_t = 1)]
-    pub shards: usize,
     /// Do not record a timeline, like a standalone server
     #[arg(long)]
     pub no_timeline: bool,
@@ -60,23 +54,19 @@ pub struct ClusterArgs {
 impl ClusterArgs {
     /// Starts the cluster in this process.
     pub fn start(&self) -> Result<Cluster, BenchError> {
-        let (durability, needs_directory) = match self.storage {
-            Storage::Memory => (Durability::Fsync, false),
-            Storage::Fsync => (Durability::Fsync, true),
-            Storage::Os => (Durability::Os, true),
-        };
+        let needs_directory = self.storage == Storage::Fsync;
         if needs_directory && self.data_dir.is_none() {
             return Err(BenchError::Unexpected("a cluster on files needs --data-dir".into()));
         }
         let options = ClusterOptions {
             nodes: self.nodes,
             data_dir: self.data_dir.clone().filter(|_| needs_directory),
-            durability,
+            durability: Durability::Fsync,
             transport: match self.transport {
                 PeerTransport::Inproc => Transport::InProcess,
                 PeerTransport::Tcp => Transport::Tcp,
             },
-            shards: self.shards,
+            shards: 1,
             timeline: !self.no_timeline,
             http: self.http.then_some(0),
             schema_registry: self.schema_registry.then_some(0),
@@ -90,9 +80,4 @@ impl ClusterArgs {
 /// action.
 pub fn with_context<E: std::error::Error>(what: &'static str) -> impl Fn(E) -> BenchError {
     move |error| BenchError::Unexpected(format!("{what}: {error}"))
-}
-
-/// Returns the counter called `name`, or 0 if `stats` does not have it.
-pub fn counter_or_zero(stats: &BTreeMap<String, u64>, name: &str) -> u64 {
-    stats.get(name).copied().unwrap_or(0)
 }

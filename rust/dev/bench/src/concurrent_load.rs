@@ -3,7 +3,6 @@
 //!
 //! All connections share one thread, so that the load generator takes at most one core from the server.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -13,7 +12,6 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
 use crate::error::BenchError;
-use crate::latencies::Latencies;
 use crate::requests::ProduceFrame;
 
 /// The maximum size of a Produce response.
@@ -40,8 +38,6 @@ pub struct LoadResult {
     pub bytes: u64,
     /// The time from the first request to the last response.
     pub elapsed: Duration,
-    /// Latency of each request.
-    pub latencies: Latencies,
 }
 
 impl LoadResult {
@@ -99,15 +95,13 @@ async fn run_connections(
     for (stream, frame) in connected {
         tasks.spawn(run_connection(stream, frame, depth, Arc::clone(&remaining)));
     }
-    let mut total =
-        LoadResult { acks: 0, errors: 0, bytes: 0, elapsed: Duration::ZERO, latencies: Latencies::new() };
+    let mut total = LoadResult { acks: 0, errors: 0, bytes: 0, elapsed: Duration::ZERO };
     while let Some(joined) = tasks.join_next().await {
         let result = joined
             .map_err(|error| BenchError::Unexpected(format!("a connection's task failed: {error}")))??;
         total.acks += result.acks;
         total.errors += result.errors;
         total.bytes += result.bytes;
-        total.latencies.merge(&result.latencies);
     }
     total.elapsed = start.elapsed();
     Ok(total)
@@ -117,7 +111,6 @@ struct ConnectionResult {
     acks: u64,
     errors: u64,
     bytes: u64,
-    latencies: Latencies,
 }
 
 async fn run_connection(
@@ -126,15 +119,15 @@ async fn run_connection(
     depth: usize,
     remaining: Arc<AtomicU64>,
 ) -> Result<ConnectionResult, BenchError> {
-    let mut result = ConnectionResult { acks: 0, errors: 0, bytes: 0, latencies: Latencies::new() };
-    let mut sent = VecDeque::with_capacity(depth);
+    let mut result = ConnectionResult { acks: 0, errors: 0, bytes: 0 };
+    let mut in_flight = 0;
     let mut input = Vec::with_capacity(RESPONSE_BYTES_MAX);
     loop {
-        while sent.len() < depth && claim_request(&remaining) {
-            sent.push_back(Instant::now());
+        while in_flight < depth && claim_request(&remaining) {
+            in_flight += 1;
             stream.write_all(&frame.bytes).await.map_err(BenchError::io("sending a batch"))?;
         }
-        if sent.is_empty() {
+        if in_flight == 0 {
             return Ok(result);
         }
         let read = stream.read_buf(&mut input).await.map_err(BenchError::io("waiting for a response"))?;
@@ -144,10 +137,10 @@ async fn run_connection(
         let mut consumed = 0;
         while let Some(response) = peek_response_frame(input.get(consumed..).unwrap_or_default())? {
             consumed += 4 + response.len();
-            let Some(at) = sent.pop_front() else {
+            if in_flight == 0 {
                 return Err(BenchError::Unexpected("received a response without a request".into()));
-            };
-            result.latencies.record(at.elapsed());
+            }
+            in_flight -= 1;
             if frame.is_success(response) {
                 result.acks += 1;
                 result.bytes += frame.batch_bytes as u64;

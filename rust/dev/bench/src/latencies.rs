@@ -1,6 +1,5 @@
-//! A latency histogram, and the summary of a value over several rounds.
+//! A latency histogram, and the median of other values.
 
-use std::fmt;
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
@@ -42,66 +41,26 @@ impl Latencies {
         let _ = self.histogram.add(&other.histogram);
     }
 
-    /// Returns the number of samples.
-    pub fn count(&self) -> u64 {
-        self.histogram.len()
+    /// Returns the latency at `quantile` (0 to 1), in seconds.
+    fn quantile_s(&self, quantile: f64) -> f64 {
+        self.histogram.value_at_quantile(quantile) as f64 / 1e9
     }
 
-    /// Returns the latency at `quantile` (0 to 1), in microseconds.
-    pub fn quantile_us(&self, quantile: f64) -> f64 {
-        self.histogram.value_at_quantile(quantile) as f64 / 1_000.0
+    /// Returns the median, in seconds.
+    pub fn p50_s(&self) -> f64 {
+        self.quantile_s(0.5)
     }
 
-    /// Returns the median, in microseconds.
-    pub fn p50_us(&self) -> f64 {
-        self.quantile_us(0.5)
-    }
-
-    /// Returns the 99th percentile, in microseconds.
-    pub fn p99_us(&self) -> f64 {
-        self.quantile_us(0.99)
+    /// Returns the 99th percentile, in seconds.
+    pub fn p99_s(&self) -> f64 {
+        self.quantile_s(0.99)
     }
 }
 
-impl fmt::Display for Latencies {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "p50 {:.1} p99 {:.1} p99.9 {:.1} max {:.1} µs ({} samples)",
-            self.p50_us(),
-            self.p99_us(),
-            self.quantile_us(0.999),
-            self.histogram.max() as f64 / 1_000.0,
-            self.count()
-        )
-    }
-}
-
-/// The median, minimum and maximum of a value over several rounds.
-#[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Spread {
-    /// For an even number of values, the mean of the two middle ones.
-    pub median: f64,
-    /// The minimum.
-    pub low: f64,
-    /// The maximum.
-    pub high: f64,
-}
-
-impl Spread {
-    /// Summarizes `values`. Returns `None` if there are none.
-    pub fn of(values: impl IntoIterator<Item = f64>) -> Option<Spread> {
-        let mut values: Vec<f64> = values.into_iter().collect();
-        values.sort_by(f64::total_cmp);
-        let (low, high) = (*values.first()?, *values.last()?);
-        let middle = values.len() / 2;
-        let median = match (values.get(middle.wrapping_sub(1)), values.get(middle)) {
-            (Some(below), Some(above)) if values.len().is_multiple_of(2) => (below + above) / 2.0,
-            (_, Some(middle)) => *middle,
-            _ => low,
-        };
-        Some(Spread { median, low, high })
-    }
+/// Returns the median of at least one value. For an even number of values, it is the mean of the two middle ones.
+pub fn median(mut values: Vec<f64>) -> f64 {
+    values.sort_by(f64::total_cmp);
+    (values[(values.len() - 1) / 2] + values[values.len() / 2]) / 2.0
 }
 
 #[cfg(test)]
@@ -109,24 +68,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quantiles_are_in_microseconds() {
+    fn quantiles_are_in_seconds() {
         let mut latencies = Latencies::new();
         for micros in 1..=1_000 {
             latencies.record(Duration::from_micros(micros));
         }
-        assert!((latencies.p50_us() - 500.0).abs() < 1.0, "{latencies}");
-        assert!((latencies.p99_us() - 990.0).abs() < 2.0, "{latencies}");
-        let mut twice = latencies.clone();
-        twice.merge(&latencies);
-        assert_eq!(twice.count(), 2_000);
+        let mut merged = Latencies::new();
+        merged.merge(&latencies);
+        assert!((merged.p50_s() - 500e-6).abs() < 1e-6, "{}", merged.p50_s());
+        assert!((merged.p99_s() - 990e-6).abs() < 2e-6, "{}", merged.p99_s());
     }
 
     #[test]
-    fn spread_has_median_minimum_and_maximum() {
-        let spread = |values: &[f64]| Spread::of(values.iter().copied());
-        assert_eq!(spread(&[3.0, 1.0, 2.0]), Some(Spread { median: 2.0, low: 1.0, high: 3.0 }));
-        assert_eq!(spread(&[4.0, 1.0]), Some(Spread { median: 2.5, low: 1.0, high: 4.0 }));
-        assert_eq!(spread(&[5.0]), Some(Spread { median: 5.0, low: 5.0, high: 5.0 }));
-        assert_eq!(spread(&[]), None);
+    fn median_is_the_middle_of_the_sorted_values() {
+        assert_eq!(median(vec![3.0, 1.0, 2.0]), 2.0);
+        assert_eq!(median(vec![4.0, 1.0]), 2.5);
+        assert_eq!(median(vec![5.0]), 5.0);
     }
 }

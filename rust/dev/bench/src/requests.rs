@@ -58,10 +58,18 @@ impl ProduceFrame {
         response.get(self.error_code_position..self.error_code_position + 2) == Some(&[0, 0])
     }
 
-    /// Returns the base offset in the response, or `None` if the response is too short.
-    pub fn base_offset(&self, response: &[u8]) -> Option<i64> {
-        let bytes = response.get(self.error_code_position + 2..)?.first_chunk::<8>()?;
-        Some(i64::from_be_bytes(*bytes))
+    /// Sends the request and checks that it was acknowledged.
+    pub fn produce(&self, client: &mut Client) -> Result<(), BenchError> {
+        client.send_frame(&self.bytes)?;
+        self.receive_ack(client)
+    }
+
+    /// Waits for the next response and checks that it reports no error.
+    pub fn receive_ack(&self, client: &mut Client) -> Result<(), BenchError> {
+        if self.is_success(client.receive_frame()?) {
+            return Ok(());
+        }
+        Err(BenchError::Unexpected("a Produce request failed".into()))
     }
 }
 
@@ -70,7 +78,7 @@ impl ProduceFrame {
 pub struct FetchFrame {
     /// The negotiated Fetch version.
     pub version: i16,
-    /// The request, which callers may modify before they encode it.
+    /// The request, which callers may modify before they send it.
     pub request: FetchRequest,
 }
 
@@ -98,20 +106,6 @@ impl FetchFrame {
             partition.fetch_offset = offset;
         }
     }
-
-    /// Encodes the request, including its length prefix.
-    pub fn encode(&self) -> Result<Bytes, BenchError> {
-        encode(self.version, 0, &self.request)
-    }
-
-    /// Returns the byte position of the partition's error code in the response. The high watermark follows
-    /// it.
-    pub fn error_code_position(&self) -> usize {
-        let name_length = self.request.topics.first().map_or(0, |topic| topic.topic.len());
-        // From version 7, a top-level error code and the session id precede the topics.
-        let session_bytes = if self.version >= 7 { 6 } else { 0 };
-        4 + 4 + session_bytes + 4 + 2 + name_length + 4 + 4
-    }
 }
 
 /// Builds a batch of `records` records with values of `value_bytes` each. The values are pseudorandom, so
@@ -134,7 +128,7 @@ pub fn build_batch(records: usize, value_bytes: usize) -> Result<Bytes, BenchErr
     Ok(builder.build()?)
 }
 
-/// Builds a batch of 1 KiB records that is just below Kafka's default `max.message.bytes`. The report calls
+/// Builds a batch of 1 KiB records that is just below Kafka's default `max.message.bytes`. The output calls
 /// it "1 MiB".
 pub fn build_large_batch() -> Result<Bytes, BenchError> {
     build_batch(1_008, 1_024)

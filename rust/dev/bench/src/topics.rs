@@ -20,29 +20,17 @@ const METADATA_VERSION_MAX: i16 = 8;
 const CREATE_TOPICS_VERSION_MAX: i16 = 4;
 const DELETE_TOPICS_VERSION_MAX: i16 = 3;
 
-/// The broker addresses of a topic's replicas.
+/// The broker addresses of a topic's leaders.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ReplicaAddresses {
-    /// For each partition, the leader's address followed by those of the other replicas.
-    pub by_partition: Vec<Vec<String>>,
+pub struct LeaderAddresses {
+    by_partition: Vec<String>,
 }
 
-impl ReplicaAddresses {
+impl LeaderAddresses {
     /// Returns the address of a partition's leader.
     pub fn leader(&self, partition: usize) -> Result<&str, BenchError> {
-        self.replica(partition, 0)
-    }
-
-    /// Returns the address of a partition's first follower.
-    pub fn follower(&self, partition: usize) -> Result<&str, BenchError> {
-        self.replica(partition, 1)
-    }
-
-    fn replica(&self, partition: usize, index: usize) -> Result<&str, BenchError> {
-        let replica = self.by_partition.get(partition).and_then(|replicas| replicas.get(index));
-        replica
-            .map(String::as_str)
-            .ok_or_else(|| BenchError::Unexpected(format!("partition {partition} has no replica {index}")))
+        let leader = self.by_partition.get(partition).map(String::as_str);
+        leader.ok_or_else(|| BenchError::Unexpected(format!("the topic has no partition {partition}")))
     }
 }
 
@@ -53,7 +41,7 @@ pub fn create(
     partitions: i32,
     replication_factor: i16,
     configs: &[(&str, &str)],
-) -> Result<ReplicaAddresses, BenchError> {
+) -> Result<LeaderAddresses, BenchError> {
     let version = client.negotiate_version::<CreateTopicsRequest>(CREATE_TOPICS_VERSION_MAX)?;
     let configs = configs
         .iter()
@@ -90,11 +78,11 @@ pub fn delete(client: &mut Client, name: &str) -> Result<(), BenchError> {
     }
 }
 
-/// Waits until every partition of a topic has a leader, and returns the addresses of the replicas.
-pub fn wait_for_leaders(client: &mut Client, name: &str) -> Result<ReplicaAddresses, BenchError> {
+/// Waits until every partition of a topic has a leader, and returns the addresses of the leaders.
+fn wait_for_leaders(client: &mut Client, name: &str) -> Result<LeaderAddresses, BenchError> {
     let deadline = Instant::now() + LEADERS_TIMEOUT;
     loop {
-        if let Some(addresses) = fetch_replica_addresses(client, name)? {
+        if let Some(addresses) = fetch_leader_addresses(client, name)? {
             return Ok(addresses);
         }
         if Instant::now() > deadline {
@@ -129,7 +117,7 @@ pub fn fetch_brokers(client: &mut Client) -> Result<Vec<Broker>, BenchError> {
     Ok(brokers.collect())
 }
 
-fn fetch_replica_addresses(client: &mut Client, name: &str) -> Result<Option<ReplicaAddresses>, BenchError> {
+fn fetch_leader_addresses(client: &mut Client, name: &str) -> Result<Option<LeaderAddresses>, BenchError> {
     let version = client.negotiate_version::<MetadataRequest>(METADATA_VERSION_MAX)?;
     let topic = MetadataRequestTopic { name: Some(name.into()), ..MetadataRequestTopic::default() };
     let request = MetadataRequest { topics: Some(vec![topic]), ..MetadataRequest::default() };
@@ -147,14 +135,7 @@ fn fetch_replica_addresses(client: &mut Client, name: &str) -> Result<Option<Rep
     let mut by_partition = Vec::new();
     for partition in partitions {
         let Some(leader) = addresses.get(&partition.leader_id) else { return Ok(None) };
-        let others = partition.replica_nodes.iter().filter(|node| **node != partition.leader_id);
-        let others = others.filter_map(|node| addresses.get(node));
-        by_partition.push(std::iter::once(leader).chain(others).cloned().collect());
+        by_partition.push(leader.clone());
     }
-    Ok((!by_partition.is_empty()).then_some(ReplicaAddresses { by_partition }))
-}
-
-/// Whether the metadata of `client`'s broker has a leader for every partition of a topic.
-pub fn has_leaders(client: &mut Client, name: &str) -> Result<bool, BenchError> {
-    Ok(fetch_replica_addresses(client, name)?.is_some())
+    Ok((!by_partition.is_empty()).then_some(LeaderAddresses { by_partition }))
 }

@@ -19,7 +19,7 @@ func main() {
 		os.Exit(1)
 	}
 	defer cluster.Close()
-	// The line that chronik-bench waits for from every server under test.
+	// The line that the start-up measurement waits for.
 	fmt.Printf("ready address=%s\n", cluster.ListenAddrs()[0])
 	io.Copy(io.Discard, os.Stdin)
 }

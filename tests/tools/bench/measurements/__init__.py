@@ -81,5 +81,5 @@ TABLES: dict[str, Measurement | Compared] = {
     "distance": Measurement(distance.measure, rounds=1),
     "backlog": Measurement(distance.backlog, rounds=3),
     "schema-load": Measurement(schemas.measure, rounds=3),
-    **{name: Measurement(partial(load_generator.measure, figures)) for name, figures in load_generator.TABLES.items()},
+    **{name: Measurement(partial(load_generator.measure, parts)) for name, parts in load_generator.TABLES.items()},
 }

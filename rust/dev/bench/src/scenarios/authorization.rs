@@ -8,16 +8,14 @@ use chronik_metadata::acl_kinds::{LITERAL, PREFIXED};
 use chronik_metadata::limits::ACLS_MAX;
 use chronik_node::security::{AclDecision as Decision, AclIndex, AclRequester, Operation, ResourceType};
 
-use super::{Settings, median};
 use crate::error::BenchError;
-use crate::report::{Row, TargetStatus};
+use crate::figure::Figure;
 
 const USERS: usize = 100;
 const ALLOW: u8 = 3;
-const DECISION_NS_MAX: f64 = 1_000.0;
 
 /// Times one allowed and one denied operation per ACL, and reports the time per decision.
-pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
+pub fn run() -> Result<Vec<Figure>, BenchError> {
     let entry = |number: usize| Acl {
         resource_type: ResourceType::Topic as u8,
         pattern_type: if number.is_multiple_of(2) { LITERAL } else { PREFIXED },
@@ -40,21 +38,10 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
         };
         entries.iter().filter(is_allowed).count()
     };
-    let mut rounds_ns = Vec::new();
-    for _ in 0..settings.rounds {
-        let begin = Instant::now();
-        if (count_allowed(Operation::Read), count_allowed(Operation::Write)) != (ACLS_MAX, 0) {
-            return Err(BenchError::Unexpected("the authorization decisions do not match the ACLs".into()));
-        }
-        rounds_ns.push(begin.elapsed().as_nanos() as f64 / (2 * ACLS_MAX) as f64);
+    let begin = Instant::now();
+    if (count_allowed(Operation::Read), count_allowed(Operation::Write)) != (ACLS_MAX, 0) {
+        return Err(BenchError::Unexpected("the authorization decisions do not match the ACLs".into()));
     }
-    let decision_ns = median(rounds_ns)?;
-    Ok(vec![Row {
-        target: format!("≤ {DECISION_NS_MAX} ns"),
-        status: TargetStatus::from_met(decision_ns <= DECISION_NS_MAX),
-        ..Row::new(
-            &format!("one decision among {ACLS_MAX} access control entries"),
-            format!("{decision_ns:.0} ns"),
-        )
-    }])
+    let seconds = begin.elapsed().as_secs_f64() / (2 * ACLS_MAX) as f64;
+    Ok(vec![Figure::new("One authorization decision", seconds, "s")])
 }

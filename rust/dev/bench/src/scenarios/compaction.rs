@@ -7,15 +7,12 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use chronik_wire::batch::BatchBuilder;
 
-use super::latency::produce;
-use super::{Settings, format_ratio, median, summarize_ratios};
 use crate::child::ChildServer;
 use crate::client::Client;
 use crate::error::BenchError;
+use crate::figure::Figure;
 use crate::latencies::Latencies;
-use crate::machine::{CpuClock, CpuUsage};
 use crate::paced;
-use crate::report::{Row, TargetStatus};
 use crate::requests::{ProduceFrame, build_batch};
 use crate::topics;
 
@@ -38,80 +35,24 @@ const BASELINE_REQUESTS: u64 = 3_000;
 const COMPACTIONS_COUNTER: &str = "compactions";
 const NODES: u64 = 3;
 const COMPACTION_TIMEOUT: Duration = Duration::from_secs(120);
-const MB_PER_S_MIN: f64 = 100.0;
-const P99_RATIO_MAX: f64 = 2.0;
-
-/// The results of one round.
-struct Round {
-    mb_per_s: f64,
-    baseline: Latencies,
-    during_compaction: Latencies,
-    cpu: CpuUsage,
-}
 
 /// Reports the compaction speed, and the producer's p99 latency relative to its latency without compaction.
-pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
-    let mut server = settings.start_server(&["cluster"])?;
+pub fn run() -> Result<Vec<Figure>, BenchError> {
+    let mut server = ChildServer::start(&["cluster"])?;
     let mut admin = Client::connect(server.address()?)?;
-    let replicas = topics::create(&mut admin, "beside", 1, 3, &[])?;
-    let mut producer = Client::connect(replicas.leader(0)?)?;
+    let leaders = topics::create(&mut admin, "beside", 1, 3, &[])?;
+    let mut producer = Client::connect(leaders.leader(0)?)?;
     let frame = ProduceFrame::new(&producer, "beside", 0, -1, &build_batch(1, 100)?)?;
-    paced::open_loop(&mut producer, RATE, BASELINE_REQUESTS / 4, |client, _| produce(client, &frame))?;
-    let mut rounds = Vec::new();
-    for number in 0..settings.rounds {
-        rounds.push(run_round(&mut server, &mut admin, (&mut producer, &frame), number)?);
-    }
-    let cpu = CpuUsage::mean(&rounds.iter().map(|round| round.cpu).collect::<Vec<_>>());
-    let speed = summarize_ratios(rounds.iter().map(|round| (round.mb_per_s, 1.0)))?;
-    let p99 = summarize_ratios(
-        rounds.iter().map(|round| (round.during_compaction.p99_us(), round.baseline.p99_us())),
-    )?;
-    let row = |title: &str, measured: String| Row {
-        cpu: cpu.format_cores(),
-        marks: cpu.reliability_warnings(),
-        ..Row::new(title, measured)
-    };
-    Ok(vec![
-        Row {
-            target: format!("≥ {MB_PER_S_MIN} MB/s"),
-            status: TargetStatus::from_met(speed.median >= MB_PER_S_MIN),
-            ..row(
-                "compaction, records of 1 KiB, 25 % retained, on all 3 nodes",
-                format!("{:.0} MB/s ({:.0}-{:.0})", speed.median, speed.low, speed.high),
-            )
-        },
-        Row {
-            baseline: format!(
-                "without {:.1} µs",
-                median(rounds.iter().map(|round| round.baseline.p99_us()))?
-            ),
-            ratio: format_ratio(p99),
-            target: format!("≤ {P99_RATIO_MAX}"),
-            status: TargetStatus::from_met(p99.median <= P99_RATIO_MAX),
-            ..row(
-                &format!("produce 100 B during compaction, open loop at {RATE}/s, p99"),
-                format!("{:.1} µs", median(rounds.iter().map(|round| round.during_compaction.p99_us()))?),
-            )
-        },
-    ])
-}
-
-fn run_round(
-    server: &mut ChildServer,
-    admin: &mut Client,
-    (producer, frame): (&mut Client, &ProduceFrame),
-    number: usize,
-) -> Result<Round, BenchError> {
-    let topic = format!("compacted-{number}");
-    let bytes = fill_topic(admin, &topic)?;
-    let baseline = paced::open_loop(producer, RATE, BASELINE_REQUESTS, |client, _| produce(client, frame))?;
+    paced::open_loop(&mut producer, RATE, BASELINE_REQUESTS / 4, |client| frame.produce(client))?;
+    let topic = "compacted";
+    let bytes = fill_topic(&mut admin, topic)?;
+    let baseline = paced::open_loop(&mut producer, RATE, BASELINE_REQUESTS, |client| frame.produce(client))?;
     let mut during_compaction = Latencies::new();
     let expected_compactions = server.query_number("stats", COMPACTIONS_COUNTER)? + NODES;
-    let clock = CpuClock::read(Some(server.pid()));
     let begin = Instant::now();
     let mut produce_briefly = || {
-        let part = paced::open_loop(producer, RATE, REQUESTS_PER_CHECK, |client, _| produce(client, frame))?;
-        during_compaction.merge(&part.latencies);
+        let part = paced::open_loop(&mut producer, RATE, REQUESTS_PER_CHECK, |client| frame.produce(client))?;
+        during_compaction.merge(&part);
         Ok::<(), BenchError>(())
     };
     // The server responds to the `advance` command only when the compaction has finished, so another thread
@@ -132,16 +73,18 @@ fn run_round(
         produce_briefly()?;
     }
     let mb_per_s = bytes as f64 / 1e6 / begin.elapsed().as_secs_f64();
-    let cpu = clock.usage();
-    topics::delete(admin, &topic)?;
-    Ok(Round { mb_per_s, baseline: baseline.latencies, during_compaction, cpu })
+    let p99_ratio = during_compaction.p99_s() / baseline.p99_s();
+    Ok(vec![
+        Figure::new("Compaction at all three nodes concurrently", mb_per_s, "MB/s"),
+        Figure::ratio("Producer p99 latency during compaction, relative to none", p99_ratio),
+    ])
 }
 
 /// Creates and fills the topic to compact. Returns the number of batch bytes written.
 fn fill_topic(admin: &mut Client, topic: &str) -> Result<usize, BenchError> {
     let configs = [("cleanup.policy", "compact"), ("segment.bytes", SEGMENT_BYTES)];
-    let replicas = topics::create(admin, topic, 1, 3, &configs)?;
-    let mut client = Client::connect(replicas.leader(0)?)?;
+    let leaders = topics::create(admin, topic, 1, 3, &configs)?;
+    let mut client = Client::connect(leaders.leader(0)?)?;
     let mut noise = 0x9e37_79b9_7f4a_7c15_u64;
     let (mut bytes, mut in_flight) = (0, VecDeque::new());
     for _ in 0..BATCHES {
@@ -150,18 +93,11 @@ fn fill_topic(admin: &mut Client, topic: &str) -> Result<usize, BenchError> {
         client.send_frame(&frame.bytes)?;
         in_flight.push_back(frame);
         if in_flight.len() == DEPTH {
-            in_flight.pop_front().map_or(Ok(()), |frame| receive_ack(&mut client, &frame))?;
+            in_flight.pop_front().map_or(Ok(()), |frame| frame.receive_ack(&mut client))?;
         }
     }
-    in_flight.iter().try_for_each(|frame| receive_ack(&mut client, frame))?;
+    in_flight.iter().try_for_each(|frame| frame.receive_ack(&mut client))?;
     Ok(bytes)
-}
-
-fn receive_ack(client: &mut Client, frame: &ProduceFrame) -> Result<(), BenchError> {
-    if frame.is_success(client.receive_frame()?) {
-        return Ok(());
-    }
-    Err(BenchError::Unexpected("a Produce request failed".into()))
 }
 
 /// Builds a batch whose keys are drawn pseudorandomly from `KEYS` distinct keys.

@@ -7,20 +7,18 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::ConsumerGroupHeartbeatRequest;
 use chronik_wire::messages::consumer_group_heartbeat::TopicPartitions;
 
-use super::{Settings, median};
+use crate::child::ChildServer;
 use crate::client::Client;
 use crate::coordinators::{self, GROUP, response_error};
 use crate::error::BenchError;
-use crate::latencies::Spread;
-use crate::machine::CpuClock;
-use crate::report::{Row, TargetStatus};
+use crate::figure::Figure;
+use crate::latencies::median;
 use crate::topics;
 
 const GROUP_NAME: &str = "fifty-consumers";
 const TOPIC: &str = "fifty-consumers";
 const MEMBERS: usize = 50;
 const PARTITIONS: usize = 100;
-const REBALANCE_MS_MAX: f64 = 200.0;
 /// How many times a member leaves and joins in one round. The median join is the round's result.
 const JOINS_PER_ROUND: usize = 4;
 const REBALANCE_TIMEOUT_MS: i32 = 30_000;
@@ -47,8 +45,8 @@ struct Member {
 /// Measures the time from a joining member's first heartbeat until all members have acknowledged their
 /// assignments. The members send heartbeats back to back, whereas real consumers wait for the coordinator's
 /// heartbeat interval.
-pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
-    let server = settings.start_server(&["cluster"])?;
+pub fn run() -> Result<Vec<Figure>, BenchError> {
+    let server = ChildServer::start(&["cluster"])?;
     let mut admin = Client::connect(server.address()?)?;
     topics::create(&mut admin, TOPIC, PARTITIONS as i32, 3, &[])?;
     let coordinator = coordinators::find_coordinator(&mut admin, GROUP_NAME, GROUP)?;
@@ -57,44 +55,25 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
         members.push(Member::new(&coordinator, number)?);
     }
     heartbeat_until_balanced(&mut members)?;
-    let clock = CpuClock::read(Some(server.pid()));
-    let (mut rounds, mut heartbeats) = (Vec::new(), 0);
-    for _ in 0..settings.rounds {
-        let mut joins_ms = Vec::new();
-        for _ in 0..JOINS_PER_ROUND {
-            if let Some(mut leaving) = members.pop() {
-                leaving.epoch = LEAVE_EPOCH;
-                leaving.heartbeat()?;
-            }
-            heartbeat_until_balanced(&mut members)?;
-            let joining = Member::new(&coordinator, MEMBERS)?;
-            let begin = Instant::now();
-            members.push(joining);
-            heartbeats = heartbeat_until_balanced(&mut members)?;
-            joins_ms.push(begin.elapsed().as_secs_f64() * 1e3);
+    let mut joins_s = Vec::new();
+    for _ in 0..JOINS_PER_ROUND {
+        if let Some(mut leaving) = members.pop() {
+            leaving.epoch = LEAVE_EPOCH;
+            leaving.heartbeat()?;
         }
-        rounds.push(median(joins_ms)?);
+        heartbeat_until_balanced(&mut members)?;
+        let joining = Member::new(&coordinator, MEMBERS)?;
+        let begin = Instant::now();
+        members.push(joining);
+        heartbeat_until_balanced(&mut members)?;
+        joins_s.push(begin.elapsed().as_secs_f64());
     }
-    let cpu = clock.usage();
-    let spread = Spread::of(rounds.iter().copied());
-    let spread = spread.ok_or_else(|| BenchError::Unexpected("no round was measured".into()))?;
-    Ok(vec![Row {
-        baseline: format!("{heartbeats} heartbeats per member"),
-        target: format!("≤ {REBALANCE_MS_MAX} ms"),
-        status: TargetStatus::from_met(spread.median <= REBALANCE_MS_MAX),
-        cpu: cpu.format_cores(),
-        marks: cpu.reliability_warnings(),
-        ..Row::new(
-            &format!("rebalance of {MEMBERS} members that the coordinator assigns (KIP-848)"),
-            format!("{:.1} ms ({:.1}-{:.1})", median(rounds)?, spread.low, spread.high),
-        )
-    }])
+    Ok(vec![Figure::new("Rebalance of 50 members, KIP-848", median(joins_s), "s")])
 }
 
-/// Sends heartbeats from all members until the partitions are assigned evenly and acknowledged. Returns the
-/// number of heartbeats per member.
-fn heartbeat_until_balanced(members: &mut [Member]) -> Result<usize, BenchError> {
-    for heartbeat in 1..=HEARTBEATS_MAX {
+/// Sends heartbeats from all members until the partitions are assigned evenly and acknowledged.
+fn heartbeat_until_balanced(members: &mut [Member]) -> Result<(), BenchError> {
+    for _ in 0..HEARTBEATS_MAX {
         members.iter_mut().try_for_each(Member::send_heartbeat)?;
         members.iter_mut().try_for_each(Member::receive_heartbeat)?;
         let partition_counts = || members.iter().map(Member::partition_count);
@@ -105,7 +84,7 @@ fn heartbeat_until_balanced(members: &mut [Member]) -> Result<usize, BenchError>
             && most - least <= 1
             && members.iter().all(is_reconciled)
         {
-            return Ok(heartbeat);
+            return Ok(());
         }
     }
     Err(BenchError::Unexpected(format!(

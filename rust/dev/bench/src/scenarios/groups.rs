@@ -10,24 +10,19 @@ use chronik_wire::messages::offset_commit::{OffsetCommitRequestPartition, Offset
 use chronik_wire::messages::sync_group::SyncGroupRequestAssignment;
 use chronik_wire::messages::{ListGroupsRequest, OffsetCommitRequest};
 
-use super::{Settings, median};
 use crate::child::ChildServer;
 use crate::client::Client;
 use crate::coordinators::{self, GROUP, response_error};
 use crate::error::BenchError;
-use crate::latencies::Spread;
-use crate::machine::CpuClock;
+use crate::figure::Figure;
+use crate::latencies::median;
 use crate::member::ClassicMember;
-use crate::report::{Row, TargetStatus};
 use crate::topics;
 
 const MEMBERS: usize = 50;
-const REBALANCE_MS_MAX: f64 = 200.0;
 /// How many times a member leaves and joins in one round. The median join is the round's result.
 const JOINS_PER_ROUND: usize = 4;
 const GROUPS: usize = 1_000;
-/// The number of timed heartbeats per group.
-const HEARTBEATS: usize = 5;
 /// The highest versions used, which are the last non-flexible ones.
 const COMMIT_VERSION_MAX: i16 = 7;
 const LIST_VERSION_MAX: i16 = 2;
@@ -35,11 +30,9 @@ const LIST_VERSION_MAX: i16 = 2;
 const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Runs both measurements on one cluster.
-pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
-    let server = settings.start_server(&["cluster"])?;
-    let mut rows = vec![measure_rebalance(settings, &server)?];
-    rows.extend(measure_many_groups(&server)?);
-    Ok(rows)
+pub fn run() -> Result<Vec<Figure>, BenchError> {
+    let server = ChildServer::start(&["cluster"])?;
+    Ok(vec![measure_rebalance(&server)?, measure_many_groups(&server)?])
 }
 
 /// A group member with its own connection.
@@ -56,38 +49,21 @@ struct Group {
 }
 
 /// Measures the time from when a joining member connects until every member has its assignment.
-fn measure_rebalance(settings: &Settings, server: &ChildServer) -> Result<Row, BenchError> {
+fn measure_rebalance(server: &ChildServer) -> Result<Figure, BenchError> {
     let mut admin = Client::connect(server.address()?)?;
     let coordinator = coordinators::find_coordinator(&mut admin, "fifty", GROUP)?;
     let mut group = Group { coordinator, name: "fifty".into(), members: Vec::new() };
     for _ in 0..MEMBERS {
         group.add_member()?;
     }
-    let clock = CpuClock::read(Some(server.pid()));
-    let mut rounds = Vec::new();
-    for _ in 0..settings.rounds {
-        let mut joins_ms = Vec::new();
-        for _ in 0..JOINS_PER_ROUND {
-            group.remove_member()?;
-            let begin = Instant::now();
-            group.add_member()?;
-            joins_ms.push(begin.elapsed().as_secs_f64() * 1e3);
-        }
-        rounds.push(median(joins_ms)?);
+    let mut joins_s = Vec::new();
+    for _ in 0..JOINS_PER_ROUND {
+        group.remove_member()?;
+        let begin = Instant::now();
+        group.add_member()?;
+        joins_s.push(begin.elapsed().as_secs_f64());
     }
-    let cpu = clock.usage();
-    let spread = Spread::of(rounds.iter().copied());
-    let spread = spread.ok_or_else(|| BenchError::Unexpected("no round was measured".into()))?;
-    Ok(Row {
-        target: format!("≤ {REBALANCE_MS_MAX} ms"),
-        status: TargetStatus::from_met(spread.median <= REBALANCE_MS_MAX),
-        cpu: cpu.format_cores(),
-        marks: cpu.reliability_warnings(),
-        ..Row::new(
-            &format!("rebalance of {MEMBERS} members, until all have their assignment"),
-            format!("{:.1} ms ({:.1}-{:.1})", median(rounds)?, spread.low, spread.high),
-        )
-    })
+    Ok(Figure::new("Rebalance of 50 members, classic protocol", median(joins_s), "s"))
 }
 
 impl Group {
@@ -197,8 +173,8 @@ fn obtain_member_id(member: &mut ClassicMember, client: &mut Client) -> Result<(
     }
 }
 
-/// Measures how long 1,000 groups take to join, sync and commit, and then the time per heartbeat.
-fn measure_many_groups(server: &ChildServer) -> Result<Vec<Row>, BenchError> {
+/// Measures how long 1,000 groups take to join, sync and commit.
+fn measure_many_groups(server: &ChildServer) -> Result<Figure, BenchError> {
     let mut admin = Client::connect(server.address()?)?;
     topics::create(&mut admin, "thousand", 1, 3, &[])?;
     let mut by_coordinator: BTreeMap<String, Vec<ClassicMember>> = BTreeMap::new();
@@ -211,49 +187,15 @@ fn measure_many_groups(server: &ChildServer) -> Result<Vec<Row>, BenchError> {
     for (coordinator, members) in by_coordinator {
         connections.push((Client::connect(&coordinator)?, members));
     }
-    let clock = CpuClock::read(Some(server.pid()));
     let begin = Instant::now();
     for (client, members) in &mut connections {
         join_sync_and_commit(client, members)?;
     }
-    let join_ms = begin.elapsed().as_secs_f64() * 1e3;
-    let join_cpu = clock.usage();
-    let clock = CpuClock::read(Some(server.pid()));
-    let begin = Instant::now();
-    for _ in 0..HEARTBEATS {
-        for (client, members) in &mut connections {
-            members.iter().try_for_each(|member| member.send_heartbeat(client))?;
-            for member in members {
-                if !member.receive_heartbeat(client)? {
-                    return Err(BenchError::Unexpected(format!(
-                        "group {} is rebalancing unexpectedly",
-                        member.group
-                    )));
-                }
-            }
-        }
+    let seconds = begin.elapsed().as_secs_f64();
+    match count_listed_groups(server)? {
+        GROUPS => Ok(Figure::new("1,000 groups join, sync and commit", seconds, "s")),
+        listed => Err(BenchError::Unexpected(format!("ListGroups returned {listed} of {GROUPS} groups"))),
     }
-    let heartbeat_us = begin.elapsed().as_secs_f64() * 1e6 / (GROUPS * HEARTBEATS) as f64;
-    let heartbeat_cpu = clock.usage();
-    let listed = count_listed_groups(server)?;
-    let row =
-        |title: String, measured: String| Row { status: TargetStatus::None, ..Row::new(&title, measured) };
-    Ok(vec![
-        Row {
-            target: format!("all {GROUPS}"),
-            status: TargetStatus::from_met(listed == GROUPS),
-            cpu: join_cpu.format_cores(),
-            marks: join_cpu.reliability_warnings(),
-            ..row(
-                format!("{GROUPS} groups join, sync and commit"),
-                format!("{listed} groups in {join_ms:.0} ms"),
-            )
-        },
-        Row {
-            cpu: heartbeat_cpu.format_cores(),
-            ..row(format!("{GROUPS} stable groups, time per heartbeat"), format!("{heartbeat_us:.1} µs"))
-        },
-    ])
 }
 
 /// Joins, syncs and commits an offset for each single-member group. Each step is pipelined over all groups.

@@ -2,7 +2,7 @@
 //!
 //! The nodes share this machine's cores, so a client quota limits each node to far less than the CPU could
 //! serve. Every node enforces the quota independently. The same number of readers read the same log in two
-//! alternating modes. Without a rack, they all stay at the leader. With the nodes' racks, the leader
+//! modes. Without a rack, they all stay at the leader. With the nodes' racks, the leader
 //! redirects them to the replica in their rack (KIP-392).
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -13,13 +13,10 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::AlterClientQuotasRequest;
 use chronik_wire::messages::alter_client_quotas::{EntityData, EntryData, OpData};
 
-use super::latency::produce;
-use super::{Settings, format_ratio, median, summarize_ratios};
 use crate::child::ChildServer;
 use crate::client::{CLIENT_ID, Client};
 use crate::error::BenchError;
-use crate::machine::CpuClock;
-use crate::report::{Row, TargetStatus};
+use crate::figure::Figure;
 use crate::requests::{FetchFrame, ProduceFrame, build_batch};
 use crate::topics::{self, Broker};
 
@@ -40,7 +37,6 @@ const WINDOW: Duration = Duration::from_secs(3);
 /// How long to wait for the nodes to use up the quota's initial burst.
 const THROTTLE_TIMEOUT: Duration = Duration::from_secs(60);
 const THROTTLE_POLL_INTERVAL: Duration = Duration::from_millis(10);
-const RATIO_MIN: f64 = 2.8;
 
 /// The state that the reader threads share.
 struct Readers {
@@ -64,47 +60,15 @@ struct Rates {
 }
 
 /// Reports the throughput of readers in three racks relative to readers at the leader.
-pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
-    let mut server = settings.start_server(&["cluster"])?;
+pub fn run() -> Result<Vec<Figure>, BenchError> {
+    let mut server = ChildServer::start(&["cluster"])?;
     let mut readers = set_quota_and_fill_topic(server.address()?)?;
     let racks: Vec<String> = readers.brokers.iter().map(|broker| broker.rack.clone()).collect();
-    let clock = CpuClock::read(Some(server.pid()));
-    let mut rounds = Vec::new();
-    for _ in 0..settings.rounds {
-        let leader_only = measure_read_rates(&mut server, &mut readers, &vec![String::new(); NODES])?;
-        let rack_aware = measure_read_rates(&mut server, &mut readers, &racks)?;
-        validate_rates(&leader_only, &rack_aware)?;
-        rounds.push((rack_aware, leader_only));
-    }
-    let cpu = clock.usage();
-    let ratio = summarize_ratios(
-        rounds.iter().map(|(rack_aware, leader_only)| (rack_aware.received, leader_only.received)),
-    )?;
-    let by_node = (0..NODES).map(|node| {
-        median(rounds.iter().filter_map(|(rack_aware, _)| rack_aware.sent.get(node).copied()))
-            .map(|rate| format!("{rate:.1}"))
-    });
-    let by_node = by_node.collect::<Result<Vec<_>, _>>()?.join(" + ");
-    Ok(vec![Row {
-        title: format!(
-            "{} readers in {NODES} racks, each node limited to {:.0} MB/s",
-            NODES * READERS_PER_RACK,
-            QUOTA_BYTES_PER_S / 1e6
-        ),
-        measured: format!(
-            "{:.1} MB/s ({by_node})",
-            median(rounds.iter().map(|(rack_aware, _)| rack_aware.received))?
-        ),
-        baseline: format!(
-            "all at the leader {:.1} MB/s",
-            median(rounds.iter().map(|(_, leader_only)| leader_only.received))?
-        ),
-        ratio: format_ratio(ratio),
-        target: format!("≥ {RATIO_MIN}"),
-        status: TargetStatus::from_met(ratio.median >= RATIO_MIN),
-        cpu: cpu.format_cores(),
-        marks: cpu.reliability_warnings(),
-    }])
+    let leader_only = measure_read_rates(&mut server, &mut readers, &vec![String::new(); NODES])?;
+    let rack_aware = measure_read_rates(&mut server, &mut readers, &racks)?;
+    validate_rates(&leader_only, &rack_aware)?;
+    let ratio = rack_aware.received / leader_only.received;
+    Ok(vec![Figure::ratio("Read throughput from three racks, relative to the leader only", ratio)])
 }
 
 /// Sets the quota and writes the log.
@@ -116,7 +80,7 @@ fn set_quota_and_fill_topic(address: &str) -> Result<Readers, BenchError> {
     let records = build_batch(RECORDS_PER_BATCH as usize, VALUE_BYTES)?;
     let frame = ProduceFrame::new(&producer, TOPIC, 0, -1, &records)?;
     for _ in 0..BATCHES {
-        produce(&mut producer, &frame)?;
+        frame.produce(&mut producer)?;
     }
     Ok(Readers {
         brokers: topics::fetch_brokers(&mut admin)?,

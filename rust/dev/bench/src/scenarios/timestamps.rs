@@ -7,13 +7,11 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::ListOffsetsRequest;
 use chronik_wire::messages::list_offsets::{EARLIEST_TIMESTAMP, ListOffsetsPartition, ListOffsetsTopic};
 
-use super::latency::produce;
-use super::{Settings, format_ratio, median, summarize_ratios};
+use crate::child::ChildServer;
 use crate::client::Client;
 use crate::error::BenchError;
-use crate::machine::CpuClock;
+use crate::figure::Figure;
 use crate::paced;
-use crate::report::{Row, TargetStatus};
 use crate::requests::ProduceFrame;
 use crate::topics;
 
@@ -27,49 +25,33 @@ const RECORDS_PER_BATCH: i64 = 50;
 const VALUE_BYTES: usize = 1_000;
 const LOOKUPS_PER_ROUND: u64 = 400;
 const VERSION_MAX: i16 = 5;
-const RATIO_MAX: f64 = 2.0;
 /// The timestamp of the first record. It is far in the past, but is not one of the special values of
 /// ListOffsets.
 const FIRST_TIMESTAMP_MS: i64 = 1_000_000;
 
 /// Fills the log and reports the ratio of the two median lookup latencies.
-pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
-    let server = settings.start_server(&["cluster"])?;
+pub fn run() -> Result<Vec<Figure>, BenchError> {
+    let server = ChildServer::start(&["cluster"])?;
     let mut admin = Client::connect(server.address()?)?;
     let configs = [("segment.bytes", SEGMENT_BYTES), ("retention.ms", "-1")];
-    let replicas = topics::create(&mut admin, TOPIC, 1, 3, &configs)?;
-    let mut client = Client::connect(replicas.leader(0)?)?;
+    let leaders = topics::create(&mut admin, TOPIC, 1, 3, &configs)?;
+    let mut client = Client::connect(leaders.leader(0)?)?;
     for number in 0..BATCHES {
         let frame =
             ProduceFrame::new(&client, TOPIC, 0, -1, &timestamped_batch(number * RECORDS_PER_BATCH)?)?;
-        produce(&mut client, &frame)?;
+        frame.produce(&mut client)?;
     }
-    let clock = CpuClock::read(Some(server.pid()));
-    let mut rounds = Vec::new();
-    for _ in 0..settings.rounds {
-        let direct = paced::closed_loop(&mut client, LOOKUPS_PER_ROUND, |client| {
-            check_offset_lookup(client, EARLIEST_TIMESTAMP, 0)
-        })?;
-        let mut number = 0;
-        let searched = paced::closed_loop(&mut client, LOOKUPS_PER_ROUND, |client| {
-            // A large prime step spreads the lookups over the whole log, so that caches do not help.
-            number = (number + 104_729) % (BATCHES * RECORDS_PER_BATCH);
-            check_offset_lookup(client, FIRST_TIMESTAMP_MS + number, number)
-        })?;
-        rounds.push((searched.p50_us(), direct.p50_us()));
-    }
-    let cpu = clock.usage();
-    let ratio = summarize_ratios(rounds.iter().copied())?;
-    Ok(vec![Row {
-        title: format!("offset by timestamp, {SEGMENTS} segments, p50"),
-        measured: format!("{:.1} µs", median(rounds.iter().map(|(searched, _)| *searched))?),
-        baseline: format!("earliest offset {:.1} µs", median(rounds.iter().map(|(_, direct)| *direct))?),
-        ratio: format_ratio(ratio),
-        target: format!("≤ {RATIO_MAX}"),
-        status: TargetStatus::from_met(ratio.median <= RATIO_MAX),
-        cpu: cpu.format_cores(),
-        marks: cpu.reliability_warnings(),
-    }])
+    let direct = paced::closed_loop(&mut client, LOOKUPS_PER_ROUND, |client| {
+        check_offset_lookup(client, EARLIEST_TIMESTAMP, 0)
+    })?;
+    let mut number = 0;
+    let searched = paced::closed_loop(&mut client, LOOKUPS_PER_ROUND, |client| {
+        // A large prime step spreads the lookups over the whole log, so that caches do not help.
+        number = (number + 104_729) % (BATCHES * RECORDS_PER_BATCH);
+        check_offset_lookup(client, FIRST_TIMESTAMP_MS + number, number)
+    })?;
+    let ratio = searched.p50_s() / direct.p50_s();
+    Ok(vec![Figure::ratio("Offset lookup by timestamp in 400 segments, relative to the earliest", ratio)])
 }
 
 /// Requests the offset for `timestamp` and checks that it is `expected`.

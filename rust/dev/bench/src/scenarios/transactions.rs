@@ -11,19 +11,15 @@ use chronik_wire::messages::{
     AddPartitionsToTxnRequest, EndTxnRequest, InitProducerIdRequest, ProduceRequest,
 };
 
-use super::{Settings, median};
 use crate::child::ChildServer;
 use crate::client::Client;
 use crate::coordinators::{self, TRANSACTION, response_error};
 use crate::error::BenchError;
-use crate::latencies::{Latencies, Spread};
-use crate::machine::CpuClock;
-use crate::report::{Row, TargetStatus};
+use crate::figure::Figure;
 use crate::topics;
 
 const TRANSACTIONS_PER_ROUND: u64 = 1_000;
 const WARM_UP_TRANSACTIONS: u64 = 200;
-const PER_SECOND_MIN: f64 = 1_000.0;
 const VALUE_BYTES: usize = 100;
 const TRANSACTION_TIMEOUT_MS: i32 = 60_000;
 const PRODUCE_TIMEOUT_MS: i32 = 30_000;
@@ -41,13 +37,13 @@ struct TransactionProtocol {
 }
 
 const CLASSIC: TransactionProtocol = TransactionProtocol {
-    name: "AddPartitions, Produce, EndTxn",
+    name: "Single-record transactions from one producer",
     adds_partitions: true,
     produce_version: 8,
     end_txn_version: 2,
 };
 const IMPLICIT: TransactionProtocol = TransactionProtocol {
-    name: "Produce, EndTxn (KIP-890)",
+    name: "The same with the KIP-890 protocol",
     adds_partitions: false,
     produce_version: 12,
     end_txn_version: 5,
@@ -56,40 +52,17 @@ const ADD_PARTITIONS_VERSION: i16 = 2;
 const INIT_PRODUCER_ID_VERSION: i16 = 1;
 
 /// Reports the transactions per second for each protocol variant.
-pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
-    let server = settings.start_server(&["cluster"])?;
-    [CLASSIC, IMPLICIT].into_iter().map(|protocol| measure_protocol(settings, &server, protocol)).collect()
+pub fn run() -> Result<Vec<Figure>, BenchError> {
+    let server = ChildServer::start(&["cluster"])?;
+    [CLASSIC, IMPLICIT].into_iter().map(|protocol| measure_protocol(&server, protocol)).collect()
 }
 
-fn measure_protocol(
-    settings: &Settings,
-    server: &ChildServer,
-    protocol: TransactionProtocol,
-) -> Result<Row, BenchError> {
+fn measure_protocol(server: &ChildServer, protocol: TransactionProtocol) -> Result<Figure, BenchError> {
     let mut producer = Producer::new(server, protocol)?;
     producer.run_round(WARM_UP_TRANSACTIONS)?;
-    let clock = CpuClock::read(Some(server.pid()));
-    let mut rounds = Vec::new();
-    let mut latencies = Latencies::new();
-    for _ in 0..settings.rounds {
-        let begin = Instant::now();
-        latencies.merge(&producer.run_round(TRANSACTIONS_PER_ROUND)?);
-        rounds.push(TRANSACTIONS_PER_ROUND as f64 / begin.elapsed().as_secs_f64());
-    }
-    let cpu = clock.usage();
-    let spread = Spread::of(rounds.iter().copied());
-    let spread = spread.ok_or_else(|| BenchError::Unexpected("no round was measured".into()))?;
-    Ok(Row {
-        baseline: format!("p50 {:.0} p99 {:.0} µs", latencies.p50_us(), latencies.p99_us()),
-        target: format!("≥ {PER_SECOND_MIN}/s"),
-        status: TargetStatus::from_met(spread.median >= PER_SECOND_MIN),
-        cpu: cpu.format_cores(),
-        marks: cpu.reliability_warnings(),
-        ..Row::new(
-            &format!("transactions of 1 record, 1 producer, RF 3, {}", protocol.name),
-            format!("{:.0}/s ({:.0}-{:.0})", median(rounds)?, spread.low, spread.high),
-        )
-    })
+    let begin = Instant::now();
+    producer.run_round(TRANSACTIONS_PER_ROUND)?;
+    Ok(Figure::new(protocol.name, TRANSACTIONS_PER_ROUND as f64 / begin.elapsed().as_secs_f64(), "/s"))
 }
 
 /// A transactional producer.
@@ -110,14 +83,14 @@ impl Producer {
         let mut admin = Client::connect(server.address()?)?;
         let topic = format!("transactions-{}", protocol.end_txn_version);
         let id = format!("producer-{}", protocol.end_txn_version);
-        let replicas = topics::create(&mut admin, &topic, 1, 3, &[])?;
+        let leaders = topics::create(&mut admin, &topic, 1, 3, &[])?;
         let coordinator = coordinators::find_coordinator(&mut admin, &id, TRANSACTION)?;
         let mut producer = Producer {
             protocol,
             id,
             topic,
             coordinator: Client::connect(&coordinator)?,
-            leader: Client::connect(replicas.leader(0)?)?,
+            leader: Client::connect(leaders.leader(0)?)?,
             producer_id: -1,
             epoch: -1,
             sequence: 0,
@@ -149,18 +122,15 @@ impl Producer {
         }
     }
 
-    fn run_round(&mut self, count: u64) -> Result<Latencies, BenchError> {
-        let mut latencies = Latencies::new();
+    fn run_round(&mut self, count: u64) -> Result<(), BenchError> {
         for _ in 0..count {
-            let begin = Instant::now();
             if self.protocol.adds_partitions {
                 self.add_partition()?;
             }
             self.produce()?;
             self.commit()?;
-            latencies.record(begin.elapsed());
         }
-        Ok(latencies)
+        Ok(())
     }
 
     fn add_partition(&mut self) -> Result<(), BenchError> {

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use chronik_node::NodeId;
 
-use super::{announce_ready, serve_commands};
+use super::protocol::{announce_ready, serve_commands};
 use crate::cluster::{ClusterArgs, with_context};
 use crate::error::BenchError;
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use chronik_node::{HostPort, NodeId, NodeOptions, NodeServer};
 
-use super::{announce_ready, serve_commands};
+use super::protocol::{announce_ready, serve_commands};
 use crate::cluster::with_context;
 use crate::error::BenchError;
 
