@@ -46,7 +46,19 @@ def test_headers_name_tests_that_exist():
 
 
 # Crates that must have no import cycles between their files.
-ACYCLIC_CRATES = ["chronik-broker", "chronik-log", "chronik-replica"]
+ACYCLIC_CRATES = [
+    "chronik-broker",
+    "chronik-http",
+    "chronik-log",
+    "chronik-mutants",
+    "chronik-py",
+    "chronik-recovery",
+    "chronik-registry",
+    "chronik-replica",
+    "chronik-server",
+    "chronik-splitmix",
+    "bench",
+]
 # Types whose methods are spread over child modules. Such a child module may import its parent even though the parent
 # imports a field's type from it.
 SPLIT_TYPES = {"chronik-replica": ["Replica", "RaftMember"]}
@@ -56,13 +68,14 @@ SPLIT_TYPES = {"chronik-replica": ["Replica", "RaftMember"]}
 def test_crate_has_no_import_cycles(crate):
     [folder] = [folder for folder in rust_crates() if folder.name == crate]
     files = Crate(folder / "src")
-    assert sum(map(len, files.imports.values())) > len(files.imports), "the imports are not found any more"
+    assert files.imports, "the sources are not found any more"
     cycles = files.import_cycles(SPLIT_TYPES.get(crate, ()))
     assert not cycles, "these files import each other; move what they share into a file of its own"
 
 
 def test_broker_imports_point_down_its_layers():
     broker = Crate(ROOT / "rust/chronik-broker/src")
+    assert sum(map(len, broker.imports.values())) > len(broker.imports), "the imports are not found any more"
     layers = broker.folder_imports(depth=1)
     assert layers[("api",)] - {("limits",)} == {("shard",), ("state",)}
     assert layers[("shard",)] - {("limits",)} == {("state",)}

@@ -13,12 +13,11 @@ use crate::accept_data_loss::AcceptDataLossOptions;
 use crate::cluster::ClusterOptions;
 use crate::disaster::DisasterCommand;
 use crate::dump::DumpOptions;
+use crate::health::HealthOptions;
+use crate::layers::VALUE_SEPARATOR;
 use crate::repair::RepairOptions;
 use crate::set_aside::SetAsideOptions;
 use crate::{compat, env};
-
-/// Separates the values of a repeated flag. A command-line argument cannot contain a NUL byte.
-pub(crate) const VALUE_SEPARATOR: &str = "\0";
 
 /// The output of `--version`. Scripts read its first line, so the supported cluster levels (versions of the
 /// disk and peer formats) have a line of their own.
@@ -78,16 +77,6 @@ enum Command {
     Version,
     /// Describe or rebalance the running cluster, hold leader elections, or change settings at run time.
     Cluster(ClusterOptions),
-}
-
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Args)]
-pub(crate) struct HealthOptions {
-    /// Check instead whether every partition and the metadata quorum would keep a majority without this node
-    #[arg(long)]
-    pub(crate) safe_to_stop: bool,
-    /// Repeat the check until it passes, for at most this long
-    #[arg(long, value_name = "SECONDS", default_value_t = 0)]
-    pub(crate) wait: u32,
 }
 
 #[derive(Debug, Args)]

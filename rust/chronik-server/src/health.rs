@@ -20,9 +20,9 @@ use chronik_wire::frame::FrameLimits;
 use chronik_wire::messages::describe_cluster::{
     DescribeClusterRequest, DescribeClusterResponse, HealthCheck,
 };
+use clap::Args;
 use thiserror::Error;
 
-use crate::cli::HealthOptions;
 use crate::layers::Source;
 use crate::output;
 use crate::settings::Settings;
@@ -37,6 +37,16 @@ const CLIENT_OPTIONS: ClientOptions = ClientOptions {
     timeout: TIMEOUT.saturating_mul(2),
     frame_limits: FrameLimits::HEALTH_CHECK,
 };
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Args)]
+pub(crate) struct HealthOptions {
+    /// Check instead whether every partition and the metadata quorum would keep a majority without this node
+    #[arg(long)]
+    pub(crate) safe_to_stop: bool,
+    /// Repeat the check until it passes, for at most this long
+    #[arg(long, value_name = "SECONDS", default_value_t = 0)]
+    pub(crate) wait: u32,
+}
 
 /// Why a node is not ready or cannot be checked.
 #[derive(Debug, Error)]

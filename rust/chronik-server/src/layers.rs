@@ -12,6 +12,9 @@ use crate::env::{self, Variable};
 use crate::file::ConfigFile;
 use crate::findings::Findings;
 
+/// Separates the values of a repeated flag. A command-line argument cannot contain a NUL byte.
+pub(crate) const VALUE_SEPARATOR: &str = "\0";
+
 /// Where a value comes from.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Source {

@@ -174,7 +174,7 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> i32 {
 }
 
 /// Runs the health check, prints the result as one line, and returns the exit code.
-fn run_health_check(flags: &BTreeMap<&'static str, String>, options: cli::HealthOptions) -> i32 {
+fn run_health_check(flags: &BTreeMap<&'static str, String>, options: health::HealthOptions) -> i32 {
     let target = match health_address::read().filter(|_| flags.is_empty()) {
         Some(target) => Ok(target),
         // A probe must not fail because of a setting that it does not need.

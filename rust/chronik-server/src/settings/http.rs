@@ -3,8 +3,8 @@
 
 use chronik_node::address::HostPort;
 
-use super::listeners::{LOOPBACK, Listeners};
-use super::membership::Peer;
+use super::listeners::Listeners;
+use super::peer::{LOOPBACK, Peer};
 use crate::env;
 use crate::findings::Findings;
 use crate::layers::{Layers, Setting, Sourced, parse_port};

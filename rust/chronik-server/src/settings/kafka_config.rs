@@ -12,12 +12,11 @@ use std::fmt::Display;
 use chronik_node::config_catalogue::server_keys;
 use chronik_node::{ListenerEntry, parse_listener_list};
 
-use super::opt_in::OptIn;
-use super::{ConfigInputs, kafka_sources};
-use crate::cli::VALUE_SEPARATOR;
+use super::inputs::ConfigInputs;
+use super::kafka_sources;
 use crate::findings::Findings;
 use crate::kafka::translation::{self, BrokerSettings, is_safe_to_ignore, is_zookeeper_setting};
-use crate::layers::{Layers, Setting, Source, Sourced};
+use crate::layers::{Layers, Setting, Source, Sourced, VALUE_SEPARATOR};
 use crate::{env, misplaced};
 
 /// The broker settings that the user specified, each validated against the catalogue.
@@ -50,16 +49,15 @@ fn read_own(layers: &Layers<'_>, findings: &mut Findings) -> BrokerSettings {
 
 impl KafkaConfig {
     /// Reads the settings and validates each one separately, so that every finding has the location of its
-    /// setting.
+    /// setting. `ignores_variables` is the reason to ignore the `KAFKA_*` variables, if there is one.
     pub(super) fn read(
         layers: &Layers<'_>,
         inputs: &ConfigInputs<'_>,
-        opt_in: &OptIn,
+        ignores_variables: Option<&str>,
         findings: &mut Findings,
     ) -> KafkaConfig {
         let own = read_own(layers, findings);
-        let mut config =
-            kafka_sources::read(layers, inputs, opt_in.ignores_variables.as_deref(), own, findings);
+        let mut config = kafka_sources::read(layers, inputs, ignores_variables, own, findings);
         config.retain(|name, entry| validate(name, entry, inputs, findings));
         KafkaConfig(config)
     }

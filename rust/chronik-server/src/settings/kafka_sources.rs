@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::ConfigInputs;
+use super::inputs::ConfigInputs;
 use crate::findings::Findings;
 use crate::kafka::translation::{self, BrokerSettings, Inputs, is_broker_security_variable};
 use crate::kafka::variables;

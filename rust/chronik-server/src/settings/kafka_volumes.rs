@@ -5,7 +5,7 @@
 
 use std::path::{Path, PathBuf};
 
-use super::ConfigInputs;
+use super::inputs::ConfigInputs;
 use crate::env;
 use crate::findings::Findings;
 use crate::layers::Sourced;

@@ -11,7 +11,7 @@ use chronik_node::config_catalogue::server_keys::{
 };
 
 use super::kafka_config::KafkaConfig;
-use super::membership::{Peer, parse_node_id};
+use super::peer::{Peer, parse_node_id};
 use crate::findings::Findings;
 use crate::kafka::listeners::{ADVERTISED_LISTENERS, CONTROLLER_NAMES, LISTENERS, PROTOCOL_MAP, split_list};
 use crate::layers::Sourced;

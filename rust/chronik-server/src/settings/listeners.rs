@@ -11,13 +11,12 @@ use chronik_node::address::{HostPort, is_loopback, listen_host, split_host_port}
 use super::kafka_config::KafkaConfig;
 use super::kraft;
 use super::membership::{Membership, RAFT_ADDR};
+use super::peer::{LOOPBACK, default_raft_address};
 use crate::env;
 use crate::findings::Findings;
 use crate::kafka::listeners::{ADVERTISED_LISTENERS, KAFKA_PORT_DEFAULT, LISTENERS};
 use crate::layers::{Layers, Setting, Source, Sourced, parse_port};
 
-const RAFT_PORT_DEFAULT: u16 = 5001;
-pub(super) const LOOPBACK: &str = "127.0.0.1";
 const ALL_INTERFACES: &str = "0.0.0.0";
 
 const BIND: Setting =
@@ -49,11 +48,6 @@ pub(super) struct Listeners {
     pub(super) pinned_port: Option<Sourced<u16>>,
     pub(super) raft: Option<Sourced<HostPort>>,
     pub(super) raft_advertised: Option<HostPort>,
-}
-
-/// Returns the Raft address of a node that has neither a peer entry nor a configured Raft address.
-pub(super) fn default_raft_address() -> HostPort {
-    HostPort { host: LOOPBACK.to_owned(), port: RAFT_PORT_DEFAULT }
 }
 
 /// Resolves the listeners. Returns `None` only after recording an error.

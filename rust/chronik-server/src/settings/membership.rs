@@ -14,6 +14,7 @@ use chronik_node::address::{HostPort, split_at_colons};
 
 use super::kafka_config::KafkaConfig;
 use super::kraft;
+use super::peer::{Peer, default_raft_address, parse_node_id};
 use crate::env;
 use crate::file::PeerTable;
 use crate::findings::Findings;
@@ -36,19 +37,6 @@ const RAFT_PEERS: Setting = Setting { flag: None, variable: Some(env::RAFT_PEERS
 const JOIN: Setting = Setting { flag: Some("--join"), variable: Some(env::JOIN), key: Some("join") };
 pub(super) const RAFT_ADDR: Setting =
     Setting { flag: Some("--raft-addr"), variable: Some(env::RAFT_ADDR), key: Some("bind.raft") };
-
-/// One member of the cluster.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Peer {
-    /// The node ID, which is at least 0.
-    pub id: i32,
-    /// The Kafka address. `None` if the peers come only from `CHRONIK_RAFT_PEERS` or from Kafka's voters.
-    pub kafka: Option<HostPort>,
-    /// The address at which other nodes reach this member's Raft listener.
-    pub raft: HostPort,
-    /// Where this member is configured.
-    pub source: Source,
-}
 
 /// The resolved membership.
 pub(super) struct Membership {
@@ -152,13 +140,6 @@ pub(super) fn resolve(
 
 fn is_disabled_by_environment(enabled: &Option<Sourced<bool>>) -> bool {
     enabled.as_ref().is_some_and(|enabled| !enabled.value && matches!(enabled.source, Source::Environment(_)))
-}
-
-pub(super) fn parse_node_id(text: &str) -> Result<i32, String> {
-    match text.parse::<i32>() {
-        Ok(id) if id >= 0 => Ok(id),
-        _ => Err(format!("\"{text}\" is not a valid node id; expected a number from 0 to {}", i32::MAX)),
-    }
 }
 
 fn parse_pod_ordinal(name: &str) -> Result<i32, String> {
@@ -292,7 +273,7 @@ fn merge_raft_peers(
         }
         if let Some(own) = node_id.filter(|own| peers.iter().all(|peer| peer.id != own.value)) {
             let raft = layers.parse_value(RAFT_ADDR, findings, HostPort::parse);
-            let raft = raft.unwrap_or(Sourced::default_value(super::listeners::default_raft_address()));
+            let raft = raft.unwrap_or(Sourced::default_value(default_raft_address()));
             peers.push(Peer { id: own.value, kafka: None, raft: raft.value, source: raft.source });
         }
         return peers;

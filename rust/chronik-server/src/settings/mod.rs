@@ -4,6 +4,7 @@
 //! records its source for the table that is printed at startup.
 
 mod http;
+mod inputs;
 mod kafka_config;
 mod kafka_listeners;
 mod kafka_sources;
@@ -12,11 +13,12 @@ mod kraft;
 mod listeners;
 mod membership;
 mod opt_in;
+mod peer;
 pub(crate) mod replication;
 pub(crate) mod storage;
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use chronik_node::address::HostPort;
 use chronik_node::config_catalogue::{nearest_among, server_keys};
@@ -31,34 +33,12 @@ use crate::layers::{Layers, Setting, Sourced, integer_parser, parse_bool};
 use crate::{logging, misplaced};
 
 pub use http::HttpSettings;
+pub use inputs::{CheckKafkaKey, ConfigInputs};
 use kafka_config::KafkaConfig;
 pub use listeners::Advertised;
 use membership::Membership;
-pub use membership::Peer;
 use opt_in::OptIn;
-
-/// The inputs of [`Settings::resolve`].
-pub struct ConfigInputs<'a> {
-    /// The flag values, keyed by name including the leading dashes.
-    pub flags: &'a BTreeMap<&'static str, String>,
-    /// All environment variables of the process.
-    pub environment: &'a BTreeMap<String, String>,
-    /// The name of the configuration file, for use in messages, and its contents.
-    pub file: Option<(&'a str, &'a str)>,
-    /// The number of CPU cores, which determines the default number of shards.
-    pub cores: usize,
-    pub check_kafka_key: &'a CheckKafkaKey,
-    /// The name of this machine, which Kafka advertises for a listener without a host.
-    pub host_name: &'a str,
-    /// Returns what a directory contains.
-    pub inspect: &'a dyn Fn(&Path) -> DirectoryContents,
-    /// Reads a text file that a setting refers to.
-    pub read_file: &'a dyn Fn(&Path) -> Result<String, String>,
-}
-
-/// Validates a Kafka broker setting, given its name and value. Returns the warnings in `Ok` or the errors in
-/// `Err`.
-pub type CheckKafkaKey = dyn Fn(&str, &str) -> Result<Vec<String>, Vec<String>>;
+pub use peer::Peer;
 
 /// A valid configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -167,7 +147,8 @@ impl Settings {
         findings: &mut Findings,
     ) -> Option<Settings> {
         let opt_in = OptIn::resolve(layers, inputs, findings);
-        let mut kafka_config = KafkaConfig::read(layers, inputs, &opt_in, findings);
+        let mut kafka_config =
+            KafkaConfig::read(layers, inputs, opt_in.ignores_variables.as_deref(), findings);
         let kraft = (!opt_in.ignores_kraft).then_some(&kafka_config);
         let membership = membership::resolve(layers, kraft, inputs.host_name, findings);
         if let Some(members) = &membership {

@@ -7,8 +7,9 @@ use std::path::{Path, PathBuf};
 
 use chronik_node::DirectoryContents;
 
+use super::inputs::ConfigInputs;
 use super::kafka_config::KafkaConfig;
-use super::{ConfigInputs, membership, storage};
+use super::{membership, storage};
 use crate::env;
 use crate::findings::Findings;
 use crate::layers::{Layers, Setting, Sourced};
@@ -86,10 +87,9 @@ fn find_earlier_node(layers: &Layers<'_>, inputs: &ConfigInputs<'_>) -> Option<E
     if !layers.file.properties.is_empty() {
         return None;
     }
-    let earlier = OptIn { ignores_variables: Some(String::new()), ignores_kraft: true, earlier: None };
     // The actual resolution reports any problem.
     let findings = &mut Findings::default();
-    let mut config = KafkaConfig::read(layers, inputs, &earlier, findings);
+    let mut config = KafkaConfig::read(layers, inputs, Some(""), findings);
     let members = membership::resolve(layers, None, inputs.host_name, findings);
     let cluster_node_id = members.as_ref().and_then(|members| members.cluster_node_id());
     let data_dir = storage::resolve(layers, inputs, cluster_node_id, &mut config, findings).data_dir.value;

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use chronik_node::{Durability, default_shard_count};
 
-use super::ConfigInputs;
+use super::inputs::ConfigInputs;
 use super::kafka_config::KafkaConfig;
 use super::kafka_volumes::KafkaVolumes;
 use crate::env;

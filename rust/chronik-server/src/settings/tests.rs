@@ -1,5 +1,7 @@
 //! Tests of configuration resolution as a whole: file layouts, precedence, defaults and error messages.
 
+use std::path::Path;
+
 use super::*;
 use crate::layers::Source;
 

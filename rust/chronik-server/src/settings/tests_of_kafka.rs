@@ -1,5 +1,7 @@
 //! Tests of configurations that were written for Apache Kafka: properties files, variables and KRaft settings.
 
+use std::path::Path;
+
 use super::*;
 use crate::check_kafka_key;
 use crate::table::format_settings_table;
