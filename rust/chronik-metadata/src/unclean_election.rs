@@ -28,9 +28,9 @@ pub struct Survey {
     /// The nodes that the responding node considers alive.
     pub live: Vec<NodeId>,
     /// The node's replica of each requested partition, in the order of the request.
-    pub replicas: Vec<ReplicaStatus>,
+    pub replicas: Vec<SurveyStatus>,
 }
-coded_struct!(Survey { live: Vec<NodeId>, replicas: Vec<ReplicaStatus> });
+coded_struct!(Survey { live: Vec<NodeId>, replicas: Vec<SurveyStatus> });
 
 impl Survey {
     /// Encodes the response.
@@ -52,7 +52,7 @@ impl Survey {
 
 /// The state of one assigned replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ReplicaStatus {
+pub enum SurveyStatus {
     /// Its node is down.
     Down,
     /// Its node is alive, but has not responded or has not loaded the replica yet.
@@ -62,15 +62,15 @@ pub enum ReplicaStatus {
     Running(Arc<RunningReplica>),
 }
 
-impl Coded for ReplicaStatus {
+impl Coded for SurveyStatus {
     const BYTES_MIN: usize = 1;
 
     fn put(&self, out: &mut Vec<u8>) {
         match self {
-            ReplicaStatus::Down => out.push(0),
-            ReplicaStatus::Unknown => out.push(1),
-            ReplicaStatus::Failed => out.push(2),
-            ReplicaStatus::Running(replica) => {
+            SurveyStatus::Down => out.push(0),
+            SurveyStatus::Unknown => out.push(1),
+            SurveyStatus::Failed => out.push(2),
+            SurveyStatus::Running(replica) => {
                 out.push(3);
                 replica.put(out);
             }
@@ -79,10 +79,10 @@ impl Coded for ReplicaStatus {
 
     fn get(from: &mut Reader) -> Result<Self, DecodeError> {
         Ok(match u8::get(from)? {
-            0 => ReplicaStatus::Down,
-            1 => ReplicaStatus::Unknown,
-            2 => ReplicaStatus::Failed,
-            3 => ReplicaStatus::Running(Coded::get(from)?),
+            0 => SurveyStatus::Down,
+            1 => SurveyStatus::Unknown,
+            2 => SurveyStatus::Failed,
+            3 => SurveyStatus::Running(Coded::get(from)?),
             value => return Err(DecodeError::unknown("replica status", value)),
         })
     }
@@ -164,7 +164,7 @@ impl ElectionPlan {
 #[derive(Debug, Clone, Default)]
 pub struct Alternatives {
     /// The best set-aside log of each live node that has one.
-    pub set_aside: Vec<(NodeId, ReplicaStatus)>,
+    pub set_aside: Vec<(NodeId, SurveyStatus)>,
     /// The node, with its incarnation, on which the partition restarts if no log is available. `None` unless the
     /// operator has accepted that.
     pub empty_on: Option<(NodeId, u64)>,
@@ -179,9 +179,9 @@ struct Candidate<'a> {
     kind: &'static str,
 }
 
-fn candidates<'a>(statuses: &'a [(NodeId, ReplicaStatus)], kind: &'static str) -> Vec<Candidate<'a>> {
-    let candidate = |(node, status): &'a (NodeId, ReplicaStatus)| match status {
-        ReplicaStatus::Running(log) => Some(Candidate { node: *node, log, kind }),
+fn candidates<'a>(statuses: &'a [(NodeId, SurveyStatus)], kind: &'static str) -> Vec<Candidate<'a>> {
+    let candidate = |(node, status): &'a (NodeId, SurveyStatus)| match status {
+        SurveyStatus::Running(log) => Some(Candidate { node: *node, log, kind }),
         _ => None,
     };
     statuses.iter().filter_map(candidate).collect()
@@ -194,7 +194,7 @@ fn candidates<'a>(statuses: &'a [(NodeId, ReplicaStatus)], kind: &'static str) -
 /// unknown or there is none.
 pub fn plan(
     assignment: &Assignment,
-    statuses: &[(NodeId, ReplicaStatus)],
+    statuses: &[(NodeId, SurveyStatus)],
     alternatives: &Alternatives,
 ) -> Result<ElectionPlan, ItemError> {
     let running = candidates(statuses, "the replica");
@@ -205,12 +205,12 @@ pub fn plan(
         let message = format!("Eligible topic partition leaders are not available: {replicas}. {remedy}");
         ItemError::new(ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE, message)
     };
-    if statuses.iter().any(|(_, status)| *status == ReplicaStatus::Unknown) {
+    if statuses.iter().any(|(_, status)| *status == SurveyStatus::Unknown) {
         return Err(unavailable(
             "Retry when the live nodes are ready, or stop those that are not; `chronik-server health` shows why.",
         ));
     }
-    if let Some((node, _)) = set_aside.iter().find(|(_, status)| *status == ReplicaStatus::Unknown) {
+    if let Some((node, _)) = set_aside.iter().find(|(_, status)| *status == SurveyStatus::Unknown) {
         return Err(unavailable(&format!("Node {node} has not reported its set-aside data yet; retry.")));
     }
     let all = [running, candidates(set_aside, "a set-aside replica")].concat();
@@ -291,11 +291,7 @@ fn check_majority_is_lost(
         && voting.iter().all(|replica| replica.log.voters == voters))
 }
 
-fn format_details(
-    survivor: Candidate<'_>,
-    is_lossless: bool,
-    statuses: &[(NodeId, ReplicaStatus)],
-) -> String {
+fn format_details(survivor: Candidate<'_>, is_lossless: bool, statuses: &[(NodeId, SurveyStatus)]) -> String {
     let Candidate { node, log, kind } = survivor;
     // Above its high watermark, the survivor may have records that a later leader replaced.
     let loss = if is_lossless {
@@ -304,7 +300,7 @@ fn format_details(
         format!("Acknowledged records from offset {} on may be lost.", log.high_watermark)
     };
     let mut report = format!("{kind} on node {node}, with log end offset {}. {loss}", log.log_end);
-    let is_survivor = |status: &ReplicaStatus| matches!(status, ReplicaStatus::Running(own) if **own == *log);
+    let is_survivor = |status: &SurveyStatus| matches!(status, SurveyStatus::Running(own) if **own == *log);
     let others = describe(statuses.iter().filter(|(other, status)| *other != node || !is_survivor(status)));
     if !others.is_empty() {
         report += &format!(" The other replicas are fenced, and their files are kept: {others}.");
@@ -312,15 +308,15 @@ fn format_details(
     report
 }
 
-fn describe<'a>(statuses: impl Iterator<Item = &'a (NodeId, ReplicaStatus)>) -> String {
+fn describe<'a>(statuses: impl Iterator<Item = &'a (NodeId, SurveyStatus)>) -> String {
     let clauses = statuses.map(|(node, status)| match status {
-        ReplicaStatus::Down => format!("node {node} is down"),
-        ReplicaStatus::Unknown => format!("node {node} is alive but has not reported its replica"),
-        ReplicaStatus::Failed => format!("node {node} has a corrupt or unreadable replica"),
-        ReplicaStatus::Running(replica) if replica.last_entry.1 == 0 => {
+        SurveyStatus::Down => format!("node {node} is down"),
+        SurveyStatus::Unknown => format!("node {node} is alive but has not reported its replica"),
+        SurveyStatus::Failed => format!("node {node} has a corrupt or unreadable replica"),
+        SurveyStatus::Running(replica) if replica.last_entry.1 == 0 => {
             format!("node {node} has an empty replica")
         }
-        ReplicaStatus::Running(replica) => format!("node {node} has log end offset {}", replica.log_end),
+        SurveyStatus::Running(replica) => format!("node {node} has log end offset {}", replica.log_end),
     });
     clauses.collect::<Vec<_>>().join(", ")
 }
@@ -329,7 +325,7 @@ fn describe<'a>(statuses: impl Iterator<Item = &'a (NodeId, ReplicaStatus)>) -> 
 mod tests {
     use std::collections::BTreeMap;
 
-    use super::ReplicaStatus::{Down, Failed, Unknown};
+    use super::SurveyStatus::{Down, Failed, Unknown};
     use super::*;
 
     /// Returns an intact replica in a group of `voters`.
@@ -348,19 +344,19 @@ mod tests {
         }
     }
 
-    fn running(replica: RunningReplica) -> ReplicaStatus {
-        ReplicaStatus::Running(replica.into())
+    fn running(replica: RunningReplica) -> SurveyStatus {
+        SurveyStatus::Running(replica.into())
     }
 
-    fn wiped(voters: i32) -> ReplicaStatus {
+    fn wiped(voters: i32) -> SurveyStatus {
         running(RunningReplica { can_vote: false, ..replica(voters, 0, 0) })
     }
 
-    fn plan_for(statuses: &[ReplicaStatus]) -> Result<ElectionPlan, ErrorCode> {
+    fn plan_for(statuses: &[SurveyStatus]) -> Result<ElectionPlan, ErrorCode> {
         plan_with(statuses, &Alternatives::default())
     }
 
-    fn plan_with(statuses: &[ReplicaStatus], alternatives: &Alternatives) -> Result<ElectionPlan, ErrorCode> {
+    fn plan_with(statuses: &[SurveyStatus], alternatives: &Alternatives) -> Result<ElectionPlan, ErrorCode> {
         let statuses: Vec<_> = (1..).map(NodeId).zip(statuses.iter().cloned()).collect();
         let assignment =
             Assignment::initial(statuses.iter().map(|(node, _)| *node).collect(), &BTreeMap::new());

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use chronik_log::{ReplicaId, SetAsideReason};
-use chronik_metadata::unclean_election::ReplicaStatus;
+use chronik_metadata::unclean_election::SurveyStatus;
 use chronik_wire::types::PartitionKey;
 use parking_lot::Mutex;
 
@@ -14,7 +14,7 @@ pub(crate) struct SetAsideCopy {
     pub(crate) bytes: u64,
     /// What an unclean election could use, or `None` before the first request for it. It is `Unknown` while the
     /// log is being read.
-    pub(crate) status: Option<ReplicaStatus>,
+    pub(crate) status: Option<SurveyStatus>,
 }
 
 /// The set-aside directories of a node. The number of directories on its disk bounds the size.

@@ -4,7 +4,7 @@
 use std::cmp::Reverse;
 
 use chronik_broker::BackgroundTaskKind;
-use chronik_broker::inspection::{Inventory, ReplicaStatus};
+use chronik_broker::inspection::{Inventory, ReplicaSummary};
 use chronik_metadata::Topic;
 
 use super::exposition::{Exposition, Metric};
@@ -147,7 +147,7 @@ fn write_leadership_metrics(out: &mut Exposition, context: &RequestContext<'_>) 
     }
 }
 
-fn write_min_isr_metrics(out: &mut Exposition, context: &RequestContext<'_>, replicas: &[ReplicaStatus]) {
+fn write_min_isr_metrics(out: &mut Exposition, context: &RequestContext<'_>, replicas: &[ReplicaSummary]) {
     let (mut at_minimum, mut under_minimum) = (0, 0);
     for replica in replicas.iter().filter(|replica| replica.is_leader) {
         let isr_size = context.state().with_cluster_view(|view| {

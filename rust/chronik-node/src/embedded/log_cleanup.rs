@@ -30,7 +30,7 @@ enum CleanupPhase {
 }
 
 /// What a replica reports after one step of the cleanup.
-struct ReplicaStatus {
+struct CleanupStatus {
     term: Term,
     /// Whether the replica is the leader, has applied an entry of its own term, and has not stopped.
     is_established_leader: bool,
@@ -40,7 +40,7 @@ struct ReplicaStatus {
     high_watermark: Offset,
 }
 
-type Statuses = BTreeMap<(PartitionKey, NodeId), ReplicaStatus>;
+type Statuses = BTreeMap<(PartitionKey, NodeId), CleanupStatus>;
 
 impl Cluster {
     /// Rolls the active segment of every partition of a topic and compacts the log, regardless of the dirty ratio.
@@ -148,7 +148,7 @@ fn step_replica_cleanup(
             let has_current_settings = own == current && image.has_same_broker_overrides(latest);
             let is_clean = has_current_settings && host.run_cleanup_step(*key, wall_ms, cleanup);
             let (Some(replica), Ok(view)) = (host.replica(*key), host.view(*key)) else { continue };
-            let status = ReplicaStatus {
+            let status = CleanupStatus {
                 term: replica.term(),
                 is_established_leader: view.is_established_leader && !view.stopped,
                 is_stopped: view.stopped,
@@ -196,6 +196,6 @@ fn advance_phase(
     };
     *phase = CleanupPhase::Followers { applied };
     let has_finished =
-        |status: &ReplicaStatus| status.is_stopped || (status.is_clean && status.applied >= applied);
+        |status: &CleanupStatus| status.is_stopped || (status.is_clean && status.applied >= applied);
     replicas.into_iter().all(|node| status(node).is_some_and(has_finished))
 }

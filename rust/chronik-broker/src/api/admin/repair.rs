@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 
 use chronik_log::LogError;
-use chronik_metadata::unclean_election::{ElectionPlan, ReplicaStatus};
+use chronik_metadata::unclean_election::{ElectionPlan, SurveyStatus};
 use chronik_metadata::{Action, ItemError, MetaImage};
 use chronik_replica::Host;
 use chronik_wire::error_code::ErrorCode;
@@ -218,10 +218,10 @@ async fn check_no_other_voter(broker: &BrokerParts, key: PartitionKey) -> Result
     Action::ElectUnclean(Default::default()).check_level(image.level).map_err(|error| error.message)?;
     let survey = broker.controller.survey_replicas(&image, &[key], deadline_ms).await;
     let may_vote = |node: NodeId| match survey.status(key, node) {
-        ReplicaStatus::Running(other) => {
+        SurveyStatus::Running(other) => {
             other.last_entry.1 > 0 && other.voters.contains(&(node, other.generation))
         }
-        status => status == ReplicaStatus::Unknown,
+        status => status == SurveyStatus::Unknown,
     };
     let mut nodes = image.assignment(key).into_iter().flat_map(|known| known.replicas.iter().copied());
     match nodes.find(|node| *node != broker.node.config.node && may_vote(*node)) {

@@ -10,7 +10,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use chronik_metadata::unclean_election::{self, Alternatives, ElectionPlan, ReplicaStatus};
+use chronik_metadata::unclean_election::{self, Alternatives, ElectionPlan, SurveyStatus};
 use chronik_metadata::{Action, ElectUnclean, ItemError, MetaImage};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::level::Level;
@@ -76,7 +76,7 @@ pub(crate) async fn elect(
                 assignment.replicas.iter().map(|node| (*node, survey.status(*key, *node))).collect();
             let set_aside = copies.iter().flat_map(|copies| copies.of_responding_nodes(*key));
             let alternatives = Alternatives {
-                set_aside: set_aside.filter(|(_, status)| *status != ReplicaStatus::Down).collect(),
+                set_aside: set_aside.filter(|(_, status)| *status != SurveyStatus::Down).collect(),
                 empty_on: node_for_empty_log(&image, *key, &survey.live)
                     .filter(|_| allow_empty && has_alternatives),
             };

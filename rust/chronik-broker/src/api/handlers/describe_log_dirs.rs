@@ -28,7 +28,7 @@ use chronik_wire::messages::describe_log_dirs::{
 use super::{Context, HandlerResult};
 use crate::api::health::diagnosis;
 use crate::api::inspection::{
-    Inventory, ReplicaStatus, collect_inventory, collect_task_and_follower_progress,
+    Inventory, ReplicaSummary, collect_inventory, collect_task_and_follower_progress,
 };
 
 pub(crate) async fn handle(
@@ -82,7 +82,7 @@ pub(crate) async fn handle(
     Ok(Some(response))
 }
 
-fn describe_replica(replica: &ReplicaStatus, with_offsets: bool) -> DescribeLogDirsPartition {
+fn describe_replica(replica: &ReplicaSummary, with_offsets: bool) -> DescribeLogDirsPartition {
     DescribeLogDirsPartition {
         partition_index: replica.key.partition.0,
         partition_size: i64::try_from(replica.bytes).unwrap_or(i64::MAX),

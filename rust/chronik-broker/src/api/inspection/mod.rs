@@ -9,4 +9,4 @@ mod replicas;
 pub use self::access::{Visibility, authenticate, certificate_principal};
 pub(crate) use self::progress::collect_task_and_follower_progress;
 pub(crate) use self::replicas::collect_inventory;
-pub use self::replicas::{Inventory, ReplicaStatus};
+pub use self::replicas::{Inventory, ReplicaSummary};

@@ -7,7 +7,7 @@ use crate::state::hosts::Hosts;
 
 /// The local state of one replica, which is not confirmed by the read gate.
 #[derive(Debug, Clone, Copy)]
-pub struct ReplicaStatus {
+pub struct ReplicaSummary {
     /// The partition that the replica belongs to.
     pub key: PartitionKey,
     /// The size of the log in bytes.
@@ -42,7 +42,7 @@ pub struct ReplicaStatus {
 #[derive(Debug, Default)]
 pub struct Inventory {
     /// All replicas except that of the metadata partition.
-    pub replicas: Vec<ReplicaStatus>,
+    pub replicas: Vec<ReplicaSummary>,
     /// The total and the free bytes of the volume; `None` for a node without a disk.
     pub volume: Option<(u64, u64)>,
     /// Whether the node avoids leadership because its disk is full.
@@ -63,10 +63,10 @@ pub(crate) async fn collect_inventory(hosts: &Hosts) -> Inventory {
     Inventory { replicas, volume, is_disk_full }
 }
 
-fn replica_statuses(host: &mut Host) -> Vec<ReplicaStatus> {
+fn replica_statuses(host: &mut Host) -> Vec<ReplicaSummary> {
     let replicas =
         host.partition_keys().filter(|key| *key != PartitionKey::META).filter_map(|key| host.replica(key));
-    let statuses = replicas.map(|replica| ReplicaStatus {
+    let statuses = replicas.map(|replica| ReplicaSummary {
         key: replica.key(),
         bytes: replica.log().size_bytes(),
         snapshot_bytes: replica.log().snapshot_bytes(),

@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use chronik_metadata::MetaImage;
-use chronik_metadata::unclean_election::{ReplicaStatus, RunningReplica, Survey};
+use chronik_metadata::unclean_election::{RunningReplica, Survey, SurveyStatus};
 use chronik_replica::Host;
 use chronik_wire::types::{NodeId, Offset, PartitionKey};
 use futures_util::future::join_all;
@@ -31,13 +31,13 @@ pub(crate) enum SurveySubject {
 pub(crate) struct SurveyResults {
     /// The nodes that this node or any responding node considers alive.
     pub(crate) live: BTreeSet<NodeId>,
-    reported: BTreeMap<(PartitionKey, NodeId), ReplicaStatus>,
+    reported: BTreeMap<(PartitionKey, NodeId), SurveyStatus>,
 }
 
 impl SurveyResults {
     /// Returns the status of the partition's replica on `node`.
-    pub(crate) fn status(&self, key: PartitionKey, node: NodeId) -> ReplicaStatus {
-        let unreported = if self.live.contains(&node) { ReplicaStatus::Unknown } else { ReplicaStatus::Down };
+    pub(crate) fn status(&self, key: PartitionKey, node: NodeId) -> SurveyStatus {
+        let unreported = if self.live.contains(&node) { SurveyStatus::Unknown } else { SurveyStatus::Down };
         self.reported.get(&(key, node)).cloned().unwrap_or(unreported)
     }
 
@@ -45,7 +45,7 @@ impl SurveyResults {
     pub(crate) fn of_responding_nodes(
         &self,
         key: PartitionKey,
-    ) -> impl Iterator<Item = (NodeId, ReplicaStatus)> {
+    ) -> impl Iterator<Item = (NodeId, SurveyStatus)> {
         let reported = self.reported.range((key, NodeId(0))..=(key, NodeId(i32::MAX)));
         reported.map(|((_, node), status)| (*node, status.clone()))
     }
@@ -112,7 +112,7 @@ impl ControllerClient {
             {
                 survey = Survey::decode(&bytes).ok();
             }
-            if survey.as_ref().is_some_and(|survey| !survey.replicas.contains(&ReplicaStatus::Unknown)) {
+            if survey.as_ref().is_some_and(|survey| !survey.replicas.contains(&SurveyStatus::Unknown)) {
                 break;
             }
             self.runtime.sleep_until(resend_ms).await;
@@ -151,21 +151,21 @@ impl ControllerClient {
                         .ok(),
                     SurveySubject::SetAsideCopy => Some(self.best_set_aside_copy(key)),
                 };
-                status.filter(|_| is_ready).unwrap_or(ReplicaStatus::Unknown)
+                status.filter(|_| is_ready).unwrap_or(SurveyStatus::Unknown)
             });
         Survey { replicas: join_all(statuses).await, live: self.view.with(|view| view.live_nodes()) }
     }
 }
 
-fn replica_status(host: &Host, key: PartitionKey, incarnation: u64) -> ReplicaStatus {
+fn replica_status(host: &Host, key: PartitionKey, incarnation: u64) -> SurveyStatus {
     let Some((replica, state)) = host.replica(key).zip(host.voting_state(key)) else {
-        return if host.is_opening(key) { ReplicaStatus::Unknown } else { ReplicaStatus::Failed };
+        return if host.is_opening(key) { SurveyStatus::Unknown } else { SurveyStatus::Failed };
     };
     if !state.knows_members {
-        return ReplicaStatus::Unknown;
+        return SurveyStatus::Unknown;
     }
     let log = replica.log();
-    ReplicaStatus::Running(Arc::new(RunningReplica {
+    SurveyStatus::Running(Arc::new(RunningReplica {
         incarnation,
         generation: replica.member_id().generation,
         term: replica.term().0,

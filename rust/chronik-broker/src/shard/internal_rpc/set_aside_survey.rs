@@ -7,7 +7,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use chronik_log::{Disk, FrozenLog, LogConfig, LogError, PartitionLog, ReplicaId, SALVAGED_GENERATION_MIN};
-use chronik_metadata::unclean_election::{ReplicaStatus, RunningReplica};
+use chronik_metadata::unclean_election::{RunningReplica, SurveyStatus};
 use chronik_wire::types::PartitionKey;
 
 use super::controller::ControllerClient;
@@ -16,22 +16,22 @@ use crate::shard::directory_names::directory_name;
 
 impl ControllerClient {
     /// Returns the most up-to-date set-aside log of a partition, or `Down` if this node has none.
-    pub(super) fn best_set_aside_copy(self: &Rc<Self>, key: PartitionKey) -> ReplicaStatus {
+    pub(super) fn best_set_aside_copy(self: &Rc<Self>, key: PartitionKey) -> SurveyStatus {
         let mut copies = self.set_aside.of_partition(key);
         copies.retain(|((_, generation), _)| *generation < SALVAGED_GENERATION_MIN);
         let statuses = copies.into_iter().map(|(replica, copy)| {
             copy.status.unwrap_or_else(|| {
-                self.set_aside.update(replica, |copy| copy.status = Some(ReplicaStatus::Unknown));
+                self.set_aside.update(replica, |copy| copy.status = Some(SurveyStatus::Unknown));
                 self.runtime.spawn(Box::pin(Rc::clone(self).inspect(replica)));
-                ReplicaStatus::Unknown
+                SurveyStatus::Unknown
             })
         });
-        let rank = |status: &ReplicaStatus| match status {
-            ReplicaStatus::Unknown => (true, None),
-            ReplicaStatus::Running(copy) => (false, Some(copy.last_entry)),
-            ReplicaStatus::Down | ReplicaStatus::Failed => (false, None),
+        let rank = |status: &SurveyStatus| match status {
+            SurveyStatus::Unknown => (true, None),
+            SurveyStatus::Running(copy) => (false, Some(copy.last_entry)),
+            SurveyStatus::Down | SurveyStatus::Failed => (false, None),
         };
-        statuses.max_by_key(rank).unwrap_or(ReplicaStatus::Down)
+        statuses.max_by_key(rank).unwrap_or(SurveyStatus::Down)
     }
 
     async fn inspect(self: Rc<Self>, replica: ReplicaId) {
@@ -39,8 +39,8 @@ impl ControllerClient {
             (Arc::clone(self.hosts.own_host().borrow().disk()), self.config.incarnation);
         let status =
             match blocking::run(&*self.runtime, move || read_copy(&*disk, replica, incarnation)).await {
-                Some(Ok(copy)) => Some(ReplicaStatus::Running(Arc::new(copy))),
-                Some(Err(error)) if !error.is_transient() => Some(ReplicaStatus::Failed),
+                Some(Ok(copy)) => Some(SurveyStatus::Running(Arc::new(copy))),
+                Some(Err(error)) if !error.is_transient() => Some(SurveyStatus::Failed),
                 _ => None,
             };
         self.set_aside.update(replica, |copy| copy.status = status);

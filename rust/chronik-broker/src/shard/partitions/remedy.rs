@@ -6,7 +6,7 @@
 use std::rc::Rc;
 
 use chronik_metadata::ElectUnclean;
-use chronik_metadata::unclean_election::{self, Alternatives, ReplicaStatus};
+use chronik_metadata::unclean_election::{self, Alternatives, SurveyStatus};
 use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, PartitionKey};
 
@@ -40,12 +40,12 @@ pub(crate) async fn choose_remedy(
     let survey =
         controller.survey_replicas(&image, &[key], runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS).await;
     let status =
-        |at: NodeId| if at == node.config.node { ReplicaStatus::Failed } else { survey.status(key, at) };
+        |at: NodeId| if at == node.config.node { SurveyStatus::Failed } else { survey.status(key, at) };
     let statuses: Vec<_> = assignment.replicas.iter().map(|at| (*at, status(*at))).collect();
-    if statuses.iter().any(|(_, status)| matches!(status, ReplicaStatus::Down | ReplicaStatus::Unknown)) {
+    if statuses.iter().any(|(_, status)| matches!(status, SurveyStatus::Down | SurveyStatus::Unknown)) {
         return Remedy::Wait;
     }
-    let is_voter = |(at, status): &(NodeId, ReplicaStatus)| matches!(status, ReplicaStatus::Running(replica) if replica.voters.contains(&(*at, replica.generation)));
+    let is_voter = |(at, status): &(NodeId, SurveyStatus)| matches!(status, SurveyStatus::Running(replica) if replica.voters.contains(&(*at, replica.generation)));
     if !statuses.iter().any(is_voter) {
         return if is_accepted { Remedy::Salvage } else { Remedy::Wait };
     }

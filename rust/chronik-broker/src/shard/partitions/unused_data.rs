@@ -15,7 +15,7 @@ use chronik_log::{
     Disk, LogError, ReplicaId, SetAsideReason, Term, directory_bytes, is_unwritten, mark_set_aside,
     set_aside_reason, stored_term,
 };
-use chronik_metadata::unclean_election::ReplicaStatus;
+use chronik_metadata::unclean_election::SurveyStatus;
 use chronik_metadata::{Assignment, MetaImage};
 use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, PartitionKey};
@@ -109,11 +109,11 @@ impl UnusedData {
 
 /// Whether every assigned replica votes, and has applied the membership change that completed the assignment. Each
 /// of them then has all records that an earlier member has acknowledged.
-fn is_fully_replicated(assignment: &Assignment, status_at: impl Fn(NodeId) -> ReplicaStatus) -> bool {
+fn is_fully_replicated(assignment: &Assignment, status_at: impl Fn(NodeId) -> SurveyStatus) -> bool {
     let members: BTreeSet<_> =
         assignment.members.iter().map(|member| (member.node, member.generation)).collect();
     members.iter().all(|(node, generation)| {
-        matches!(status_at(*node), ReplicaStatus::Running(replica) if replica.can_vote
+        matches!(status_at(*node), SurveyStatus::Running(replica) if replica.can_vote
             && replica.generation == *generation
             && BTreeSet::from_iter(replica.voters.iter().copied()) == members)
     })

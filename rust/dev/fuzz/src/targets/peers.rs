@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use chronik_broker::{NodeMessage, PeerMessage};
-use chronik_metadata::unclean_election::{ReplicaStatus, RunningReplica, Survey};
+use chronik_metadata::unclean_election::{RunningReplica, Survey, SurveyStatus};
 use chronik_replica::{
     Checkpoint, ChecksumComparison, Index, LeaderChange, PrefixPosition, ReadIndexOutcome, ReplicaMessage,
     Term, gate,
@@ -58,7 +58,7 @@ fn sample_survey() -> Survey {
     };
     Survey {
         live: vec![NodeId(1)],
-        replicas: vec![ReplicaStatus::Failed, ReplicaStatus::Running(replica.into())],
+        replicas: vec![SurveyStatus::Failed, SurveyStatus::Running(replica.into())],
     }
 }
 
