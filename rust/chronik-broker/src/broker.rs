@@ -125,7 +125,11 @@ impl Broker {
             runtime.spawn(Box::pin(self.parts.expiry.evidence.clone().confirm_forever()));
             let (node, hosts, runtime) = (Arc::clone(node), hosts.clone(), Rc::clone(runtime));
             let context = ShardContext { node, hosts, runtime: Rc::clone(&runtime) };
-            start_scrubbing(context.clone(), Rc::clone(&self.parts.peers), Rc::clone(controller));
+            start_scrubbing(
+                context.clone(),
+                Rc::clone(&self.parts.peers),
+                Rc::clone(&self.parts.replica_queries),
+            );
             let registration = Registration::new(context, Rc::clone(cluster), Rc::clone(controller));
             runtime.spawn(Box::pin(Rc::clone(&registration).register_with_retries()));
             runtime.spawn(Box::pin(readiness::track_catch_up(Rc::clone(&self.parts))));

@@ -19,6 +19,7 @@ use crate::shard::expiry::Expiry;
 use crate::shard::expiry_evidence::ExpiryEvidence;
 use crate::shard::internal_rpc::controller::ControllerClient;
 use crate::shard::internal_rpc::peer_requests::{LocalRequestHandler, PeerRequests};
+use crate::shard::internal_rpc::replica_queries::ReplicaQueries;
 use crate::shard::metadata::lookup::TopicLookup;
 use crate::shard::partitions::Partitions;
 use crate::shard::partitions::corrupt_replicas::CorruptReplicas;
@@ -47,6 +48,8 @@ pub(crate) struct BrokerParts {
     pub(crate) cluster: Rc<Cluster>,
     /// Submits commands to the controller and passes the metadata read gate.
     pub(crate) controller: Rc<ControllerClient>,
+    /// Sends and serves requests about the state of replicas.
+    pub(crate) replica_queries: Rc<ReplicaQueries>,
     /// Sends Kafka requests to other nodes.
     pub(crate) peers: Rc<PeerRequests>,
     /// Finds the partitions that requests name.
@@ -103,7 +106,8 @@ impl BrokerParts {
     fn compose(context: ShardContext, shard: usize, local_dispatcher: LocalRequestHandler) -> BrokerParts {
         let ShardContext { node, hosts, runtime } = context.clone();
         let controller = ControllerClient::new(context.clone());
-        let cluster = Cluster::new(context.clone(), Rc::clone(&controller));
+        let replica_queries = ReplicaQueries::new(context.clone());
+        let cluster = Cluster::new(context.clone(), Rc::clone(&replica_queries));
         let peers = Rc::new(PeerRequests::new(
             node.config.node,
             Arc::clone(&node.view),
@@ -146,8 +150,12 @@ impl BrokerParts {
         ));
         let own_coordinators =
             Rc::new(Coordinators::new(context.clone(), Rc::clone(&controller), Rc::clone(&peers)));
-        let corrupt_replicas =
-            CorruptReplicas::new(context.clone(), Rc::clone(&controller), Rc::clone(&peers));
+        let corrupt_replicas = CorruptReplicas::new(
+            context.clone(),
+            Rc::clone(&controller),
+            Rc::clone(&replica_queries),
+            Rc::clone(&peers),
+        );
         let schemas = RegistryClient::new(context.clone(), Rc::clone(&controller), Rc::clone(&coordinators));
         BrokerParts {
             lookup: TopicLookup::new(Arc::clone(&node.metadata), Rc::clone(&controller)),
@@ -175,7 +183,7 @@ impl BrokerParts {
                 shard,
                 Rc::clone(&own_coordinators),
                 Rc::clone(&corrupt_replicas),
-                UnusedData::new(context.clone(), shard, Rc::clone(&controller)),
+                UnusedData::new(context.clone(), shard, Rc::clone(&replica_queries)),
             ),
             schema_validator: SchemaValidator::new(
                 Rc::clone(&schemas),
@@ -194,6 +202,7 @@ impl BrokerParts {
             runtime,
             cluster,
             controller,
+            replica_queries,
             peers,
             topics,
             logs,

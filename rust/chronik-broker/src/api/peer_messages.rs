@@ -12,7 +12,7 @@ use crate::state::internal_rpc::message::NodeMessage;
 
 /// Passes a message from another node to its handler. Runs on shard 0.
 pub(crate) fn dispatch_node_message(broker: &Rc<BrokerParts>, from: NodeId, message: NodeMessage) {
-    let BrokerParts { node, runtime, cluster, controller, peers, removal, .. } = &**broker;
+    let BrokerParts { node, runtime, cluster, controller, peers, removal, replica_queries, .. } = &**broker;
     match message {
         NodeMessage::Heartbeat { incarnation, leadership_version, levels, condition } => {
             cluster.on_level_report(from, levels);
@@ -64,20 +64,21 @@ pub(crate) fn dispatch_node_message(broker: &Rc<BrokerParts>, from: NodeId, mess
         NodeMessage::SurveyRequest { call_id, applied, partitions } => {
             let subject = SurveySubject::AssignedReplica;
             runtime.spawn(Box::pin(
-                Rc::clone(controller).serve_survey(from, call_id, subject, applied, partitions),
+                Rc::clone(replica_queries).serve_survey(from, call_id, subject, applied, partitions),
             ));
         }
         NodeMessage::SetAsideRequest { call_id, applied, partitions } => {
             let subject = SurveySubject::SetAsideCopy;
             runtime.spawn(Box::pin(
-                Rc::clone(controller).serve_survey(from, call_id, subject, applied, partitions),
+                Rc::clone(replica_queries).serve_survey(from, call_id, subject, applied, partitions),
             ));
         }
         NodeMessage::StandingRequest { call_id, partition } => {
-            runtime.spawn(Box::pin(Rc::clone(controller).serve_standing(from, call_id, partition)));
+            runtime.spawn(Box::pin(Rc::clone(replica_queries).serve_standing(from, call_id, partition)));
         }
         NodeMessage::EntryRequest { call_id, partition, address } => {
-            runtime.spawn(Box::pin(Rc::clone(controller).serve_entry(from, call_id, partition, address)));
+            runtime
+                .spawn(Box::pin(Rc::clone(replica_queries).serve_entry(from, call_id, partition, address)));
         }
         NodeMessage::ClockRequest { call_id } => {
             let reply = Some(runtime.wall_ms().to_be_bytes().to_vec().into());

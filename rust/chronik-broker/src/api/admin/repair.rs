@@ -216,7 +216,7 @@ async fn check_no_other_voter(broker: &BrokerParts, key: PartitionKey) -> Result
     let (image, deadline_ms) =
         (broker.node.image(), broker.runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS);
     Action::ElectUnclean(Default::default()).check_level(image.level).map_err(|error| error.message)?;
-    let survey = broker.controller.survey_replicas(&image, &[key], deadline_ms).await;
+    let survey = broker.replica_queries.survey_replicas(&image, &[key], deadline_ms).await;
     let may_vote = |node: NodeId| match survey.status(key, node) {
         SurveyStatus::Running(other) => {
             other.last_entry.1 > 0 && other.voters.contains(&(node, other.generation))

@@ -67,7 +67,7 @@ pub(crate) async fn elect(
     for keys in keys.chunks(limits::UNCLEAN_ELECTIONS_PER_COMMAND_MAX) {
         let image = broker.node.image();
         let has_alternatives = image.level.min(broker.node.membership.active_level()) >= Level::V6;
-        let survey_of = |subject| broker.controller.survey(subject, &image, keys, deadline_ms);
+        let survey_of = |subject| broker.replica_queries.survey(subject, &image, keys, deadline_ms);
         let copies = OptionFuture::from(has_alternatives.then(|| survey_of(SurveySubject::SetAsideCopy)));
         let (survey, copies) = join(survey_of(SurveySubject::AssignedReplica), copies).await;
         let plan = |key: &PartitionKey| {

@@ -22,7 +22,7 @@ use chronik_replica::DiskMonitor;
 use chronik_wire::types::NodeId;
 
 use crate::shard::context::ShardContext;
-use crate::shard::internal_rpc::controller::ControllerClient;
+use crate::shard::internal_rpc::replica_queries::ReplicaQueries;
 use crate::state::cluster::node_membership::NodeMembership;
 use crate::state::cluster::shared_view::SharedView;
 use crate::state::config::BrokerConfig;
@@ -42,7 +42,7 @@ pub(crate) struct Cluster {
     membership: Arc<NodeMembership>,
     rpc: Arc<NodeRpc>,
     disk: Arc<DiskMonitor>,
-    controller: Rc<ControllerClient>,
+    replica_queries: Rc<ReplicaQueries>,
     hosts: Hosts,
     runtime: Rc<dyn Runtime>,
     /// Nodes that are not known peers and whose heartbeat has already received a reply in this interval.
@@ -58,7 +58,7 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    pub(crate) fn new(context: ShardContext, controller: Rc<ControllerClient>) -> Rc<Cluster> {
+    pub(crate) fn new(context: ShardContext, replica_queries: Rc<ReplicaQueries>) -> Rc<Cluster> {
         let ShardContext { node, hosts, runtime } = context;
         Rc::new(Cluster {
             config: Arc::clone(&node.config),
@@ -68,7 +68,7 @@ impl Cluster {
             membership: Arc::clone(&node.membership),
             rpc: Arc::clone(&node.rpc),
             disk: Arc::clone(&node.disk),
-            controller,
+            replica_queries,
             hosts,
             runtime,
             replied_unknown_peers: RefCell::default(),

@@ -193,7 +193,7 @@ impl Cluster {
             voters.extend(assignment.replicas.iter().filter(|node| !is_moving(node)));
         }
         let responses =
-            join_all(voters.into_iter().map(|voter| self.controller.request_standing(voter, key))).await;
+            join_all(voters.into_iter().map(|voter| self.replica_queries.request_standing(voter, key))).await;
         let running: Result<Vec<_>, _> = responses.into_iter().filter_map(Result::transpose).collect();
         standing::vote_floor(&running.ok()?)
     }

@@ -24,12 +24,10 @@ use crate::state::counters::{BrokerCounters, increment};
 use crate::state::hosts::Hosts;
 use crate::state::internal_rpc::calls::CallResponse;
 use crate::state::internal_rpc::message::NodeMessage;
-use crate::state::internal_rpc::node_rpc::NodeRpc;
+use crate::state::internal_rpc::node_rpc::{NodeRpc, TooManyCalls};
 use crate::state::local_replicas::LocalReplicas;
 use crate::state::metadata::MetadataState;
 use crate::state::runtime::{Runtime, timeout_at};
-use crate::state::scrub_status::SharedScrubStatus;
-use crate::state::set_aside::SetAsideData;
 
 /// Why a controller call failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -67,15 +65,13 @@ impl ControllerError {
 
 /// A shard's client for the controller.
 pub(crate) struct ControllerClient {
-    pub(super) config: Arc<BrokerConfig>,
+    config: Arc<BrokerConfig>,
     counters: Arc<BrokerCounters>,
     pub(super) metadata: Arc<MetadataState>,
     pub(super) view: Arc<SharedView>,
-    pub(super) membership: Arc<NodeMembership>,
+    membership: Arc<NodeMembership>,
     pub(super) rpc: Arc<NodeRpc>,
     pub(super) replicas: Arc<LocalReplicas>,
-    pub(super) scrub: Arc<SharedScrubStatus>,
-    pub(super) set_aside: Arc<SetAsideData>,
     pub(super) disk: Arc<DiskMonitor>,
     pub(super) hosts: Hosts,
     pub(super) runtime: Rc<dyn Runtime>,
@@ -92,8 +88,6 @@ impl ControllerClient {
             membership: Arc::clone(&node.membership),
             rpc: Arc::clone(&node.rpc),
             replicas: Arc::clone(&node.replicas),
-            scrub: Arc::clone(&node.scrub),
-            set_aside: Arc::clone(&node.set_aside),
             disk: Arc::clone(&node.disk),
             hosts,
             runtime,
@@ -245,20 +239,15 @@ impl ControllerClient {
         })
     }
 
-    /// Sends the message that `message` builds from a new call id, and waits for the response. Returns `None`
-    /// if there is none by `until_ms`.
+    /// Calls any node; see [`NodeRpc::call`].
     pub(crate) async fn call_node(
         &self,
         node: NodeId,
         until_ms: u64,
         message: impl FnOnce(u64) -> NodeMessage,
     ) -> Result<Option<CallResponse>, ControllerError> {
-        let (call_id, response) =
-            self.rpc.calls.register().ok_or(ControllerError::Overloaded(limits::PENDING_CALLS_MAX))?;
-        self.rpc.send(node, message(call_id));
-        let response = timeout_at(&*self.runtime, until_ms, response).await;
-        self.rpc.calls.remove(call_id);
-        Ok(response.and_then(Result::ok))
+        let response = self.rpc.call(&*self.runtime, node, until_ms, message).await;
+        response.map_err(|TooManyCalls| ControllerError::Overloaded(limits::PENDING_CALLS_MAX))
     }
 
     /// Handles a command that another node sent, and sends the reply. If this node cannot apply the command

@@ -3,6 +3,6 @@
 pub(crate) mod controller;
 pub(crate) mod metadata_waits;
 pub(crate) mod peer_requests;
-mod replica_queries;
+pub(crate) mod replica_queries;
 pub(crate) mod replica_survey;
 mod set_aside_survey;

@@ -2,6 +2,7 @@
 //! entries for a repair.
 
 use std::rc::Rc;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use chronik_log::EntryAddress;
@@ -10,16 +11,53 @@ use chronik_wire::codec::Reader;
 use chronik_wire::coded::Coded;
 use chronik_wire::types::{NodeId, PartitionKey};
 
-use super::controller::ControllerClient;
 use crate::limits;
+use crate::shard::context::ShardContext;
+use crate::state::cluster::node_membership::NodeMembership;
+use crate::state::cluster::shared_view::SharedView;
 use crate::state::cluster::standing::Standing;
+use crate::state::config::BrokerConfig;
+use crate::state::hosts::Hosts;
 use crate::state::internal_rpc::calls::CallResponse;
 use crate::state::internal_rpc::message::NodeMessage;
+use crate::state::internal_rpc::node_rpc::NodeRpc;
+use crate::state::local_replicas::LocalReplicas;
+use crate::state::runtime::Runtime;
+use crate::state::scrub_status::SharedScrubStatus;
+use crate::state::set_aside::SetAsideData;
 
 /// The node has not responded, or has not opened the replica yet.
 pub(crate) struct NoResponse;
 
-impl ControllerClient {
+/// Sends and serves requests about replicas. Its surveys are in `replica_survey` and `set_aside_survey`.
+pub(crate) struct ReplicaQueries {
+    pub(super) config: Arc<BrokerConfig>,
+    pub(super) view: Arc<SharedView>,
+    pub(super) membership: Arc<NodeMembership>,
+    pub(super) rpc: Arc<NodeRpc>,
+    pub(super) replicas: Arc<LocalReplicas>,
+    scrub: Arc<SharedScrubStatus>,
+    pub(super) set_aside: Arc<SetAsideData>,
+    pub(super) hosts: Hosts,
+    pub(super) runtime: Rc<dyn Runtime>,
+}
+
+impl ReplicaQueries {
+    pub(crate) fn new(context: ShardContext) -> Rc<ReplicaQueries> {
+        let ShardContext { node, hosts, runtime } = context;
+        Rc::new(ReplicaQueries {
+            config: Arc::clone(&node.config),
+            view: Arc::clone(&node.view),
+            membership: Arc::clone(&node.membership),
+            rpc: Arc::clone(&node.rpc),
+            replicas: Arc::clone(&node.replicas),
+            scrub: Arc::clone(&node.scrub),
+            set_aside: Arc::clone(&node.set_aside),
+            hosts,
+            runtime,
+        })
+    }
+
     /// Returns the standing of the partition's replica on `node`, or `None` if that replica has stopped.
     pub(crate) async fn request_standing(
         &self,
@@ -88,13 +126,13 @@ impl ControllerClient {
         self.rpc.send(from, NodeMessage::ReplicaReply { call_id, reply });
     }
 
-    async fn query(
+    pub(super) async fn query(
         &self,
         node: NodeId,
         until_ms: u64,
         request: impl FnOnce(u64) -> NodeMessage,
     ) -> Option<Bytes> {
-        match self.call_node(node, until_ms, request).await {
+        match self.rpc.call(&*self.runtime, node, until_ms, request).await {
             Ok(Some(CallResponse::Bytes(bytes))) => Some(bytes),
             _ => None,
         }

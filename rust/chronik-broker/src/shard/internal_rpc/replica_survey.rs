@@ -14,9 +14,8 @@ use chronik_replica::Host;
 use chronik_wire::types::{NodeId, Offset, PartitionKey};
 use futures_util::future::join_all;
 
-use super::controller::ControllerClient;
+use super::replica_queries::ReplicaQueries;
 use crate::limits;
-use crate::state::internal_rpc::calls::CallResponse;
 use crate::state::internal_rpc::message::NodeMessage;
 
 /// What a node reports for each partition.
@@ -51,7 +50,7 @@ impl SurveyResults {
     }
 }
 
-impl ControllerClient {
+impl ReplicaQueries {
     /// Surveys the replicas that `image` assigns to the partitions.
     pub(crate) async fn survey_replicas(
         self: &Rc<Self>,
@@ -107,9 +106,7 @@ impl ControllerClient {
             };
             if node == self.config.node {
                 survey = Some(self.survey_locally(subject, applied, keys).await);
-            } else if let Ok(Some(CallResponse::Bytes(bytes))) =
-                self.call_node(node, resend_ms, request).await
-            {
+            } else if let Some(bytes) = self.query(node, resend_ms, request).await {
                 survey = Survey::decode(&bytes).ok();
             }
             if survey.as_ref().is_some_and(|survey| !survey.replicas.contains(&SurveyStatus::Unknown)) {

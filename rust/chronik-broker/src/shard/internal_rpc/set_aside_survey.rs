@@ -10,11 +10,11 @@ use chronik_log::{Disk, FrozenLog, LogConfig, LogError, PartitionLog, ReplicaId,
 use chronik_metadata::unclean_election::{RunningReplica, SurveyStatus};
 use chronik_wire::types::PartitionKey;
 
-use super::controller::ControllerClient;
+use super::replica_queries::ReplicaQueries;
 use crate::shard::blocking;
 use crate::shard::directory_names::directory_name;
 
-impl ControllerClient {
+impl ReplicaQueries {
     /// Returns the most up-to-date set-aside log of a partition, or `Down` if this node has none.
     pub(super) fn best_set_aside_copy(self: &Rc<Self>, key: PartitionKey) -> SurveyStatus {
         let mut copies = self.set_aside.of_partition(key);

@@ -29,6 +29,7 @@ use crate::limits;
 use crate::shard::context::ShardContext;
 use crate::shard::internal_rpc::controller::ControllerClient;
 use crate::shard::internal_rpc::peer_requests::PeerRequests;
+use crate::shard::internal_rpc::replica_queries::ReplicaQueries;
 use crate::shard::single_task::SingleTask;
 use crate::state::counters::increment;
 use crate::state::runtime::timeout_at;
@@ -50,6 +51,7 @@ struct PendingReplacement {
 pub(crate) struct CorruptReplicas {
     context: ShardContext,
     controller: Rc<ControllerClient>,
+    replica_queries: Rc<ReplicaQueries>,
     peers: Rc<PeerRequests>,
     pending: RefCell<BTreeMap<PartitionKey, PendingReplacement>>,
     task: SingleTask,
@@ -59,10 +61,11 @@ impl CorruptReplicas {
     pub(crate) fn new(
         context: ShardContext,
         controller: Rc<ControllerClient>,
+        replica_queries: Rc<ReplicaQueries>,
         peers: Rc<PeerRequests>,
     ) -> Rc<CorruptReplicas> {
         let (pending, task) = (RefCell::default(), SingleTask::default());
-        Rc::new(CorruptReplicas { context, controller, peers, pending, task })
+        Rc::new(CorruptReplicas { context, controller, replica_queries, peers, pending, task })
     }
 
     /// Records that a replica is corrupt and must be replaced.
@@ -169,7 +172,7 @@ impl CorruptReplicas {
 
     async fn apply_remedy(&self, key: PartitionKey) {
         let ShardContext { node, runtime, .. } = &self.context;
-        match choose_remedy(&self.context, &self.controller, key).await {
+        match choose_remedy(&self.context, &self.replica_queries, key).await {
             Remedy::Wait => {}
             Remedy::Salvage => {
                 if let Err(error) = salvage::apply(&self.context, key).await {

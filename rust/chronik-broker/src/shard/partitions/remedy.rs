@@ -12,7 +12,7 @@ use chronik_wire::types::{NodeId, PartitionKey};
 
 use crate::limits;
 use crate::shard::context::ShardContext;
-use crate::shard::internal_rpc::controller::ControllerClient;
+use crate::shard::internal_rpc::replica_queries::ReplicaQueries;
 
 pub(crate) enum Remedy {
     /// Rebuild the partition from another replica with this command, and log the report.
@@ -26,7 +26,7 @@ pub(crate) enum Remedy {
 /// Surveys the other replicas. Unless the operator has accepted a loss, it returns only an election that loses nothing.
 pub(crate) async fn choose_remedy(
     context: &ShardContext,
-    controller: &Rc<ControllerClient>,
+    replica_queries: &Rc<ReplicaQueries>,
     key: PartitionKey,
 ) -> Remedy {
     let ShardContext { node, runtime, .. } = context;
@@ -37,8 +37,9 @@ pub(crate) async fn choose_remedy(
     let Some(assignment) = assignment.filter(|_| level.min(image.level) >= Level::V4) else {
         return Remedy::Wait;
     };
-    let survey =
-        controller.survey_replicas(&image, &[key], runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS).await;
+    let survey = replica_queries
+        .survey_replicas(&image, &[key], runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS)
+        .await;
     let status =
         |at: NodeId| if at == node.config.node { SurveyStatus::Failed } else { survey.status(key, at) };
     let statuses: Vec<_> = assignment.replicas.iter().map(|at| (*at, status(*at))).collect();
@@ -52,7 +53,7 @@ pub(crate) async fn choose_remedy(
     let plan = unclean_election::plan(assignment, &statuses, &Alternatives::default());
     let Some(plan) = plan.ok().filter(|plan| plan.is_lossless || is_accepted) else { return Remedy::Wait };
     if level >= Level::V6
-        && !matches!(controller.request_standing(plan.election.node, key).await, Ok(Some(survivor)) if survivor.is_intact)
+        && !matches!(replica_queries.request_standing(plan.election.node, key).await, Ok(Some(survivor)) if survivor.is_intact)
     {
         return Remedy::Wait;
     }

@@ -25,7 +25,7 @@ use crate::limits;
 use crate::shard::blocking;
 use crate::shard::context::ShardContext;
 use crate::shard::directory_names::directory_name;
-use crate::shard::internal_rpc::controller::ControllerClient;
+use crate::shard::internal_rpc::replica_queries::ReplicaQueries;
 use crate::shard::single_task::SingleTask;
 use crate::state::hosts::Hosts;
 use crate::state::node_state::NodeState;
@@ -34,13 +34,13 @@ use crate::state::node_state::NodeState;
 pub(crate) struct UnusedData {
     context: ShardContext,
     shard: usize,
-    controller: Rc<ControllerClient>,
+    replica_queries: Rc<ReplicaQueries>,
     task: SingleTask,
 }
 
 impl UnusedData {
-    pub(crate) fn new(context: ShardContext, shard: usize, controller: Rc<ControllerClient>) -> Rc<Self> {
-        Rc::new(UnusedData { context, shard, controller, task: SingleTask::default() })
+    pub(crate) fn new(context: ShardContext, shard: usize, replica_queries: Rc<ReplicaQueries>) -> Rc<Self> {
+        Rc::new(UnusedData { context, shard, replica_queries, task: SingleTask::default() })
     }
 
     /// Deletes or sets aside the directories of replicas that are closed.
@@ -95,8 +95,10 @@ impl UnusedData {
             keys.retain(|key| is_on_this_node(*key).is_none() || hosts.own_host().borrow().is_voting(*key));
         } else if !keys.is_empty() {
             let deadline_ms = runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS;
-            let survey =
-                self.controller.survey_replicas(&image, &Vec::from_iter(keys.clone()), deadline_ms).await;
+            let survey = self
+                .replica_queries
+                .survey_replicas(&image, &Vec::from_iter(keys.clone()), deadline_ms)
+                .await;
             keys.retain(|key| {
                 image
                     .assignment(*key)

@@ -189,7 +189,7 @@ impl Findings {
             return true;
         }
         for holder in node.image().assignment(key).iter().flat_map(|known| &known.replicas) {
-            if self.repairer.controller.request_standing(*holder, key).await.is_err() {
+            if self.repairer.replica_queries.request_standing(*holder, key).await.is_err() {
                 return false;
             }
         }
@@ -269,7 +269,7 @@ impl Findings {
             return false;
         }
         if assignment.target_members().count() < REPLICAS_MIN {
-            let remedy = choose_remedy(&self.context, &self.repairer.controller, key).await;
+            let remedy = choose_remedy(&self.context, &self.repairer.replica_queries, key).await;
             return matches!(remedy, Remedy::Elect(..)) && current_slot() == slot;
         }
         let isr = self.isr(key);
@@ -294,6 +294,6 @@ impl Findings {
         let node = &self.context.node;
         let Some((leader, _)) = node.view.with(|view| view.live_leader(key)) else { return false };
         node.membership.active_level() < Level::V6
-            || matches!(self.repairer.controller.request_standing(leader, key).await, Ok(Some(own)) if own.is_intact)
+            || matches!(self.repairer.replica_queries.request_standing(leader, key).await, Ok(Some(own)) if own.is_intact)
     }
 }

@@ -15,17 +15,17 @@ use super::replica::ScrubbedReplica;
 use crate::limits;
 use crate::shard::blocking;
 use crate::shard::context::ShardContext;
-use crate::shard::internal_rpc::controller::ControllerClient;
 use crate::shard::internal_rpc::peer_requests::PeerRequests;
+use crate::shard::internal_rpc::replica_queries::ReplicaQueries;
 
 /// Starts the verification of suspect files, and the periodic passes unless they are disabled or the data is in memory.
 pub(crate) fn start_scrubbing(
     context: ShardContext,
     peers: Rc<PeerRequests>,
-    controller: Rc<ControllerClient>,
+    replica_queries: Rc<ReplicaQueries>,
 ) {
     let ShardContext { node, runtime, .. } = &context;
-    let findings = Findings::new(peers, Repairer { context: context.clone(), controller });
+    let findings = Findings::new(peers, Repairer { context: context.clone(), replica_queries });
     let scrubber = |bytes_per_second, begin_job| Scrubber {
         context: context.clone(),
         findings: Rc::clone(&findings),

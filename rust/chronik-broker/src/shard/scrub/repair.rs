@@ -17,7 +17,7 @@ use super::replica::ScrubbedReplica;
 use crate::limits;
 use crate::shard::blocking;
 use crate::shard::context::ShardContext;
-use crate::shard::internal_rpc::controller::ControllerClient;
+use crate::shard::internal_rpc::replica_queries::ReplicaQueries;
 
 pub(super) enum RepairOutcome {
     /// The whole file is intact.
@@ -30,7 +30,7 @@ pub(super) enum RepairOutcome {
 
 pub(super) struct Repairer {
     pub(super) context: ShardContext,
-    pub(super) controller: Rc<ControllerClient>,
+    pub(super) replica_queries: Rc<ReplicaQueries>,
 }
 
 impl Repairer {
@@ -80,7 +80,7 @@ impl Repairer {
                 || image.assignment(key).is_some_and(|known| known.replicas.contains(peer))
         };
         for peer in node.view.with(|view| view.live_peers()).into_iter().filter(has_replica) {
-            if let Some(copy) = self.controller.request_entry(peer, key, address).await {
+            if let Some(copy) = self.replica_queries.request_entry(peer, key, address).await {
                 return Some(copy);
             }
         }

@@ -12,10 +12,14 @@ use chronik_wire::types::NodeId;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use super::calls::PendingCalls;
+use super::calls::{CallResponse, PendingCalls};
 use super::message::{NodeMessage, PeerMessage};
 use crate::limits;
 use crate::state::config::BrokerConfig;
+use crate::state::runtime::{Runtime, timeout_at};
+
+/// The call was not sent, because `PENDING_CALLS_MAX` calls are in flight.
+pub(crate) struct TooManyCalls;
 
 /// Queues messages for other nodes until the I/O layer takes them, and matches responses to calls.
 pub struct NodeRpc {
@@ -63,6 +67,22 @@ impl NodeRpc {
             Some(via) => self.send_through(via, to, message),
             None => self.enqueue(to, message),
         }
+    }
+
+    /// Sends the message that `message` builds from a new call id, and waits for the response. Returns `None`
+    /// if there is none by `until_ms`.
+    pub(crate) async fn call(
+        &self,
+        runtime: &dyn Runtime,
+        node: NodeId,
+        until_ms: u64,
+        message: impl FnOnce(u64) -> NodeMessage,
+    ) -> Result<Option<CallResponse>, TooManyCalls> {
+        let (call_id, response) = self.calls.register().ok_or(TooManyCalls)?;
+        self.send(node, message(call_id));
+        let response = timeout_at(runtime, until_ms, response).await;
+        self.calls.remove(call_id);
+        Ok(response.and_then(Result::ok))
     }
 
     /// Queues a message that node `via` passes on to node `to`.
