@@ -45,7 +45,9 @@ def produce_and_read_from_followers(processes: ExampleServers) -> None:
         if id != leader:
             server = processes[id]
             wait_for(lambda server=server: "Follower" in "".join(server.log_lines("chronik_server::fetch_handler")), 30)
-            server.wait_for_log("chronik_raft::read_index")
+            wait_for(
+                lambda server=server: "round answered" in "".join(server.log_lines("chronik_raft::read_index")), 30
+            )
             for read, rack in (
                 (read_with_kafka_python, "client_rack"),
                 (read_with_aiokafka, "client_rack"),
@@ -64,7 +66,10 @@ def assert_clean_logs(processes: ExampleServers) -> None:
 def test_follower_reads_work_with_three_processes_on_free_ports(processes):
     produce_and_read_from_followers(processes)
     assert_clean_logs(processes)
-    assert [processes[id].terminate() for id in processes] == [0, 0, 0]
+    assert [line for server in processes.values() for line in server.log_lines(" WARN ")] == []
+    for id, server in processes.items():
+        assert server.terminate() == 0
+        assert f"node {id} has stopped" in server.log()
 
 
 @slow("repeats the previous test on other ports")

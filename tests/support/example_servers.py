@@ -39,9 +39,9 @@ class ExampleServers(Servers):
         self._add(id, {"kafka": kafka, "raft": raft}, to_toml(config))
         self[id].start()
 
-    def remove_command(self, id: int, *flags: str) -> list[str]:
-        """Returns the command that removes a node from the cluster, through node 1."""
-        return [str(SERVER), "remove", "--node-id", str(id), "--join", self.raft_address(1), *flags]
+    def remove_command(self, id: int, *flags: str, via: int = 1) -> list[str]:
+        """Returns the command that removes a node from the cluster, through node `via`."""
+        return [str(SERVER), "remove", "--node-id", str(id), "--join", self.raft_address(via), *flags]
 
     def move(self, id: int) -> None:
         """Assigns a new Raft port to a stopped node. The configuration files of the other nodes keep the old port."""

@@ -1,8 +1,6 @@
-//! End-to-end tests of the `chronik-server` binary: configuration handling, a single node, a three-node
-//! cluster, membership changes and killed processes.
+//! End-to-end tests of the `chronik-server` binary: configuration handling and a single node. Clusters of
+//! processes are tested in tests/server/test_processes.py and tests/server/test_membership.py.
 
-mod cluster;
 mod common;
 mod configuration;
-mod membership;
 mod single;
