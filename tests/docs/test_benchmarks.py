@@ -17,7 +17,7 @@ from tests.tools.bench import raw_load
 from tests.tools.bench.brokers import create_topic
 from tests.tools.bench.headlines import BACKLOG_CHART, CHART, LATENCY_CHART, README, derived_files
 from tests.tools.bench.measurements import TABLES, offered_load, python_api, workloads
-from tests.tools.bench.page import PAGE, Table, read_tables, replace_table
+from tests.tools.bench.page import PAGE, Table, read_tables, replace_table, update_published_rows
 from tests.tools.bench.tables import CHRONIK, KAFKA, Sample, exceeded_limits, format_figure, ratios, summarize
 
 
@@ -26,9 +26,9 @@ def test_the_readme_and_the_charts_show_the_figures_of_the_tables():
         assert path.read_text() == text, "run: .venv/bin/python -m tests.tools.bench.headlines"
 
 
-def test_every_measurement_has_a_table_that_names_its_release():
+def test_every_table_has_a_measurement_and_names_its_release():
     tables = read_tables(PAGE.read_text())
-    assert tables.keys() == TABLES.keys()
+    assert tables.keys() <= TABLES.keys()
     assert [name for name, table in tables.items() if not table.caption.startswith("release ")] == []
 
 
@@ -109,9 +109,18 @@ def test_the_raw_loads_count_each_batch_once_and_fail_on_an_error(tmp_path):
 
 def test_a_new_table_is_written_below_its_caption():
     table = Table("new", "release 9.9 on Z80", {"Row": {CHRONIK: "1"}})
-    assert replace_table("*Table `new`: not measured.*\n\nText\n", table) == f"{table}\nText\n"
-    with pytest.raises(LookupError, match="has no table new"):
-        replace_table("Text\n", table)
+    assert update_published_rows("*Table `new`: not measured.*\n\nText\n", table) == f"{table}\nText\n"
+    assert update_published_rows("Text\n", table) == "Text\n"
+
+
+def test_only_the_rows_that_the_page_shows_are_updated():
+    def table(**figures):
+        return Table("some", "release 9.9 on Z80", {row: {CHRONIK: figure} for row, figure in figures.items()})
+
+    page = str(table(shown="1"))
+    assert update_published_rows(page, table(other="2", shown="3")) == str(table(shown="3"))
+    with pytest.raises(LookupError, match=r"has no rows \['shown'\]"):
+        update_published_rows(page, table(renamed="3"))
 
 
 @pytest.mark.parametrize(
@@ -215,7 +224,16 @@ def test_the_cloud_disk_is_measured_at_a_small_size(tmp_path):
     if not can_delay_disks():
         pytest.skip(NO_DISK_FAULTS)
     cells = measure_at_a_small_size("cloud-disk", tmp_path)
-    assert len(cells) == len(read_tables(PAGE.read_text())["cloud-disk"].cells)
+    assert len(cells) == 6
+
+
+@pytest.mark.extended(reason="runs the driver with a shell script as its load generator")
+def test_the_figures_of_the_load_generator_become_rows(tmp_path):
+    program = tmp_path / "generator"
+    program.write_text('#!/bin/sh\nprintf "Time of $1\\t0.002\\ts\\nRatio\\t3\\t\\n"\n')
+    program.chmod(0o755)
+    cells = measure_at_a_small_size("follower-reads", tmp_path, f"--load-generator={program}")
+    assert cells == {"Time of read-scaling": {CHRONIK: "2.0 ms"}, "Ratio": {CHRONIK: "3.00"}}
 
 
 def measure_at_a_small_size(names, folder, *flags):

@@ -243,6 +243,16 @@ def test_evenly_slow_syncs_cause_no_election_and_allow_one_after_a_kill(start, s
         load.wait_for_writes(2, TIMEOUT)
 
 
+@slow("writes hundreds of megabytes")
+def test_an_overload_fails_no_write_and_deposes_no_leader(start):
+    cluster = start(settings=LONG_TIMEOUTS)
+    cluster.create_topic("bulk", [1, 2])
+    before = cluster.scrape()
+    with WriteLoad(cluster.servers.addresses, "bulk", 2, value_bytes=256_000, in_flight=128) as load:
+        load.wait_for_writes(256, TIMEOUT)
+    assert (Increase(before, cluster.scrape()).leaderships_lost, load.errors) == (0, {})
+
+
 # Links that are full or cut.
 
 

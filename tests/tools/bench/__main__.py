@@ -1,4 +1,4 @@
-"""Measures chronik and other brokers, and prints the tables of docs/reference/benchmarks.md."""
+"""Measures chronik and other brokers, and prints tables. docs/reference/benchmarks.md shows some of their rows."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from tests.support.paths import ROOT
 from . import headlines, machine
 from .comparison import Comparison
 from .measurements import TABLES, Compared, explore
-from .page import PAGE, Table, replace_table
+from .page import PAGE, Table, update_published_rows
 from .run import Run
 from .tables import exceeded_limits, summarize
 
@@ -68,7 +68,7 @@ def measure(name: str, folder: Path, options: argparse.Namespace, comparison: Co
     table = Table(name, caption(run, is_busy=foreign_cores > BUSY_SHARE * (os.cpu_count() or 1)), summarize(samples))
     print(table, flush=True)
     if options.write:
-        headlines.publish(replace_table(PAGE.read_text(), table))
+        headlines.publish(update_published_rows(PAGE.read_text(), table))
     if isinstance(source, Compared) and source.ends_clusters:
         comparison.close()
     if exceeded := "; ".join(exceeded_limits(samples)):
@@ -88,7 +88,7 @@ def parse_arguments() -> argparse.Namespace:
     add = parser.add_argument
     names = ", ".join(TABLES)
     add("names", nargs="*", metavar="NAME", help=f"{names} (default: all)")
-    add("--write", action="store_true", help="rewrite the measured tables in the manual, the README and the charts")
+    add("--write", action="store_true", help="update the figures that the manual, the README and the charts show")
     add("--rounds", type=int, help="how often to measure each figure (default: 5, and fewer for slow tables)")
     add("--scale", type=float, default=1.0, help="multiply data sizes and durations, except those of chronik-bench")
     add("--no-kafka", action="store_true", help="leave Apache Kafka out")

@@ -39,6 +39,14 @@ def read_tables(page: str) -> dict[str, Table]:
 
 
 def replace_table(page: str, table: Table) -> str:
-    if table.name not in read_tables(page):
-        raise LookupError(f"{PAGE} has no table {table.name}; add the line *Table `{table.name}`: not measured.*")
     return _TABLE.sub(lambda match: str(table) if match["name"] == table.name else match[0], page)
+
+
+def update_published_rows(page: str, table: Table) -> str:
+    """Replaces the figures that the page shows of this table, if any. A caption without a table gets all rows."""
+    shown = read_tables(page).get(table.name)
+    if shown is None:
+        return page
+    if missing := [row for row in shown.cells if row not in table.cells]:
+        raise LookupError(f"the table {table.name} has no rows {missing}; rename or delete them in {PAGE}")
+    return replace_table(page, table._replace(cells={row: table.cells[row] for row in shown.cells or table.cells}))

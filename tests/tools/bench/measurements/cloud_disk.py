@@ -1,4 +1,13 @@
-"""Measures three servers whose syncs take as long as those of a cloud volume, and counts how requests share syncs."""
+"""Measures three servers whose syncs take as long as those of a cloud volume, and counts how requests share syncs.
+
+A sync of a cloud volume takes about 2 ms. Here a seccomp filter adds a delay to every sync of three servers. It passes
+them through a supervisor process, so even the first column is slower than the other tables. Kafka is left out, because
+it does not sync before it acknowledges.
+
+A transaction of confluent-kafka writes to three partitions and commits an offset. Its sync times are the syncs that it
+waits for in sequence: the time that a further delay of 20 ms adds, divided by 20 ms. The offset commits are sent on one
+connection without waiting for responses.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Measures compaction on a node that shares one core with a busy process."""
+"""Measures compaction on a node that shares one core with a busy process.
+
+All threads of the node share one core with a busy process. A compaction lasts from the change of `cleanup.policy` until
+the last obsolete record is gone. Each log has 100 keys.
+"""
 
 from __future__ import annotations
 

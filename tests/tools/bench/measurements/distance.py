@@ -1,4 +1,15 @@
-"""Measures reads at a follower while the messages between nodes are delayed."""
+"""Measures reads at a follower while the messages between nodes are delayed.
+
+The proxy delays each direction between two nodes by half the round-trip time (RTT), and its timers add up to 1 ms to
+that. Round trips are the median duration of a fetch at the end of the log, divided by an RTT of 50 ms. For the other
+rows, one consumer of each client has a follower's rack. A record is missed if it has not arrived 10 s after the last
+write. Clients retry most errors silently, so errors and timeouts are counted at the servers, for all consumers
+together.
+
+confluent-kafka reads a cached backlog of 200 MB from one partition, at a follower's pinned address and with each
+consistency. A batch has 1 MB, so each fetch returns one. The time runs from the first batch to the last, or to the
+first after 2 s. Throughput counts as 0 if no batch arrives for 3 s.
+"""
 
 from __future__ import annotations
 

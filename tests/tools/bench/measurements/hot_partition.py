@@ -1,4 +1,10 @@
-"""Measures what a record costs the servers when its consumer, at a follower, also polls many idle partitions."""
+"""Measures what a record costs the servers when its consumer, at a follower, also polls many idle partitions.
+
+A producer writes 50 records of 100 bytes per second to one of 1,000 partitions, one at a time. The consumer has the
+rack of a follower of that partition. A slow consumer gets several records per fetch, which lowers the cost per record.
+Three Kafka nodes with `RackAwareReplicaSelector` take turns with chronik, after a warm-up of 3,000 records. The rounds
+with 10 partitions and those without a consumer precede the others instead of alternating with them.
+"""
 
 from __future__ import annotations
 

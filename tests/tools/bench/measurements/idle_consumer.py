@@ -1,4 +1,10 @@
-"""Measures what a consumer costs the servers while it polls many partitions that receive no records."""
+"""Measures what a consumer costs the servers while it polls many partitions that receive no records.
+
+Each consumer is a process with its client's default settings and assigned partitions. kafka-python and the Java client
+use fetch sessions, and librdkafka (confluent-kafka) does not. A measurement starts 3 s after the consumer has received
+a record from every partition, or after a change of the consistency. The idle consumer reads from the leaders, and polls
+a part of one topic of 10,000 partitions.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Runs pytest sessions in a new environment, and measures what the plugin costs at their start and as they grow."""
+"""Runs pytest sessions in a new environment, and measures what the plugin costs at their start and as they grow.
+
+Each session has 5,000 tests that write one record, and the medians of its first and last 100 are compared. A new
+environment has the installed bytecode and no cache of pytest. The memory includes pytest's own reports.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Measures how the cost of the Schema Registry grows with use, and how much expensive work delays other clients."""
+"""Measures how the cost of the Schema Registry grows with use, and how much expensive work delays other clients.
+
+One server runs within the limits of its caches and threads. The shared import is a Protobuf file of 70 KB, and each
+pattern matches e-mail addresses in any script. Memory is the growth of the process's resident size.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,12 @@
-"""Measures three servers while the disk of one hangs, and while the disks of all are slow."""
+"""Measures three servers while the disk of one hangs, and while the disks of all are slow.
+
+In `stalled-disk`, the disk of the controller hangs while that node leads a busy partition. The times start with the
+stall, and include the 3 s of `chronik.disk.stall.timeout.ms`. A write that hangs also blocks its shard.
+
+In `slow-syncs`, every sync of every node is delayed for 12 s. Each of 30 partitions has a producer with one request in
+flight. Then one node is killed, and the disks stay slow. Except in the last column, the nodes have not yet been busy
+for long enough to have a journal, so they sync each partition separately.
+"""
 
 from __future__ import annotations
 

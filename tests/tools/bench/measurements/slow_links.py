@@ -1,4 +1,14 @@
-"""Measures three servers while producers fill the links between them, and while one link is cut."""
+"""Measures three servers while producers fill the links between them, and while one link is cut.
+
+In `full-links`, each direction of each link carries 100 Mbit/s. For 12 s, eight producers each keep five batches of 1
+MB in flight to the partitions of one leader. Meanwhile, confluent-kafka writes single records to two other topics of
+that leader. The delay lasts from the start of a write until it is acknowledged and a consumer has the record. The share
+can slightly exceed 100 %, because a record is acknowledged as soon as one of the two links has carried it.
+
+In `cut-link`, two nodes have been unable to reach each other for 3 s, and each node leads one partition. A new client
+is a confluent-kafka producer and a consumer in a new group, with one node as their bootstrap server. It fails unless it
+writes to all partitions and reads those records within 15 s.
+"""
 
 from __future__ import annotations
 

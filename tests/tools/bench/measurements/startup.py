@@ -1,4 +1,8 @@
-"""Compares chronik, librdkafka's mock, kfake and Apache Kafka as a test sees them: the start and the first records."""
+"""Compares chronik, librdkafka's mock, kfake and Apache Kafka as a test sees them: the start and the first records.
+
+The first round trip writes a record to a new topic and reads it in a new group, with confluent-kafka. Kafka's initial
+rebalance delay is set to 0, and the mock keeps its default of 3 s. No broker is warmed up.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,16 @@
-"""Measures a single node with gigabytes of data, or with thousands of partitions."""
+"""Measures a single node with gigabytes of data, or with thousands of partitions.
+
+chronik is limited to 1,024 file descriptors. A start is timed with no data in the page cache, until a client gets a
+partition's end offset. In `restart`, a producer writes until the stop. After `kill -9`, chronik replays its journal,
+and Kafka waits up to 9 s for its previous session to expire.
+
+In `cold-reads` and `deletion`, a producer writes one small record at a time. During cold reads, 8 consumers read
+uncached data from a disk that is limited to 20 MB/s, which needs root and the `blkio` cgroup.
+
+A virtual disk can stall a sync after gigabytes were written, so each deletion starts 40 s after the last write. It also
+stalls while the machine returns memory to its host (last row), so deleting cached data can stall longer than shown.
+Kafka is configured to delete files immediately.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,10 @@
-"""Measures the cost of TLS for a broker: throughput compared with plaintext, and full handshakes."""
+"""Measures the cost of TLS for a broker: throughput compared with plaintext, and full handshakes.
+
+confluent-kafka writes 210 MB to one partition of one node in batches of 1 MB, and reads them back. Neither broker
+syncs. Two warm-up rounds are discarded. Handshakes are sequential, use TLS 1.3 with X25519 and no resumption, and
+include the TCP connection and one ApiVersions request. A client that prefers P-384 costs more. Kafka runs on OpenJDK
+17, and JIT compilation counts as its CPU time, so a long-running broker may do better.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,15 @@
-"""Loads that favor Apache Kafka's design: it does not sync, and sends fetched data from the page cache unverified."""
+"""Loads that favor Apache Kafka's design: it does not sync, and sends fetched data from the page cache unverified.
+
+- The single records have 1 KiB, and come from confluent-kafka.
+- For the LZ4 batches and the keyed records, each leader has one connection with five pre-encoded requests in flight,
+  with `acks=all` and without idempotence. A request has one batch for each partition of that leader.
+- An LZ4 batch has about 600 bytes, and its frame declares blocks of 4 MiB, as kafka-go's do. The topic has 96
+  partitions.
+- A keyed batch has one record of 1 KiB, as when keys spread a producer's records over many partitions.
+- The backlog has 290 MB in batches of 16 kB, in 12 partitions. The reader keeps one fetch of 1 MiB per partition in
+  flight to each leader, and does not decode records. For the latency, a producer meanwhile writes up to 100 records per
+  second to another topic, one at a time with `acks=all`.
+"""
 
 from __future__ import annotations
 

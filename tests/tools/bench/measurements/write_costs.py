@@ -1,4 +1,10 @@
-"""Measures how the cost of a write depends on the number of shards and of active partitions."""
+"""Measures how the cost of a write depends on the number of shards and of active partitions.
+
+- For the CPU time of three servers, each of 42 partitions has a connection with five batches of 1 kB in flight.
+- For the peer messages, 90 records per second go to 3 busy partitions or to 90 slow ones. Heartbeats are included.
+- For the disk bytes, one node gets 240,000 batches of 170 bytes, in requests for 500 partitions and in one round. The
+  figure is the process's `write_bytes`, which counts a page each time it becomes dirty.
+"""
 
 from __future__ import annotations
 
