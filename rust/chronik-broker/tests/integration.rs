@@ -45,6 +45,7 @@ mod share_fetches;
 mod share_groups;
 mod share_state;
 mod streams_groups;
+mod time_bounds;
 mod topics;
 mod transaction_coordinators;
 mod transactions;

@@ -91,6 +91,15 @@ fn malformed_or_oversized_batches_are_rejected_and_not_appended() {
 }
 
 #[test]
+fn a_timeout_of_zero_leaves_time_for_the_commit() {
+    let (mut cluster, leader, _) = cluster_with_topic(&[]);
+    cluster.produce_value("t", "first");
+    cluster.round_trip_ms = 40;
+    let response = cluster.call(leader, PRODUCE_VERSION, &produce_request("t", 0, single_record("v"), -1, 0));
+    assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::NONE);
+}
+
+#[test]
 fn without_a_quorum_nothing_is_acknowledged() {
     let (mut cluster, leader, _) = cluster_with_topic(&[]);
     cluster.isolate(leader);

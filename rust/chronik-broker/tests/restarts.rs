@@ -144,6 +144,29 @@ fn a_node_serves_while_a_slow_disk_removes_a_deleted_topic() {
 }
 
 #[test]
+fn the_end_offset_does_not_decrease_after_a_power_failure() {
+    let mut cluster = crate::unclean_elections::start(3, &[1, 2, 3]);
+    let (nodes, key) = ([1, 2, 3].map(NodeId), cluster.partition_key("t", 0));
+    cluster.cut_raft_group_at(key, NodeId(3));
+    let end = (ErrorCode::NONE, cluster.produce_value("t", "b") + 1);
+    assert_eq!(cluster.list_offset(NodeId(1), "t", -1), end);
+    // Until there is a leader again, each replica knows only what its own disk has kept.
+    cluster.cut_raft_group(key);
+    for node in nodes {
+        cluster.kill(node);
+        cluster.stopped_disk(node).crash(chronik_log::UnsyncedPolicy::Drop);
+        cluster.restart(node);
+    }
+    cluster.advance_ms(2_000);
+    let reads = Vec::from(nodes.map(|node| cluster.start_list_offset(node, false, "t", -1)));
+    for listed in cluster.run_all(reads) {
+        assert!(listed == end || listed.0.is_retriable(), "{listed:?}");
+    }
+    cluster.heal_links();
+    assert_eq!(nodes.map(|node| cluster.list_offset(node, "t", -1)), [end; 3]);
+}
+
+#[test]
 fn a_node_that_lost_its_metadata_deletes_nothing() {
     let mut cluster = cluster_with_topic_led_by_node_2();
     let node = NodeId(3);
@@ -333,6 +356,7 @@ fn scenarios_kill_their_mutants() {
     use crate::harness::assert_mutant_killed;
     use chronik_mutants::Mutant;
 
+    assert_mutant_killed(Mutant::FollowerUngated, the_end_offset_does_not_decrease_after_a_power_failure);
     assert_mutant_killed(
         Mutant::RoundIdsRepeat,
         read_index_response_for_an_earlier_incarnation_does_not_open_the_read_gate,

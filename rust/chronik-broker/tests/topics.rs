@@ -69,6 +69,20 @@ fn every_node_knows_every_leader_when_create_topics_returns() {
 }
 
 #[test]
+fn create_topics_waits_for_a_live_node_whose_metadata_lags() {
+    let mut cluster = TestCluster::start(3, &Options::default());
+    cluster.cut_raft_group_at(PartitionKey::META, NodeId(3));
+    // Node 3 has no replica, so the partition's election does not wait for it.
+    let assignments = vec![CreatableReplicaAssignment { partition_index: 0, broker_ids: vec![1] }];
+    let request = create_topics_request(vec![CreatableTopic { assignments, ..creatable_topic("t") }]);
+    let mut pending = Box::pin(cluster.start_request(NodeId(1), false, CREATE_VERSION, &request));
+    assert!(cluster.run_for_ms(100, pending.as_mut()).is_none());
+    cluster.heal_links();
+    let response = cluster.run(pending).expect("the connection stays open").expect("a response");
+    assert!(knows_leaders(&cluster, 3, response.topics[0].topic_id, 1), "{response:?}");
+}
+
+#[test]
 fn every_version_creates_and_deletes() {
     let mut cluster = TestCluster::start(1, &Options::default());
     for version in 2..=7 {

@@ -8,8 +8,6 @@ mod common;
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
-use std::thread;
-use std::time::Duration;
 
 use bytes::Bytes;
 #[cfg(target_os = "linux")]
@@ -122,7 +120,7 @@ fn removing_many_directories_only_renames_them_before_returning() {
 }
 
 #[test]
-fn removed_file_stays_intact_for_open_handles() {
+fn open_handle_reads_a_file_after_it_is_unlinked() {
     let _limit = OPEN_FILE_LIMIT.lock();
     let root = tempfile::tempdir().unwrap();
     let disk = FileDisk::open(root.path()).unwrap();
@@ -130,15 +128,9 @@ fn removed_file_stays_intact_for_open_handles() {
     let reader = disk.create("p", "a").unwrap();
     reader.append(&[Bytes::from(vec![1; 20 << 20])]).unwrap();
     disk.remove("p", "a").unwrap();
-    thread::scope(|scope| {
-        let removal = scope.spawn(|| disk.wait_for_removals());
-        for _ in 0..20 {
-            assert_eq!(reader.read_at((20 << 20) - 4, 4, 4).unwrap()[..], [1; 4]);
-            thread::sleep(Duration::from_millis(5));
-        }
-        assert!(!removal.is_finished());
-        drop(reader);
-    });
+    assert_eq!(reader.read_at((20 << 20) - 4, 4, 4).unwrap()[..], [1; 4]);
+    drop(reader);
+    disk.wait_for_removals();
 }
 
 #[test]

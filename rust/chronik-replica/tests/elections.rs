@@ -44,3 +44,29 @@ fn a_rival_with_an_older_log_is_never_preferred() {
     world.produce(1, batch(&["a"])).unwrap();
     assert_eq!(leader_after_crossing_pre_votes(&mut world, KEY), Some(NodeId(4)));
 }
+
+fn ticks_until_campaign(world: &mut World, node: i32) -> usize {
+    let before = world.counters(node).campaigns.get();
+    world.tick_until("a campaign", |world| world.counters(node).campaigns.get() > before)
+}
+
+#[test]
+fn a_withdrawn_pre_vote_keeps_its_election_timer() {
+    let [undisturbed, withdrawn] = [false, true].map(|has_rival| {
+        let mut world = world_of_five(KEY);
+        world.kill(1);
+        world.hold = Some(Box::new(|_| true));
+        world.run_ticks(TIMEOUT_TICKS_MAX);
+        ticks_until_campaign(&mut world, 5);
+        // This is less than the shortest election timeout.
+        world.run_ticks(10);
+        if has_rival {
+            let requests: Vec<Envelope> =
+                world.held.drain(..).filter(|sent| (sent.from, sent.to) == (NodeId(3), NodeId(5))).collect();
+            assert!(!requests.is_empty());
+            world.queue.extend(requests);
+        }
+        ticks_until_campaign(&mut world, 5)
+    });
+    assert_eq!(withdrawn, undisturbed);
+}

@@ -37,6 +37,7 @@ use chronik_wire::types::{NodeId, PartitionIndex, PartitionKey};
 const TICK_MS: u64 = 10;
 const STEP_MS: u64 = 5;
 const HEARTBEAT_MS: u64 = 50;
+const EMBEDDED_HEARTBEAT_MS: u64 = 40;
 /// The simulated time after which a wait fails the test.
 const WAIT_TIMEOUT_MS: u64 = 60_000;
 
@@ -66,6 +67,8 @@ pub struct Options {
     pub old_nodes: BTreeSet<NodeId>,
     /// Uses the election and peer timeouts of a server, which allow distant nodes.
     pub server_timeouts: bool,
+    /// Uses the peer heartbeat and timeout of an embedded cluster, in addition to its Raft timers.
+    pub embedded_timeouts: bool,
     /// Uses durability `os`.
     pub never_syncs: bool,
 }
@@ -220,6 +223,12 @@ impl TestCluster {
         while self.now_ms() < until_ms {
             self.step();
         }
+    }
+
+    /// Moves the clock forward by `ms` without the ticks in between, and then runs one step.
+    pub fn skip_ms(&mut self, ms: u64) {
+        self.time.now_ms.set(self.now_ms() + ms);
+        self.step();
     }
 
     /// Returns a future that sends a request on a new connection, to the node's pinned address if `pinned` is
@@ -475,7 +484,8 @@ impl TestCluster {
                 self.nodes[&node].host.borrow_mut().on_tick(now_ms);
             }
         }
-        if now_ms >= self.last_heartbeat_ms + HEARTBEAT_MS {
+        let heartbeat_ms = if self.options.embedded_timeouts { EMBEDDED_HEARTBEAT_MS } else { HEARTBEAT_MS };
+        if now_ms >= self.last_heartbeat_ms + heartbeat_ms {
             self.last_heartbeat_ms = now_ms;
             for node in self.unfrozen_nodes() {
                 self.nodes[&node].broker.on_heartbeat_interval(now_ms);
@@ -638,7 +648,7 @@ fn try_start_node(
     if options.never_syncs {
         host_config.sync = chronik_replica::SyncMode::Never;
     }
-    let gate_cap_ms = host_config.gate_cap_ms;
+    let (gate_cap_ms, peer_timeout_ms) = (host_config.gate_cap_ms, host_config.peer_timeout_ms);
     let host = Host::new(host_config, Arc::new(disk.clone()), Arc::clone(&replica_counters), Arc::new(|| ()));
     let host = Rc::new(RefCell::new(host));
     let mut config = BrokerConfig {
@@ -649,8 +659,8 @@ fn try_start_node(
         max_level: if options.old_nodes.contains(&id) { Level::V1 } else { Level::LATEST },
         ..broker_config(id, initial_members, incarnation, gate_cap_ms)
     };
-    if options.server_timeouts {
-        config.peer_timeout_ms = 600;
+    if options.server_timeouts || options.embedded_timeouts {
+        config.peer_timeout_ms = peer_timeout_ms;
     }
     let node = NodeState::new(config, Arc::clone(&counters), Arc::new(|| ()));
     let broker = Broker::new(node, 0, time.runtime(id), Hosts::single_shard(Rc::clone(&host)))?;

@@ -195,3 +195,25 @@ fn run_remover(queue: Receiver<PendingRemoval>, queued_files: &AtomicUsize) {
         removed.reclaim_space();
     }
 }
+
+#[cfg(all(test, unix))]
+mod tests {
+    use super::*;
+    use crate::{Disk, FileDisk};
+
+    /// Runs the steps of the removal thread directly, because no event shows that the thread has reached a file.
+    #[test]
+    fn removed_file_stays_intact_for_open_handles() {
+        let root = tempfile::tempdir().unwrap();
+        let path = root.path().canonicalize().unwrap();
+        let disk = FileDisk::open(&path).unwrap();
+        disk.create_dir("p").unwrap();
+        let reader = disk.create("p", "a").unwrap();
+        reader.append(&[bytes::Bytes::from_static(b"kept")]).unwrap();
+        let file = OpenOptions::new().write(true).open(path.join("p/a")).unwrap();
+        disk.remove("p", "a").unwrap();
+        assert!(!RemainingHandles::for_path(&path.join("p/a")).are_closed());
+        truncate_in_steps(&file).unwrap();
+        assert_eq!(file.metadata().unwrap().len(), 4);
+    }
+}

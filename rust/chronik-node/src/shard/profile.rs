@@ -169,6 +169,23 @@ mod tests {
         }
     }
 
+    /// The broker's `tests/time_bounds.rs` cannot import the profiles, so its harness repeats their timers.
+    #[test]
+    fn failover_times_are_tested_with_the_timers_of_the_profiles() {
+        let host = chronik_replica::HostConfig::for_test(chronik_wire::types::NodeId(1));
+        let tested = Profile {
+            tick_ms: host.tick_ms,
+            election_ticks: host.election_ticks,
+            heartbeat_ticks: host.heartbeat_ticks,
+            peer_heartbeat_ms: 40,
+            peer_timeout_ms: host.peer_timeout_ms,
+            ..Profile::TEST
+        };
+        assert_eq!(Profile::TEST, tested);
+        let server = Profile::SERVER;
+        assert_eq!((server.tick_ms * server.election_ticks as u64, server.peer_timeout_ms), (500, 600));
+    }
+
     fn server_with(settings: &[(&str, u64)]) -> Result<Profile, ProfileError> {
         let config = settings.iter().map(|(key, ms)| (format!("chronik.{key}.ms"), ms.to_string())).collect();
         Profile::SERVER.with_config(&config)
