@@ -177,7 +177,7 @@ def test_duplicate_batch_is_acknowledged_with_its_original_offset(chronik_cluste
 
 
 def test_a_new_leader_accepts_writes_after_a_leaders_death(chronik_cluster, topic):
-    """This test sets no tight time limit. `make bench` measures how long the failover takes."""
+    """The broker's `time_bounds.rs` asserts the limit of 500 ms, on simulated time."""
     for _ in range(ROUNDS):
         leader = chronik_cluster.leader(topic)
         leader.kill()

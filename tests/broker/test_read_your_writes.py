@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 
 import pytest
 
@@ -234,36 +235,36 @@ def test_empty_fetch_at_the_log_end_returns_the_current_high_watermark(chronik_c
         assert replicas.at(node).fetch(topic, 3).error_code == 1
 
 
-def test_a_thousand_fetches_at_the_log_end_share_two_read_index_rounds(chronik_cluster, topic, replicas: Replicas):
-    """1,000 concurrent fetches need two ReadIndex rounds, in addition to any round that is already in flight.
+def test_a_thousand_fetches_at_the_log_end_share_read_index_rounds(chronik_cluster_factory):
+    """The fetches arrive together however slow this process is, because the frozen node reads none until it thaws.
 
-    The first fetch starts a round, and all others share the next one. The fetches arrive together however slow this
-    process is, because the frozen node reads none of them until it thaws.
+    A pause of this process repeats a round, so the broker's `follower_reads.rs` asserts the exact number of two.
     """
-    follower = replicas.followers[0]
-    assert replicas.at(replicas.leader).produce(topic, [b"first"]).error_code == 0
-    assert replicas.at(follower).fetch(topic).values == [b"first"]
-    connections = [
-        Connection(follower.bootstrap_servers, timeout=30, source_host=f"127.0.1.{1 + number % 4}")
-        for number in range(1000)
-    ]
-    try:
+    # With the default timeouts, a long freeze would start an election, and a pause would fail the fetches.
+    timeouts = ["raft.election.timeout", "node.timeout", "fetch.follower.max.wait"]
+    cluster, topic = chronik_cluster_factory(3, config={f"chronik.{name}.ms": 30_000 for name in timeouts}), "shared"
+    cluster.create_topic(topic)
+    cluster.produce(topic, b"first")
+    follower = cluster.followers(topic)[0]
+    cluster.wait_for(lambda: fetch_at(follower, topic).values == [b"first"], 60)
+    with ExitStack() as stack:
+        connections = [
+            stack.enter_context(Connection(follower.bootstrap_servers, timeout=60, source_host=f"127.0.1.{host}"))
+            for host in [1, 2, 3, 4] * 250
+        ]
         for connection in connections:
             connection.api_versions()
         deltas = CounterDeltas([follower])
         follower.freeze()
-        sent = [send_fetch(connection, topic, 1) for connection in connections]
+        sent = [send_fetch(connection, topic, 1, wait_ms=120_000) for connection in connections]
         assert deltas.of(follower, "read_gate_waits") == 0
         follower.thaw()
-        chronik_cluster.wait_for(lambda: deltas.of(follower, "read_gate_waits") >= len(connections), 20)
-        assert replicas.at(replicas.leader).produce(topic, [b"second"]).error_code == 0
+        cluster.wait_for(lambda: deltas.of(follower, "fetches_parked") == len(connections), 60)
+        cluster.produce(topic, b"second")
         for connection, correlation in zip(connections, sent, strict=True):
             assert receive_fetch(connection, correlation).values == [b"second"]
         assert deltas.of(follower, "fetches_served_as_follower") == len(connections)
-        assert 1 <= deltas.of(follower, "read_gate_rounds") <= 3
-    finally:
-        for connection in connections:
-            connection.close()
+        assert 1 <= deltas.of(follower, "read_gate_rounds") <= len(connections) // 10
 
 
 def send_fetch(connection: Connection, topic: str, offset: int, *, wait_ms: int = 20_000) -> int:

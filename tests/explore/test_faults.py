@@ -255,12 +255,13 @@ def test_the_partition_of_an_evicted_member_moves_to_another_member(chronik_clus
     servers = chronik_cluster.bootstrap_servers
     with member(library, servers, "billing", "wide") as first, member(library, servers, "billing", "wide") as second:
         wait_for(lambda: list(dict(assigned).values()) == [1, 1], SECONDS)
-        members, before = set(dict(assigned)), len(assigned)
+        earlier, before = dict(assigned).items(), len(assigned)
         chronik_cluster.produce("wide", "a", partition=0)
         wait_for(lambda: first.records or second.records, SECONDS)
         assert "lost" not in (first if first.records else second).events
         # A late response may still repeat the earlier assignment.
-        assert any(owner in members and count == 2 for owner, count in assigned[before:])
+        owner, count = next(assignment for assignment in assigned[before:] if assignment not in earlier)
+        assert (owner in dict(earlier), count) == (True, 2)
         conductor.close()
 
 
