@@ -35,12 +35,12 @@ class TestJava(
     SaslAuth,
     CertificateAuth,
 ):
-    name, version = "Java kafka-clients", "4.3.1"
+    name, version = "Java kafka-clients", "4.4.0"
     recipe = java()
     write_settings = staticmethod(write_properties)
 
 
 @FAST_HEARTBEATS
 class TestJavaConsumerProtocol(ConsumerGroups, ExactlyOnceCopy, ShareGroups):
-    name, version = "Java kafka-clients, KIP-848", "4.3.1"
+    name, version = "Java kafka-clients, KIP-848", "4.4.0"
     recipe = java("consumer")
