@@ -15,7 +15,7 @@ from tests.support.paths import ROOT
 from tests.support.ports import free_ports
 from tests.support.servers import Server, Servers, free_node_ports
 
-VERSION = "4.3.1"
+VERSION = "4.4.0"
 JARS = ROOT / "target" / "apache-kafka" / VERSION
 MIRROR_MAKER_JARS = JARS.with_name(f"{VERSION}-mirror-maker")
 # The artifacts of `org.apache.kafka` that each folder has, with their dependencies.

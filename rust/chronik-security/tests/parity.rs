@@ -13,7 +13,7 @@ use serde_json::Value;
 use x509_cert::der::Decode;
 
 const RECORDING: &str =
-    concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/tools/parity/kafka-4.3.1/identities");
+    concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/tools/parity/kafka-4.4.0/identities");
 
 fn load_cases(kind: &str) -> Vec<Value> {
     let text = std::fs::read_to_string(format!("{RECORDING}/{kind}.jsonl")).unwrap();
@@ -161,6 +161,12 @@ fn tokens_are_validated_as_in_kafka() {
         let token =
             issuer.sign(&Value::from_str(&header).unwrap(), &Value::from_str(claims).unwrap()).unwrap();
         let rules = settings.unwrap().token_rules.unwrap();
-        rules.validate(&token, 1_800_000_000_000).ok().map(|bearer| bearer.user).into()
+        let user = rules.validate(&token, 1_800_000_000_000).ok().map(|bearer| bearer.user);
+        if case["audience"] == "" && !Value::from_str(claims).unwrap()["aud"].is_null() {
+            // A documented difference: Kafka 4.4 starts without an expected audience only if it may ignore the claim.
+            assert_eq!(user, None, "{claims}");
+            return case["kafka"].clone();
+        }
+        user.into()
     });
 }

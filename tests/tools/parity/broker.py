@@ -22,7 +22,7 @@ from chronik.testing import wait_for
 RESPONSE_TIMEOUT_SECONDS = 20.0
 READY_SECONDS = 20.0
 ZERO_UUID = "AAAAAAAAAAAAAAAAAAAAAA"
-# The highest version that Apache Kafka 4.3 supports, for requests of which kafka-python has a newer one.
+# The highest version that Apache Kafka 4.4 supports, for requests of which kafka-python has a newer one.
 MAX_VERSION_OVERRIDES = {"InitProducerIdRequest": 5}
 
 

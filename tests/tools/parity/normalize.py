@@ -16,10 +16,7 @@ UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 SHORT_UUID = re.compile(r"[\w-]{22}")
 IGNORED_FIELDS = {"documentation", "error_message", "status_detail", "throttle_time_ms"}
 # The broker chooses these values freely, so only their presence is compared.
-BROKER_CHOSEN_FIELDS = {
-    *("assignment_epoch", "group_epoch", "leader_epoch", "member_epoch"),
-    *("cluster_id", "port", "producer_id", "session_id"),
-}
+BROKER_CHOSEN_FIELDS = {"cluster_id", "leader_epoch", "port", "producer_id", "session_id"}
 
 
 def ask_normalized(

@@ -90,6 +90,8 @@ public class Identities {
         signature.initSign(key.getPrivate());
         signature.update(signed.getBytes(StandardCharsets.UTF_8));
         Map<String, Object> settings = new HashMap<>(Map.of("sasl.oauthbearer.jwks.endpoint.url", keySetUrl));
+        settings.put("sasl.oauthbearer.allow.unverified.issuer", true);
+        settings.put("sasl.oauthbearer.allow.unverified.audience", audience.isEmpty());
         if (!audience.isEmpty()) settings.put("sasl.oauthbearer.expected.audience", audience);
         String entry = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;";
         BrokerJwtValidator validator = new BrokerJwtValidator();

@@ -30,6 +30,8 @@ def create_acls(broker: Broker) -> Any:
         "no_name": {"resource_name": ""},
         "no_host": {"host": ""},
         "bad_host": {"host": "not a host"},
+        "host_range": {"host": "127.0.0.0/8"},
+        "bad_host_range": {"host": "127.0.0.0/33"},
         "no_principal": {"principal": ""},
         "principal_without_a_kind": {"principal": "a"},
         "any_operation": {"operation": 1},

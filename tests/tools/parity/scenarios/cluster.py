@@ -82,7 +82,7 @@ def feature_updates(broker: Broker) -> Any:
         "unsafely_lower": ("transaction.version", 0, UNSAFE_DOWNGRADE),
         "groups_off": ("group.version", 0, SAFE_DOWNGRADE),
         "shares_off": ("share.version", 0, SAFE_DOWNGRADE),
-        "metadata_as_it_is": ("metadata.version", 30),
+        "metadata_as_it_is": ("metadata.version", 33),
         "metadata_too_low": ("metadata.version", 1, SAFE_DOWNGRADE),
         "kind_0": ("transaction.version", 2, 0),
     }

@@ -6,7 +6,9 @@ from typing import Any
 
 from kafka.protocol.admin import DeleteGroupsRequest, DescribeGroupsRequest, ListGroupsRequest
 
-from ..broker import Broker
+from chronik.testing import wait_for
+
+from ..broker import READY_SECONDS, Broker
 from ..groups import commit, fetch_offsets, heartbeat, join, join_and_sync, leave, sync
 from ..members import LEAVE_EPOCH, STATIC_LEAVE_EPOCH, Member, consumer_heartbeat
 from ..messages import ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest
@@ -110,7 +112,8 @@ def wrong_beats(broker: Broker) -> Any:
         ),
         "unknown_member_leaves": normalize(consumer_heartbeat(broker, group, "nobody", LEAVE_EPOCH)),
         "joins_again": normalize(
-            consumer_heartbeat(broker, group, member.id, 0, **JOIN_FIELDS | {"subscribed_topic_names": [topic]})
+            consumer_heartbeat(broker, group, member.id, 0, **JOIN_FIELDS | {"subscribed_topic_names": [topic]}),
+            "member_epoch",  # depends on whether Kafka's assignment interval has passed
         ),
         "leaves": normalize(consumer_heartbeat(broker, group, member.id, LEAVE_EPOCH)),
         "leaves_again": normalize(consumer_heartbeat(broker, group, member.id, LEAVE_EPOCH)),
@@ -150,6 +153,23 @@ def two_members(broker: Broker) -> Any:
         "kept_in_a_transaction": producer.commit_offset(group, topic, partition=kept, **transaction_fields),
         "lost_in_a_transaction": producer.commit_offset(group, topic, partition=lost, **transaction_fields),
         "has_a_new_epoch": first.epoch > old_epoch,
+    }
+
+
+def pending_revocation(broker: Broker) -> Any:
+    """A member has been told to release one of its two partitions, and has not confirmed it."""
+    topic, group = broker.create_topic(partitions=2), broker.unique_name()
+    first = Member(broker, group)
+    first.join(topic)
+    first.wait_for_partitions(2)
+    Member(broker, group).join(topic)
+    wait_for(lambda: first.heartbeat().assignment is not None, READY_SECONDS, f"a revocation in {group}")
+    (described,) = broker.ask(ConsumerGroupDescribeRequest, group_ids=[group]).groups
+    return {
+        "first" if member.member_id == first.id else "second": [
+            sorted(entry.partitions) for entry in member.assignment.topic_partitions
+        ]
+        for member in described.members
     }
 
 

@@ -17,9 +17,7 @@ from ..messages import (
 )
 from ..normalize import ask_normalized, normalize
 from ..partition import produce, valid_batch
-from ..share_reader import AcknowledgementBatch, ShareReader
-
-GAP, ACCEPT, RELEASE, REJECT, RENEW = range(5)
+from ..share_reader import ACCEPT, GAP, REJECT, RELEASE, RENEW, AcknowledgementBatch, ShareReader
 
 
 def wrong_beats(broker: Broker) -> Any:

@@ -28,6 +28,23 @@ def joining(broker: Broker) -> Any:
     }
 
 
+def versions(broker: Broker) -> Any:
+    """Each version of both requests, in a group that overrides the settings that heartbeats return."""
+    topic, results = broker.create_topic(), {}
+    settings = (("streams.task.offset.interval.ms", SET, "20000"), ("streams.acceptable.recovery.lag", SET, "77"))
+    for version, fields in enumerate(({}, {"include_topology_description": True})):
+        group = broker.unique_name()
+        assert alter(broker, GROUP, group, *settings) == "NONE"
+        broker.wait_for_metadata()
+        results[version] = {
+            "joined": _streams_heartbeat(broker, group, "m", 0, version, **_join_fields(topic)),
+            "described": ask_normalized(
+                broker, StreamsGroupDescribeRequest, version, "members", "topology", group_ids=[group], **fields
+            ),
+        }
+    return results
+
+
 def wrong_beats(broker: Broker) -> Any:
     good = _join_fields(broker.create_topic())
     changes: dict[str, dict[str, Any]] = {
@@ -214,8 +231,8 @@ def _group_without_delays(broker: Broker) -> str:
 
 
 def _describe_group(broker: Broker, group: str) -> Any:
-    """Describes the group without its active tasks, because their distribution depends on the assignor."""
-    omitted = ("active_tasks", "process_id")
+    """Describes the group without its active tasks and epochs, which depend on the assignor and on timing."""
+    omitted = ("active_tasks", "process_id", "assignment_epoch", "group_epoch", "member_epoch")
     return ask_normalized(broker, StreamsGroupDescribeRequest, None, *omitted, group_ids=[group])
 
 
@@ -228,10 +245,10 @@ def _commit_as(broker: Broker, group: str, topic: str, member: str, epoch: int) 
     return commit(broker, group, topic, member_id=member, generation_id_or_member_epoch=epoch)
 
 
-def _streams_heartbeat(broker: Broker, group: str, member: str, epoch: int, **fields: Any) -> Any:
+def _streams_heartbeat(broker: Broker, group: str, member: str, epoch: int, version: int = 1, **fields: Any) -> Any:
     fields = {"endpoint_information_epoch": 0} | fields
     response = ask_normalized(
-        broker, StreamsGroupHeartbeatRequest, 0, group_id=group, member_id=member, member_epoch=epoch, **fields
+        broker, StreamsGroupHeartbeatRequest, version, group_id=group, member_id=member, member_epoch=epoch, **fields
     )
     if isinstance(response, dict):
         response.pop("active_tasks", None)
