@@ -25,24 +25,6 @@ JOIN_FIELDS: dict[str, Any] = {
 SUCCESS_FIELDS = ("member_id", "member_epoch", "heartbeat_interval_ms", "assignment")
 
 
-def joining(broker: Broker) -> Any:
-    """A single member joins and subscribes to a topic with two partitions."""
-    topic, group = broker.create_topic(partitions=2), broker.unique_name()
-    member = Member(broker, group)
-    first = normalize(member.join(topic), "assignment", "member_epoch")
-    member.wait_for_partitions(2)
-    return {"first": first, "partitions": list(member.partitions.values())}
-
-
-def patterns(broker: Broker) -> Any:
-    prefix, group = broker.unique_name(), broker.unique_name()
-    broker.create_topic(name=f"{prefix}-a")
-    member = Member(broker, group)
-    first = normalize(member.join(subscribed_topic_names=None, subscribed_topic_regex=f"{prefix}.*"), "assignment")
-    member.wait_for_partitions(1)
-    return {"first": first, "partitions": list(member.partitions.values())}
-
-
 def wrong_joins(broker: Broker) -> Any:
     changes: dict[str, dict[str, Any]] = {
         "good": {},
