@@ -68,6 +68,12 @@ pub(crate) fn ensure_consumer_group(
         }
         Some(classic) => match convert_to_consumer_members(&ctx.config.topics, classic) {
             Some(members) => members,
+            None if classic.has_consumer_protocol_type() => {
+                return cannot_upgrade(
+                    "an unsupported custom assignor is in use. Please refer to the documentation or switch to a \
+                     default assignor before re-attempting the upgrade",
+                );
+            }
             None => return cannot_upgrade("the group does not use the consumer embedded protocol"),
         },
     };

@@ -206,19 +206,13 @@ fn find_key(resource: &ConfigResource, name: &str) -> Result<&'static ConfigKey,
 
 fn require_value<'a>(name: &str, value: &'a Option<String>) -> Result<&'a str, ItemError> {
     value.as_deref().ok_or_else(|| {
-        ItemError::new(
-            ErrorCode::INVALID_REQUEST,
-            format!("Null value not supported for : {name}. Delete the config instead."),
-        )
+        ItemError::new(ErrorCode::INVALID_REQUEST, format!("Null value not supported for : {name}"))
     })
 }
 
 fn reject_duplicate_keys<'a>(names: impl Iterator<Item = &'a str>) -> Result<(), ItemError> {
     match find_duplicates(names).first() {
-        Some(name) => Err(ItemError::new(
-            ErrorCode::INVALID_REQUEST,
-            format!("Error due to duplicate config keys: {name}"),
-        )),
+        Some(_) => Err(ItemError::new(ErrorCode::INVALID_REQUEST, "Error due to duplicate config keys")),
         None => Ok(()),
     }
 }

@@ -65,10 +65,7 @@ fn alter_partition(
             if keep_replication_factor && target.len() != factor {
                 return Err(ItemError::new(
                     ErrorCode::INVALID_REPLICATION_FACTOR,
-                    format!(
-                        "The replication factor is changed from {factor} to {}. Allow replication factor changes in the request.",
-                        target.len()
-                    ),
+                    format!("The replication factor is changed from {factor} to {}", target.len()),
                 ));
             }
             assignment.start_reassignment(target, &state.image.brokers);

@@ -368,9 +368,9 @@ fn delete_topic(state: &mut ControllerState, topic: &TopicRef) -> Result<Deleted
 /// for an id.
 pub(crate) fn unknown_topic_error(topic: &TopicRef) -> ItemError {
     match topic {
-        TopicRef::Name(name) => ItemError::new(
+        TopicRef::Name(_) => ItemError::new(
             ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
-            format!("This server does not host this topic-partition. Topic '{name}' does not exist."),
+            "This server does not host this topic-partition.",
         ),
         TopicRef::Id(id) => ItemError::new(
             ErrorCode::UNKNOWN_TOPIC_ID,

@@ -14,7 +14,6 @@ pub(super) static READ_CONSISTENCY: &[&str] = &["linearizable", "tail", "local"]
 pub(super) static RECORDING_LEVEL: &[&str] = &["INFO", "DEBUG", "TRACE"];
 pub(super) static ROLES: &[&str] = &["broker", "controller"];
 pub(super) static SECURITY_PROTOCOL: &[&str] = &["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"];
-pub(super) static STREAMS_ASSIGNOR: &[&str] = &["sticky"];
 pub(super) static SUBJECT_NAME_STRATEGY: &[&str] = &[
     "TopicNameStrategy",
     "RecordNameStrategy",

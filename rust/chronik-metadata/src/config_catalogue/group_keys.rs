@@ -29,10 +29,7 @@ pub(super) static GROUP_KEYS: &[ConfigKey] = &[
     int("share.session.timeout.ms", "45000").at_least(1).implemented(),
     long("streams.acceptable.recovery.lag", "10000").at_least(0).needs_level(Level::V7).implemented(),
     int("streams.assignment.interval.ms", "1000").at_least(0).implemented(),
-    string("streams.assignor.name", "sticky")
-        .one_of(allowed_values::STREAMS_ASSIGNOR)
-        .needs_level(Level::V7)
-        .listed(true),
+    string("streams.assignor.name", "sticky").needs_level(Level::V7).listed(true),
     boolean("streams.assignor.offload.enable", "true").needs_level(Level::V7),
     int("streams.heartbeat.interval.ms", "5000").at_least(1).implemented(),
     int("streams.initial.rebalance.delay.ms", "3000").at_least(0).implemented(),

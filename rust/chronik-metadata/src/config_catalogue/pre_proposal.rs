@@ -102,7 +102,7 @@ impl MetaImage {
     ///
     /// # Errors
     /// INVALID_CONFIG if a value is out of bounds, a session timeout is not greater than its heartbeat
-    /// interval or the dead-letter topic has a reserved name, or the error that the controller would return for
+    /// interval or a topic, assignor or tag has an invalid name, or the error that the controller would return for
     /// an invalid change.
     pub fn check_group_change(
         &self,
@@ -113,10 +113,23 @@ impl MetaImage {
         let ConfigResource::Group(group) = &change.resource else { return Ok(()) };
         let after =
             configs::overrides_after_change(self.group_overrides(group), change, ConfigRules::CURRENT)?;
-        let name = "errors.deadletterqueue.topic.name";
-        if after.get(name).is_some_and(|topic| topic.trim().starts_with("__")) {
-            let message = format!("{name}: DLQ topic name must not start with '__'");
-            return Err(ItemError::new(ErrorCode::INVALID_CONFIG, message));
+        for (name, value) in &after {
+            let value = value.trim();
+            let problem = match name.as_str() {
+                "errors.deadletterqueue.topic.name" if value.starts_with("__") => {
+                    "DLQ topic name must not start with '__'".to_owned()
+                }
+                "streams.assignor.name" if value != "sticky" => {
+                    format!("'{value}' is not a registered task assignor; use sticky")
+                }
+                "streams.rack.aware.assignment.tags"
+                    if value.contains(',') && value.split(',').any(|tag| tag.trim().is_empty()) =>
+                {
+                    "values must not be empty".to_owned()
+                }
+                _ => continue,
+            };
+            return Err(ItemError::new(ErrorCode::INVALID_CONFIG, format!("{name}: {problem}")));
         }
         check_overrides(&after, self, node, static_config)
     }

@@ -98,7 +98,15 @@ pub(crate) async fn handle(
         if is_all_partitions && error_code == ErrorCode::ELECTION_NOT_NEEDED {
             continue;
         }
-        let error_message = message.or_else(|| error_message_for(error_code).map(str::to_owned));
+        let error_message = message.or_else(|| match error_code {
+            ErrorCode::UNKNOWN_TOPIC_OR_PARTITION if image.topic(topic).is_none() => {
+                Some(format!("No such topic as {topic}"))
+            }
+            ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => {
+                Some(format!("No such partition as {topic}-{partition_id}"))
+            }
+            _ => error_message_for(error_code).map(str::to_owned),
+        });
         let result = PartitionResult { partition_id, error_code, error_message };
         match results.last_mut().filter(|last| last.topic == topic) {
             Some(last) => last.partition_result.push(result),
@@ -345,7 +353,6 @@ fn to_error_code(error: &ReplicaError) -> ErrorCode {
 fn error_message_for(code: ErrorCode) -> Option<&'static str> {
     match code {
         ErrorCode::NONE => None,
-        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => Some("No such partition."),
         ErrorCode::ELECTION_NOT_NEEDED => Some("Leader election not needed for topic partition."),
         ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE => Some("The preferred leader was not available."),
         ErrorCode::REQUEST_TIMED_OUT => {

@@ -134,6 +134,9 @@ pub(crate) async fn handle(
             };
         }
     }
+    if context.version == 0 {
+        topics.iter_mut().flat_map(|topic| &mut topic.partitions).for_each(omit_offline_replicas);
+    }
     hide_unauthorized_topics(&context.permissions, &mut topics, by_id.as_deref());
     finish_interception(&context, &faults)?;
     Ok(Some(MetadataResponse {
@@ -361,6 +364,16 @@ fn list_brokers(context: &Context, metadata: &MetadataView) -> Vec<MetadataRespo
             rack: listed.rack,
         })
         .collect()
+}
+
+/// Clients of version 0 expect every replica to be among the listed brokers.
+fn omit_offline_replicas(partition: &mut MetadataResponsePartition) {
+    let MetadataResponsePartition { error_code, replica_nodes, isr_nodes, offline_replicas, .. } = partition;
+    replica_nodes.retain(|node| !offline_replicas.contains(node));
+    isr_nodes.retain(|node| !offline_replicas.contains(node));
+    if error_code.is_none() && !offline_replicas.is_empty() {
+        *error_code = ErrorCode::REPLICA_NOT_AVAILABLE;
+    }
 }
 
 impl From<ListedPartition> for MetadataResponsePartition {

@@ -174,14 +174,11 @@ fn reject_records(violations: &[(i32, RecordViolation)], rules: &RecordRules) ->
     let cause = if has_timestamp_error {
         "invalid timestamp".to_owned()
     } else {
-        format!("{} record errors in total", violations.len())
+        format!("{} record errors in total.{}", violations.len(), first.unwrap_or_default())
     };
     BatchRejection {
         code: if has_timestamp_error { ErrorCode::INVALID_TIMESTAMP } else { ErrorCode::INVALID_RECORD },
-        message: Some(format!(
-            "One or more records have been rejected due to {cause}.{}",
-            first.unwrap_or_default()
-        )),
+        message: Some(format!("One or more records have been rejected due to {cause}")),
         record_errors: records.collect(),
     }
 }

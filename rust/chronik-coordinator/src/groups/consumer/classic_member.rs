@@ -83,7 +83,7 @@ fn join_consumer_group(
     let reject = |error: ErrorCode| (request.member_id.clone(), error);
     let is_consumer = request.protocol_type == CONSUMER;
     if !is_consumer || ctx.config.consumer.migration == MigrationPolicy::Disabled {
-        return Err(reject(ErrorCode::INCONSISTENT_GROUP_PROTOCOL));
+        return Err((String::new(), ErrorCode::INCONSISTENT_GROUP_PROTOCOL));
     }
     let known = consumer.members.contains_key(request.member_id.as_str());
     if !known && consumer.members.len() >= ctx.config.consumer.members_max {
@@ -111,8 +111,7 @@ fn join_consumer_group(
     } else {
         request.member_id.as_str().into()
     };
-    let inconsistent = (request.member_id.clone(), ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
-    let subscription = subscribed.ok_or(inconsistent)?;
+    let subscription = subscribed.ok_or((String::new(), ErrorCode::INCONSISTENT_GROUP_PROTOCOL))?;
     if let Some(old_id) = old_id.filter(|old_id| *old_id != id) {
         replace_static_member(ctx, group, &old_id, &id);
     }

@@ -26,7 +26,7 @@ pub(crate) fn describe(ctx: &Context<'_>, classics: &ClassicGroups, group_id: St
         // Admin clients send ConsumerGroupDescribe first for a group of any type, and fall back to
         // DescribeGroups after this error.
         let message = if group_exists(ctx.state, classics, &group_id) {
-            format!("Group {group_id} is not a consumer group. Use DescribeGroups for a classic group.")
+            format!("Group {group_id} is not a consumer group.")
         } else {
             format!("Group {group_id} not found.")
         };

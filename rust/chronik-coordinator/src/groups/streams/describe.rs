@@ -20,7 +20,10 @@ pub(crate) fn describe(state: &GroupsState, image: &MetaImage, group_id: String)
     let Some(streams) = state.streams_group(&group_id) else {
         return DescribedGroup {
             error_code: ErrorCode::GROUP_ID_NOT_FOUND,
-            error_message: Some(format!("Group {group_id} not found, or it is not a streams group.")),
+            error_message: Some(match state.group(&group_id) {
+                Some(_) => format!("Group {group_id} is not a streams group."),
+                None => format!("Group {group_id} not found."),
+            }),
             group_id,
             ..Default::default()
         };

@@ -386,7 +386,7 @@ fn build_statuses(
     }
     if let Some(Status { status_code, mut status_detail }) = configured.problem {
         if status_code == status::MISSING_INTERNAL_TOPICS && !creation_errors.is_empty() {
-            status_detail = format!("{status_detail}; creation errors: {creation_errors}");
+            status_detail = format!("{status_detail}; {creation_errors}");
         }
         add_status(status_code, status_detail);
     }

@@ -166,7 +166,7 @@ fn tasks_are_assigned_only_after_internal_topics_exist() {
         broker.call_streams_heartbeat(join_heartbeat_request("a", stateful_topology()), Some("c: no room"));
     assert_eq!((status_codes(&response), topics_to_create), (vec![status::MISSING_INTERNAL_TOPICS], None));
     let detail = &response.status.as_ref().unwrap()[0].status_detail;
-    assert_eq!(detail, "Internal topics are missing: c, r; creation errors: c: no room");
+    assert_eq!(detail, "Internal topics are missing: c, r; c: no room");
     assert_eq!((response.member_epoch, flatten_tasks(response.active_tasks.as_ref())), (2, vec![]));
     assert_eq!(broker.describe_streams_group().group_state, "NotReady");
     // The topics now exist, and the next heartbeat detects them.
