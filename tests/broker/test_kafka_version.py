@@ -85,6 +85,8 @@ def test_api_versions_request_newer_than_the_release_returns_unsupported_version
         ("3.9", {}, "ConsumerGroupDescribe", 0, False),
         ("3.9", {"group.coordinator.rebalance.protocols": "classic,consumer"}, "ConsumerGroupDescribe", 0, True),
         ("4.0", {}, "ConsumerGroupDescribe", 0, True),
+        ("4.4", {"group.coordinator.rebalance.protocols": "classic"}, "ConsumerGroupDescribe", 0, False),
+        ("4.4", {"group.coordinator.rebalance.protocols": "classic,consumer"}, "StreamsGroupDescribe", 0, False),
         ("4.1", {}, "ShareGroupDescribe", 1, False),
         ("4.2", {}, "ShareGroupDescribe", 1, True),
     ],

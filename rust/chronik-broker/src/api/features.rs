@@ -62,17 +62,22 @@ pub(crate) fn enabled_features(release: Release) -> impl Iterator<Item = Feature
 }
 
 /// Whether a release lists an API in ApiVersions but responds with UNSUPPORTED_VERSION, because the feature behind the
-/// API was still a preview. As in Kafka 3.7 to 3.9, the broker configuration can opt in to the consumer group protocol.
+/// API was still a preview, or because the broker configuration omits its group protocol.
 pub(crate) fn is_api_disabled(
     api: ApiKey,
     release: Release,
     broker_config: &BTreeMap<String, String>,
 ) -> bool {
+    let lacks_protocol = |protocol| {
+        let list = broker_config.get("group.coordinator.rebalance.protocols")?;
+        Some(!list.split(',').any(|name| name.trim().eq_ignore_ascii_case(protocol)))
+    };
     match api {
-        ApiKey::ConsumerGroupHeartbeat | ApiKey::ConsumerGroupDescribe if release < CONSUMER_GROUPS_FROM => {
-            let protocols = broker_config.get("group.coordinator.rebalance.protocols");
-            !protocols
-                .is_some_and(|list| list.split(',').any(|name| name.trim().eq_ignore_ascii_case("consumer")))
+        ApiKey::ConsumerGroupHeartbeat | ApiKey::ConsumerGroupDescribe => {
+            lacks_protocol("consumer").unwrap_or(release < CONSUMER_GROUPS_FROM)
+        }
+        ApiKey::StreamsGroupHeartbeat | ApiKey::StreamsGroupDescribe => {
+            lacks_protocol("streams").unwrap_or(false)
         }
         ApiKey::ShareGroupHeartbeat
         | ApiKey::ShareGroupDescribe

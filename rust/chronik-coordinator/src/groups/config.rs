@@ -51,8 +51,6 @@ pub struct ClassicConfig {
 /// Limits and defaults for consumer groups (KIP-848).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConsumerConfig {
-    /// Whether `group.coordinator.rebalance.protocols` includes `consumer`.
-    pub enabled: bool,
     /// `group.consumer.session.timeout.ms`, which a group can override.
     pub session_timeout_ms: BoundedGroupSetting,
     /// `group.consumer.heartbeat.interval.ms`, which a group can override.
@@ -83,8 +81,6 @@ pub struct ShareConfig {
 /// number of standby replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StreamsConfig {
-    /// Whether `group.coordinator.rebalance.protocols` includes `streams`.
-    pub enabled: bool,
     /// `group.streams.session.timeout.ms`.
     pub session_timeout_ms: BoundedGroupSetting,
     /// `group.streams.heartbeat.interval.ms`.
@@ -217,15 +213,8 @@ fn read_members_max(source: &BrokerValues<'_>, name: &str) -> usize {
     usize::try_from(source.number(name)).unwrap_or(0)
 }
 
-/// Whether `group.coordinator.rebalance.protocols` includes `protocol`.
-fn is_protocol_enabled(source: &BrokerValues<'_>, protocol: &str) -> bool {
-    let protocols = source.text("group.coordinator.rebalance.protocols");
-    protocols.split(',').any(|name| name.trim().eq_ignore_ascii_case(protocol))
-}
-
 fn streams_config(source: &BrokerValues<'_>) -> StreamsConfig {
     StreamsConfig {
-        enabled: is_protocol_enabled(source, "streams"),
         session_timeout_ms: BoundedGroupSetting::resolve(source, "streams.session.timeout.ms"),
         heartbeat_interval_ms: BoundedGroupSetting::resolve(source, "streams.heartbeat.interval.ms"),
         initial_rebalance_delay_ms: BoundedGroupSetting::resolve(
@@ -249,7 +238,6 @@ fn consumer_config(source: &BrokerValues<'_>) -> ConsumerConfig {
         assignors.push("uniform".to_owned());
     }
     ConsumerConfig {
-        enabled: is_protocol_enabled(source, "consumer"),
         session_timeout_ms: BoundedGroupSetting::resolve(source, "consumer.session.timeout.ms"),
         heartbeat_interval_ms: BoundedGroupSetting::resolve(source, "consumer.heartbeat.interval.ms"),
         members_max: read_members_max(source, "group.consumer.max.size"),
@@ -291,7 +279,6 @@ mod tests {
         };
         assert_eq!(config.classic, classic);
         let consumer = &config.consumer;
-        assert!(consumer.enabled);
         assert_eq!(consumer.members_max, 10_000);
         assert_eq!(consumer.assignors, ["uniform", "range"]);
         assert_eq!(consumer.migration, MigrationPolicy::Bidirectional);

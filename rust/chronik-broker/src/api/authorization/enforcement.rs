@@ -66,7 +66,13 @@ where
     let (permissions, version, expects_response) =
         (context.permissions.clone(), context.version, request.expects_response());
     // Kafka rejects a disabled API before it authorizes the request.
-    if features::is_api_disabled(Q::KEY, context.kafka_release(), &context.broker.node.config.broker_config) {
+    if context.connection.is_client()
+        && features::is_api_disabled(
+            Q::KEY,
+            context.kafka_release(),
+            &context.broker.node.config.broker_config,
+        )
+    {
         return Ok(Some(request.error_response(version, ErrorCode::UNSUPPORTED_VERSION)));
     }
     let mut denied = None;

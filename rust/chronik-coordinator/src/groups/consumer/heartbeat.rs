@@ -70,11 +70,6 @@ fn validate_request(
     request: &ConsumerGroupHeartbeatRequest,
 ) -> Result<(), ConsumerHeartbeatError> {
     let invalid = |message: &str| Err(heartbeat_error(ErrorCode::INVALID_REQUEST, message));
-    if !ctx.config.consumer.enabled {
-        let message =
-            "The version of API is not supported. Add consumer to group.coordinator.rebalance.protocols.";
-        return Err(heartbeat_error(ErrorCode::UNSUPPORTED_VERSION, message));
-    }
     if request.group_id.trim().is_empty() {
         return invalid("GroupId can't be empty.");
     }

@@ -59,16 +59,10 @@ pub(crate) fn heartbeat(
     creation_errors: Option<&str>,
     caller: &Caller,
 ) -> (StreamsGroupHeartbeatResponse, Option<Vec<TopicInfo>>) {
-    let result = if !ctx.config.streams.enabled {
-        let message =
-            "The version of API is not supported. Add streams to group.coordinator.rebalance.protocols.";
-        Err(heartbeat_error(ErrorCode::UNSUPPORTED_VERSION, message))
-    } else {
-        validate_request(request).and_then(|()| match request.member_epoch {
-            LEAVE_EPOCH => leave::leave(ctx, request).map(HeartbeatOutcome::Respond),
-            _ => join_or_update_member(ctx, classics, request, creation_errors, caller),
-        })
-    };
+    let result = validate_request(request).and_then(|()| match request.member_epoch {
+        LEAVE_EPOCH => leave::leave(ctx, request).map(HeartbeatOutcome::Respond),
+        _ => join_or_update_member(ctx, classics, request, creation_errors, caller),
+    });
     match result {
         Ok(HeartbeatOutcome::Respond(response)) => (response, None),
         Ok(HeartbeatOutcome::CreateTopics(topics)) => {

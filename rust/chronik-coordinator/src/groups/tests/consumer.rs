@@ -256,16 +256,6 @@ fn full_group_rejects_new_members_but_allows_rejoin() {
 }
 
 #[test]
-fn heartbeat_is_rejected_when_consumer_protocol_is_disabled() {
-    let mut broker = TestBroker::with_config(config_with_test_topics(&[(
-        "group.coordinator.rebalance.protocols",
-        "classic",
-    )]));
-    assert_eq!(new_consumer("a", &["t"]).send_heartbeat(&mut broker), ErrorCode::UNSUPPORTED_VERSION);
-    broker.create_single_member_group();
-}
-
-#[test]
 fn coordinator_generates_member_id_in_version_0() {
     let mut broker = TestBroker::new();
     let request = ConsumerGroupHeartbeatRequest {

@@ -498,8 +498,6 @@ fn invalid_heartbeats_are_rejected() {
         ErrorCode::INVALID_REQUEST,
         "the topology differs from the group's"
     );
-    broker.configure(streams_config(&[("group.coordinator.rebalance.protocols", "classic")], true));
-    assert_eq!(broker.streams_heartbeat_error(good()), ErrorCode::UNSUPPORTED_VERSION);
 }
 
 #[test]
