@@ -47,13 +47,21 @@ pub(super) fn update_member(
             || known.subscribed_topic_regex != metadata.subscribed_topic_regex
     });
     let pattern = metadata.subscribed_topic_regex.clone();
+    let mut has_new_assignor = false;
     if known != Some(&metadata) {
+        let assignor = |ctx: &Context<'_>| {
+            ctx.state
+                .consumer_group(group)
+                .map(|consumer| most_requested_assignor(consumer, &ctx.config.consumer.assignors))
+        };
+        let before = assignor(ctx);
         write_member_metadata(ctx, group, id, metadata)?;
+        has_new_assignor = assignor(ctx) != before;
     }
     if let Some(pattern) = pattern {
         subscribe::set_pattern_filter(ctx, group, &pattern, filter);
     }
-    bump_epoch_if_changed(ctx, group, resubscribed);
+    bump_epoch_if_changed(ctx, group, resubscribed || has_new_assignor);
     update_target_assignment(ctx, group);
     reconcile_and_write(ctx, group, id, owned)
 }
