@@ -238,8 +238,8 @@ pub(crate) fn should_downgrade_without(ctx: &Context<'_>, group: &Arc<str>, leav
         && count <= ctx.config.classic.members_max
 }
 
-/// Converts a consumer group to a classic group without the `leaving` members, and starts a rebalance. All
-/// other members must be classic members.
+/// Converts a consumer group to a classic group without the `leaving` members, and starts a rebalance unless
+/// the assignment is complete. All other members must be classic members.
 pub(crate) fn downgrade_to_classic(
     ctx: &mut Context<'_>,
     classics: &mut ClassicGroups,
@@ -248,6 +248,8 @@ pub(crate) fn downgrade_to_classic(
 ) {
     let Some(consumer) = ctx.state.consumer_group(group) else { return };
     let generation = consumer.epoch;
+    let is_reconciled = |member: &Member| member.epoch == generation && member.state == MemberState::Stable;
+    let is_stable = leaving.is_empty() && consumer.members.values().all(is_reconciled);
     let members: BTreeMap<Arc<str>, ClassicMember> = consumer
         .members
         .iter()
@@ -262,7 +264,9 @@ pub(crate) fn downgrade_to_classic(
     let mut classic = ClassicGroup::from_members(group.clone(), generation, members, wall_ms);
     ctx.write(classic.to_record());
     classic.restart_session_timers(ctx);
-    classic.prepare_rebalance(ctx);
+    if !is_stable {
+        classic.prepare_rebalance(ctx);
+    }
     classics.insert(group.clone(), classic);
 }
 

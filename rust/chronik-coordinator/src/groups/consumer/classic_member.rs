@@ -36,42 +36,23 @@ pub(crate) fn join(
     group: &Arc<str>,
     request: JoinRequest,
 ) {
-    if try_convert_to_classic(ctx, classics, group, &request) {
+    if ctx.state.consumer_group(group).is_none_or(|consumer| consumer.members.is_empty()) {
+        migrate::delete_empty_consumer_group(ctx, group);
         classics.update_or_create(ctx, group, |group, ctx| group.join(ctx, request));
         return;
     }
-    let request_id = request.request_id;
+    let (request_id, is_static) = (request.request_id, request.instance_id.is_some());
     let reply = match join_consumer_group(ctx, group, request) {
-        Ok(response) => GroupReply::Join(response),
+        Ok(response) => {
+            // The client may have replaced the last KIP-848 member under the same instance id.
+            if is_static && migrate::should_downgrade_without(ctx, group, &[]) {
+                migrate::downgrade_to_classic(ctx, classics, group, &[]);
+            }
+            GroupReply::Join(response)
+        }
         Err((member_id, error)) => join_error(&member_id, error),
     };
     ctx.reply(request_id, reply);
-}
-
-/// Converts the group to a classic group before the client joins, if possible, and returns whether it is now
-/// classic. The group is converted if it is empty, or if the client replaces the last KIP-848 member under
-/// the same instance id and the migration policy allows a downgrade.
-fn try_convert_to_classic(
-    ctx: &mut Context<'_>,
-    classics: &mut ClassicGroups,
-    group: &Arc<str>,
-    request: &JoinRequest,
-) -> bool {
-    let Some(consumer) = ctx.state.consumer_group(group) else { return true };
-    if consumer.members.is_empty() {
-        migrate::delete_empty_consumer_group(ctx, group);
-        return true;
-    }
-    let old_id = request.instance_id.as_deref().and_then(|instance_id| consumer.static_member(instance_id));
-    let Some(old_id) = old_id.filter(|(_, member)| !member.is_classic()).map(|(id, _)| id.clone()) else {
-        return false;
-    };
-    let leaving = [old_id];
-    if migrate::should_downgrade_without(ctx, group, &leaving) {
-        migrate::downgrade_to_classic(ctx, classics, group, &leaving);
-        return true;
-    }
-    false
 }
 
 fn join_consumer_group(
