@@ -11,6 +11,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 
 /// The ring of brokers that replicas are assigned to.
@@ -31,12 +32,16 @@ struct Candidate<'a> {
 impl<'a> Placement<'a> {
     /// Builds the ring from `brokers`, which yields ids and racks in ascending order of id. If none of them
     /// is in `live`, all count as live.
-    pub(crate) fn new(brokers: impl Iterator<Item = (NodeId, Option<&'a str>)>, live: &[NodeId]) -> Self {
+    pub(crate) fn new(
+        brokers: impl Iterator<Item = (NodeId, Option<&'a str>)>,
+        live: &[NodeId],
+        level: Level,
+    ) -> Self {
         let (alive, not_live): (Vec<_>, Vec<_>) = brokers
             .map(|(node, rack)| Candidate { node, rack })
             .partition(|candidate| live.contains(&candidate.node));
         let (alive, not_live) = if alive.is_empty() { (not_live, alive) } else { (alive, not_live) };
-        Placement { live: interleave_racks(alive), not_live: interleave_racks(not_live) }
+        Placement { live: interleave_racks(alive, level), not_live: interleave_racks(not_live, level) }
     }
 
     /// Returns the number of brokers, whether live or not.
@@ -86,19 +91,22 @@ impl<'a> Placement<'a> {
 
 /// Orders brokers so that neighbours are in different racks where possible: the first broker of each rack,
 /// then the second of each rack, and so on.
-fn interleave_racks(brokers: Vec<Candidate<'_>>) -> Vec<Candidate<'_>> {
-    let mut rank_in_rack: BTreeMap<Option<&str>, usize> = BTreeMap::new();
-    let mut ranked: Vec<(usize, Candidate<'_>)> = brokers
-        .into_iter()
-        .map(|broker| {
-            let rank = rank_in_rack.entry(broker.rack).or_default();
-            *rank += 1;
-            (*rank, broker)
-        })
-        .collect();
-    // The sort is stable, so ids stay in ascending order within a rank. Brokers without a rack all get rank 0
-    // and are ordered by id.
-    ranked.sort_by_key(|(rank, broker)| if broker.rack.is_none() { 0 } else { *rank });
+fn interleave_racks(brokers: Vec<Candidate<'_>>, level: Level) -> Vec<Candidate<'_>> {
+    let mut racks: BTreeMap<Option<&str>, (usize, NodeId)> = BTreeMap::new();
+    let mut ranked = Vec::with_capacity(brokers.len());
+    for broker in brokers {
+        let (rank, first_in_rack) = racks.entry(broker.rack).or_insert((0, broker.node));
+        *rank += 1;
+        let position = match broker.rack {
+            None => (0, broker.node),
+            // Followers are balanced only if every rank has the racks in the same order.
+            Some(_) if level >= Level::V7 => (*rank, *first_in_rack),
+            // Stored commands must have the same result as in earlier releases.
+            Some(_) => (*rank, broker.node),
+        };
+        ranked.push((position, broker));
+    }
+    ranked.sort_by_key(|(position, _)| *position);
     ranked.into_iter().map(|(_, broker)| broker).collect()
 }
 
@@ -132,9 +140,19 @@ mod tests {
     }
 
     #[test]
+    fn replicas_are_balanced_if_ids_do_not_follow_the_racks() {
+        let brokers = (0..).map(NodeId).zip(["a", "b", "b", "a", "c", "c"].map(Some));
+        for (level, expected) in [(Level::V7, [9; 6]), (Level::V6, [7, 11, 7, 11, 9, 9])] {
+            let (_, replicas) =
+                count_leaders_and_replicas(&Placement::new(brokers.clone(), &[], level), 18, 3);
+            assert_eq!(Vec::from_iter(replicas.into_values()), expected);
+        }
+    }
+
+    #[test]
     fn leaders_and_replicas_are_balanced() {
         for brokers in 1..=7 {
-            let placement = Placement::new(brokers_without_racks(brokers).into_iter(), &[]);
+            let placement = Placement::new(brokers_without_racks(brokers).into_iter(), &[], Level::V7);
             for replicas in 1..=brokers as usize {
                 let laps = (brokers as u64 - 1).max(1);
                 let partitions = brokers as u64 * laps;
@@ -150,7 +168,7 @@ mod tests {
 
     #[test]
     fn partitions_with_the_same_leader_get_different_followers() {
-        let placement = Placement::new(brokers_without_racks(6).into_iter(), &[]);
+        let placement = Placement::new(brokers_without_racks(6).into_iter(), &[], Level::V7);
         let followers: BTreeSet<NodeId> =
             (0..5).map(|lap| placement.choose_replicas(lap * 6, 2)).map(|placed| placed[1]).collect();
         assert_eq!(followers.len(), 5);
@@ -160,7 +178,8 @@ mod tests {
     fn replicas_use_every_rack_before_reusing_one() {
         let brokers = [(1, "a"), (2, "a"), (3, "b"), (4, "b"), (5, "c"), (6, "c")];
         let racks: BTreeMap<NodeId, &str> = brokers.iter().map(|&(id, rack)| (NodeId(id), rack)).collect();
-        let placement = Placement::new(brokers.iter().map(|&(id, rack)| (NodeId(id), Some(rack))), &[]);
+        let placement =
+            Placement::new(brokers.iter().map(|&(id, rack)| (NodeId(id), Some(rack))), &[], Level::V7);
         for cursor in 0..60 {
             let placed = placement.choose_replicas(cursor, 3);
             let used: BTreeSet<_> = placed.iter().map(|node| racks[node]).collect();
@@ -171,8 +190,11 @@ mod tests {
 
     #[test]
     fn dead_brokers_never_lead_and_are_chosen_last_as_followers() {
-        let placement =
-            Placement::new(brokers_without_racks(4).into_iter(), &[NodeId(2), NodeId(3), NodeId(9)]);
+        let placement = Placement::new(
+            brokers_without_racks(4).into_iter(),
+            &[NodeId(2), NodeId(3), NodeId(9)],
+            Level::V7,
+        );
         for cursor in 0..12 {
             let placed = placement.choose_replicas(cursor, 3);
             assert!([NodeId(2), NodeId(3)].contains(&placed[0]));

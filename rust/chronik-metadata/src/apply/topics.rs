@@ -188,7 +188,7 @@ pub(crate) fn build_placement<'a>(state: &'a ControllerState, live: &[NodeId]) -
     } else {
         live.iter().copied().filter(has_vote).collect()
     };
-    Placement::new(racks, &live)
+    Placement::new(racks, &live, state.image.level)
 }
 
 pub(crate) fn resolve_replication_factor(
