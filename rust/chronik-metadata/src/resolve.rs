@@ -228,6 +228,7 @@ impl MetaImage {
         TopicConfig {
             min_insync_replicas: size("min.insync.replicas").unwrap_or(1),
             max_message_bytes: size("max.message.bytes").unwrap_or(0),
+            max_decompressed_message_bytes: size("max.decompressed.message.bytes").unwrap_or(usize::MAX),
             retention_ms: limit("retention.ms"),
             retention_bytes: limit("retention.bytes"),
             segment_bytes: size("internal.segment.bytes")
@@ -272,6 +273,8 @@ pub struct TopicConfig {
     pub min_insync_replicas: usize,
     /// The maximum size of a record batch.
     pub max_message_bytes: usize,
+    /// The maximum size of one record of a compressed batch.
+    pub max_decompressed_message_bytes: usize,
     /// The age at which segments are deleted, or `None` for no limit.
     pub retention_ms: Option<i64>,
     /// The log size above which the oldest segments are deleted, or `None` for no limit.

@@ -188,7 +188,8 @@ static TOPICS: &[ConfigKey] = &[
         .between(1, 2_147_483_639)
         .cluster_wide()
         .needs_level(Level::V7)
-        .listed(true),
+        .listed(true)
+        .implemented(),
     int("max.incremental.fetch.session.cache.slots", "1000").at_least(0).implemented(),
     int("max.request.partition.size.limit", "2000").at_least(1).implemented(),
     int("message.max.bytes", "1048588").at_least(0).cluster_wide().policy(MostCommon).implemented(),

@@ -106,6 +106,10 @@ static TOPICS: &[(&str, &str)] = &[
         "The age at which a record becomes due for compaction regardless of `min.cleanable.dirty.ratio`. \
          Segments of a compacted topic are rolled at least this often.",
     ),
+    (
+        "max.decompressed.message.bytes",
+        "The size of the largest record in a compressed batch, after decompression.",
+    ),
     ("max.message.bytes", "The size of the largest record batch that the topic accepts, after compression."),
     (
         "message.timestamp.after.max.ms",

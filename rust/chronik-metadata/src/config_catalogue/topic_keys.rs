@@ -41,7 +41,10 @@ pub(super) static TOPIC_KEYS: &[ConfigKey] = &[
     long("local.retention.bytes", "-2").at_least(-2),
     long("local.retention.ms", "-2").at_least(-2),
     long("max.compaction.lag.ms", "9223372036854775807").at_least(1).implemented(),
-    int("max.decompressed.message.bytes", "2147483639").between(1, 2_147_483_639).needs_level(Level::V7),
+    int("max.decompressed.message.bytes", "2147483639")
+        .between(1, 2_147_483_639)
+        .needs_level(Level::V7)
+        .implemented(),
     int("max.message.bytes", "1048588").at_least(0).implemented(),
     boolean("message.downconversion.enable", "true").needs_level(Level::V6),
     string("message.format.version", "3.0-IV1").needs_level(Level::V6),

@@ -6,7 +6,7 @@ use super::decompressed_stream::DecompressedStream;
 use super::fast_path::{ScannedRecord, scan_simple_record};
 use super::records::parse_record;
 use super::uniform::{RecordLayout, count_uniform_records};
-use super::varint::Cursor;
+use super::varint::{ByteSource, Cursor};
 use super::{BatchError, BatchView, Compression};
 use crate::limits::{MAX_DECOMPRESSED_BYTES, MAX_REJECTED_RECORDS, MAX_STREAMED_BYTES};
 use crate::types::Offset;
@@ -22,12 +22,18 @@ pub struct RecordRules {
     /// The range of timestamps that a producer may set, in milliseconds. `None` if the topic uses
     /// LogAppendTime.
     pub allowed_timestamps: Option<RangeInclusive<i64>>,
+    /// The maximum size of one record of a compressed batch.
+    pub decompressed_record_bytes_max: usize,
 }
 
 impl Default for RecordRules {
     /// Returns rules that impose no key requirement and no timestamp bounds.
     fn default() -> Self {
-        RecordRules { requires_key: false, allowed_timestamps: Some(i64::MIN..=i64::MAX) }
+        RecordRules {
+            requires_key: false,
+            allowed_timestamps: Some(i64::MIN..=i64::MAX),
+            decompressed_record_bytes_max: usize::MAX,
+        }
     }
 }
 
@@ -77,9 +83,10 @@ pub fn validate_records_up_to(
     // Compacted topics get the lower limit on the decompressed size: compaction decompresses a whole batch in
     // memory, and can never remove a batch that it cannot read.
     let limit = if rules.requires_key { MAX_DECOMPRESSED_BYTES } else { MAX_STREAMED_BYTES };
-    let mut stream = DecompressedStream::new(batch, limit.min(decompressed_bytes))?;
-    let summary = validate_each_record(batch, rules, &mut stream)?;
-    check_no_trailing_bytes(batch, stream.is_at_end()?).map(|()| summary)
+    let stream = DecompressedStream::new(batch, limit.min(decompressed_bytes))?;
+    let mut records = CompressedScanner { stream, record_bytes_max: rules.decompressed_record_bytes_max };
+    let summary = validate_each_record(batch, rules, &mut records)?;
+    check_no_trailing_bytes(batch, records.stream.is_at_end()?).map(|()| summary)
 }
 
 /// Returns the offset and timestamp of the first record with an offset of at least `from` and a timestamp of
@@ -118,13 +125,26 @@ trait RecordScanner {
     }
 }
 
-impl RecordScanner for DecompressedStream {
+struct CompressedScanner {
+    stream: DecompressedStream,
+    record_bytes_max: usize,
+}
+
+impl RecordScanner for CompressedScanner {
     fn next_record(&mut self, index: i32) -> Result<ScannedRecord, BatchError> {
-        if let Some(record) = self.scan_simple_record()? {
-            return Ok(record);
+        let stream = &mut self.stream;
+        let start = stream.position();
+        let record = match stream.scan_simple_record()? {
+            Some(record) => record,
+            None => parse_record(stream).map_err(|error| stream.take_error(index, error))?.to_scanned(),
+        };
+        if stream.position() - start > self.record_bytes_max {
+            return Err(BatchError::Record {
+                index,
+                reason: "it exceeds the configured maximum record size, max.decompressed.message.bytes",
+            });
         }
-        let record = parse_record(self).map_err(|error| self.take_error(index, error))?;
-        Ok(record.to_scanned())
+        Ok(record)
     }
 }
 

@@ -415,7 +415,9 @@ fn validation_lists_the_records_that_violate_topic_rules() {
     let batch = builder.build().unwrap();
     let view = validate(&batch).unwrap();
     let rejected = |requires_key, allowed_timestamps| {
-        validate_records(&view, &RecordRules { requires_key, allowed_timestamps }).unwrap().rejected
+        validate_records(&view, &RecordRules { requires_key, allowed_timestamps, ..RecordRules::default() })
+            .unwrap()
+            .rejected
     };
     // The first record has no timestamp, so the timestamp bounds do not apply to it.
     let late = (2, RecordViolation::TimestampOutOfRange(50));
@@ -429,7 +431,7 @@ fn validation_lists_the_records_that_violate_topic_rules() {
     let log_append_time_batch = modify_and_fix_crc(&batch, |header| header[22] |= 8);
     let view = validate(&log_append_time_batch).unwrap();
     let summary =
-        validate_records(&view, &RecordRules { requires_key: false, allowed_timestamps: None }).unwrap();
+        validate_records(&view, &RecordRules { allowed_timestamps: None, ..RecordRules::default() }).unwrap();
     assert_eq!(summary.rejected.len(), 4);
     assert_eq!(summary.rejected[0], (0, RecordViolation::LogAppendTimeFromProducer));
 }
@@ -508,4 +510,20 @@ fn builder_reports_its_record_count_and_encoded_size() {
     assert_eq!(builder.len(), 2);
     let expected = builder.uncompressed_batch_bytes();
     assert_eq!(builder.build().unwrap().len(), expected);
+}
+
+#[test]
+fn decompressed_size_limit_applies_to_each_record_of_a_compressed_batch() {
+    let is_valid = |compression, value: &[u8]| {
+        let batch = BatchBuilder::new().compression(compression).record(0, None, Some(value)).record(
+            0,
+            None,
+            Some(value),
+        );
+        let rules = RecordRules { decompressed_record_bytes_max: 100, ..RecordRules::default() };
+        validate_records(&BatchView::parse(batch.build().unwrap()).unwrap(), &rules).is_ok()
+    };
+    assert!(is_valid(Compression::Gzip, &[0; 80]));
+    assert!(!is_valid(Compression::Gzip, &[0; 100]));
+    assert!(is_valid(Compression::None, &[0; 100]));
 }

@@ -116,6 +116,7 @@ impl ProducedBatch {
         RecordRules {
             requires_key: self.settings.cleanup.compact,
             allowed_timestamps: self.append_time_ms().is_none().then_some(oldest..=newest),
+            decompressed_record_bytes_max: self.settings.max_decompressed_message_bytes,
         }
     }
 
