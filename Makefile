@@ -142,6 +142,10 @@ migration-test: install ## follow the migration guide from Apache Kafka to chron
 compat: install clients ## test every client library, three upstream test suites, Debezium, Flink and Spark; COMPAT_ARGS="--only flink"
 	$(BIN)/python -m tests.tools.compat $(COMPAT_ARGS)
 
+.PHONY: kafka-tests
+kafka-tests: install ## run Apache Kafka's own integration tests against chronik-server; KAFKA_TESTS_ARGS="--only producers --jobs 4"
+	$(BIN)/python -m tests.tools.kafka_tests $(KAFKA_TESTS_ARGS)
+
 .PHONY: parity
 parity: install ## compare the responses of Apache Kafka and chronik to the same requests; PARITY_ARGS="--only produce --recorded"
 	$(BIN)/python -m tests.tools.parity $(PARITY_ARGS)

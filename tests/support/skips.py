@@ -72,6 +72,11 @@ ALLOWED = [
         reason="many containers and distributions forbid unprivileged user namespaces",
     ),
     AllowedSkip(
+        test="tests/server/test_kafka_integration.py::*",
+        message="cannot create a network namespace: *",
+        reason="many containers and distributions forbid unprivileged user namespaces",
+    ),
+    AllowedSkip(
         test="tests/*slow_parts*",
         message="*needs seccomp notifications*",
         reason="emulators and some container runtimes do not implement them",

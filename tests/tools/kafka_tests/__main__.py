@@ -40,9 +40,9 @@ def argument_parser() -> argparse.ArgumentParser:
     return parser
 
 
-def main() -> int:
+def main(arguments: Sequence[str]) -> int:
     parser = argument_parser()
-    options = parser.parse_args()
+    options = parser.parse_args(arguments)
     if missing := missing_requirement():
         parser.error(missing)
     if options.jobs < 1 or options.timeout <= 0:
@@ -51,8 +51,6 @@ def main() -> int:
         parser.error("--write covers all tests; omit --only")
     if not options.write and not options.server.is_file():
         parser.error(f"{options.server} does not exist; run `make install`, or pass --server")
-    # Unwinds the stack, which stops the JVMs.
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
     classes = [each for each in CLASSES if any(map(each.may_match, options.only))]
     store, logs = Store(options.output / "results"), options.output.resolve() / "logs"
     with closing(Pool(classes, options.server.resolve(), logs, options.jobs)) as pool:
@@ -108,4 +106,6 @@ def one_line(text: str) -> str:
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    # Unwinds the stack, which stops the JVMs.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    sys.exit(main(sys.argv[1:]))

@@ -14,7 +14,7 @@ from tests.support.paths import ROOT
 FOLDER = ROOT / "target" / "kafka-tests"
 SHIM = Path(__file__).with_name("shim")
 STEP_TIMEOUT_SECONDS = 900.0
-# The JVMs are short-lived and mostly wait, so the optimizing compiler and a concurrent collector cost more than they save.
+# The JVMs mostly wait, so the optimizing compiler and a concurrent collector cost more than they save.
 FRUGAL_JVM = ("-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData")
 
 # Artifacts of `org.apache.kafka`, as `name` or `name:classifier`.
@@ -32,8 +32,20 @@ COMMON_ARTIFACTS = (
     "kafka-tools",
 )
 ARTIFACTS = {
-    "4.3.1": ("kafka-clients-integration-tests:test", "kafka-streams-integration-tests:test", "kafka-streams-test-utils"),
-    "4.4.0": ("kafka-clients:test-fixtures", "kafka-metadata:test-fixtures", "kafka-server:test-fixtures", "kafka-server-common:test-fixtures", "kafka-tools:test"),
+    "4.3.1": (
+        "kafka-clients-integration-tests:test",
+        "kafka-streams-integration-tests:test",
+        "kafka-streams-test-utils",
+    ),
+    "4.4.0": (
+        "kafka-clients:test-fixtures",
+        "kafka-group-coordinator:test-fixtures",
+        "kafka-metadata:test-fixtures",
+        "kafka-server:test-fixtures",
+        "kafka-server-common:test-fixtures",
+        "kafka-streams:test-fixtures",
+        "kafka-tools:test",
+    ),
 }
 # The published POMs omit the dependencies of tests.
 LIBRARIES = (

@@ -47,7 +47,7 @@ class ExpectedFailure:
 
 
 def _read(name: str) -> dict[str, Any]:
-    return tomllib.loads(Path(__file__).with_name(name).read_text())
+    return dict(tomllib.loads(Path(__file__).with_name(name).read_text()))
 
 
 _CATALOGUE = _read("classes.toml")

@@ -26,6 +26,7 @@ OPTIONS = (
     "-Xms96m",
     "-Xmx1g",
     "-XX:+ExitOnOutOfMemoryError",
+    # Verifying the thousands of classes of Kafka and Scala would slow down every start.
     "-XX:+UnlockDiagnosticVMOptions",
     "-XX:-BytecodeVerificationRemote",
     "-Djava.net.preferIPv4Stack=true",
@@ -45,7 +46,9 @@ def missing_requirement() -> str | None:
             return f"{tool} is not installed"
     if shutil.which("unshare") is None:
         return "cannot create a network namespace: unshare is not installed"
-    probe = subprocess.run([*ISOLATED, "true"], capture_output=True, text=True, timeout=PROCESS_TIMEOUT_SECONDS, check=False)
+    probe = subprocess.run(
+        [*ISOLATED, "true"], capture_output=True, text=True, timeout=PROCESS_TIMEOUT_SECONDS, check=False
+    )
     return f"cannot create a network namespace: {probe.stderr.strip()}" if probe.returncode else None
 
 
@@ -58,16 +61,19 @@ class Jvm:
         hosts = Path(self._scratch, "hosts")
         hosts.write_text(f"127.0.0.1 localhost {socket.gethostname()}\n")
         paths = (f"-Djava.io.tmpdir={self._scratch}", f"-Djdk.net.hosts.file={hosts}", f"-Dshim.server={server}")
+        # Mockito would otherwise attach this agent by process id, which is 1 for all these JVMs.
+        [agent] = [jar for jar in class_path.split(":") if "byte-buddy-agent" in jar]
         with self._log.open("a") as log:
             self._process = subprocess.Popen(
-                [*ISOLATED, "java", *OPTIONS, *paths, "-cp", class_path, "shim.Runner"],
+                [*ISOLATED, "java", *OPTIONS, *paths, f"-javaagent:{agent}", "-cp", class_path, "shim.Runner"],
                 cwd=self._scratch,
                 stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE,
                 stderr=log,
             )
         self._lines: queue.Queue[bytes | None] = queue.Queue()
-        threading.Thread(target=self._read, daemon=True).start()
+        self._reader = threading.Thread(target=self._read, daemon=True)
+        self._reader.start()
 
     def execute(self, command: Mapping[str, object], timeout: float) -> Iterator[dict[str, Any]]:
         """Sends a command and yields its events, each of which must arrive within `timeout` seconds."""
@@ -91,6 +97,8 @@ class Jvm:
     def close(self) -> None:
         self.kill()
         self._process.wait(PROCESS_TIMEOUT_SECONDS)
+        # The process is `unshare`. The JVM has ended when its output closes.
+        self._reader.join(PROCESS_TIMEOUT_SECONDS)
         assert self._process.stdin is not None
         with suppress(BrokenPipeError):
             self._process.stdin.close()

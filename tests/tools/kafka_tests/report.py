@@ -13,7 +13,12 @@ from .results import PASSED, SKIPPED, Result
 from .verdict import expectation, problem
 
 PAGE = DOCS / "reference" / "clients.md"
-COLUMNS = PASSES, DIFFERENCES, INTERNALS, OTHERS = ("Passed", "Documented differences", "Need internals", "Other failures")
+COLUMNS = PASSES, DIFFERENCES, INTERNALS, OTHERS = (
+    "Passed",
+    "Documented differences",
+    "Need internals",
+    "Other failures",
+)
 
 
 def render_table(results: Sequence[Result], expected: Sequence[ExpectedFailure]) -> str:

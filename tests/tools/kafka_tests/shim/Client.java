@@ -78,9 +78,11 @@ final class Client {
     }
 
     long offset(TopicPartition id, long timestamp, IsolationLevel isolation) throws Exception {
-        var partition = new ListOffsetsRequestData.ListOffsetsPartition().setPartitionIndex(id.partition()).setTimestamp(timestamp);
+        var partition = new ListOffsetsRequestData.ListOffsetsPartition()
+                .setPartitionIndex(id.partition()).setTimestamp(timestamp);
         var topic = new ListOffsetsRequestData.ListOffsetsTopic().setName(id.topic()).setPartitions(List.of(partition));
-        var request = new ListOffsetsRequestData().setReplicaId(-1).setIsolationLevel(isolation.id()).setTopics(List.of(topic));
+        var request = new ListOffsetsRequestData()
+                .setReplicaId(-1).setIsolationLevel(isolation.id()).setTopics(List.of(topic));
         ListOffsetsResponseData response = send(request, 7);
         return response.topics().get(0).partitions().get(0).offset();
     }
@@ -89,7 +91,8 @@ final class Client {
     Properties settings(ConfigResource.Type type, String name) throws Exception {
         var resource = new DescribeConfigsRequestData.DescribeConfigsResource()
                 .setResourceType(type.id()).setResourceName(name).setConfigurationKeys(null);
-        DescribeConfigsResponseData response = send(new DescribeConfigsRequestData().setResources(List.of(resource)), 4);
+        DescribeConfigsResponseData response =
+                send(new DescribeConfigsRequestData().setResources(List.of(resource)), 4);
         Properties settings = new Properties();
         for (var entry : response.results().get(0).configs()) {
             if (entry.value() != null && entry.configSource() != ConfigSource.DEFAULT_CONFIG.id()) {
@@ -107,7 +110,8 @@ final class Client {
         byte[] salt = formatter.secureRandomBytes();
         var credential = new AlterUserScramCredentialsRequestData.ScramCredentialUpsertion()
                 .setName(parts.group(2)).setMechanism(mechanism.type()).setIterations(mechanism.minIterations())
-                .setSalt(salt).setSaltedPassword(formatter.saltedPassword(parts.group(3), salt, mechanism.minIterations()));
+                .setSalt(salt)
+                .setSaltedPassword(formatter.saltedPassword(parts.group(3), salt, mechanism.minIterations()));
         AlterUserScramCredentialsResponseData response =
                 send(new AlterUserScramCredentialsRequestData().setUpsertions(List.of(credential)), 0);
         Errors.forCode(response.results().get(0).errorCode()).maybeThrow();

@@ -50,7 +50,8 @@ final class Cluster {
     }
 
     Node anyNode() {
-        return startedNodes().stream().findFirst().orElseThrow(() -> new NeedsInternals("a controller without brokers"));
+        return startedNodes().stream().findFirst()
+                .orElseThrow(() -> new NeedsInternals("a controller without brokers"));
     }
 
     synchronized void start(Node node) throws Exception {
@@ -96,6 +97,8 @@ final class Cluster {
 
     synchronized void close() throws IOException {
         nodes.values().forEach(Node::kill);
+        // Some tests use the same id for their next cluster.
+        founders = List.of();
         Utils.delete(folder.toFile());
     }
 }

@@ -32,6 +32,8 @@ final class Configuration {
             // Tests rely on Kafka's defaults.
             "default.replication.factor", "1",
             "min.insync.replicas", "1",
+            // 50 partitions would take most of a short test's CPU time.
+            "share.coordinator.state.topic.num.partitions", "3",
             // Many clusters share the machine, and a starved node must not count as failed.
             "chronik.node.timeout.ms", "5000",
             "chronik.node.heartbeat.interval.ms", "500",
@@ -184,6 +186,9 @@ final class Configuration {
         if (features.featureLevel("transaction.version") < 2) {
             settings.put("chronik.kafka.version", "3.9");
             settings.putIfAbsent("group.coordinator.rebalance.protocols", "classic,consumer");
+        }
+        if (features.featureLevel("streams.version") == 0) {
+            settings.put("group.coordinator.rebalance.protocols", "classic,consumer");
         }
         if (features.featureLevel("group.version") == 0) {
             settings.put("group.coordinator.rebalance.protocols", "classic");

@@ -36,6 +36,10 @@ final class ControllerView extends View {
         return CompletableFuture.completedFuture(results);
     }
 
+    public int boundPort() {
+        throw new NeedsInternals("the controller's listener");
+    }
+
     public View raftLog() {
         return this;
     }

@@ -1,6 +1,10 @@
 package shim;
 
+import java.security.KeyPair;
+import java.security.KeyPairGenerator;
+import java.util.HashMap;
 import java.util.List;
+import java.util.Map;
 import kafka.server.BrokerServer;
 import kafka.server.ControllerServer;
 import kafka.server.SharedServer;
@@ -15,6 +19,8 @@ import scala.jdk.javaapi.CollectionConverters;
 
 /** The methods that Kafka's classes call after {@link Patcher} has rewritten them. */
 public final class Hooks {
+    private static final Map<String, KeyPair> KEY_PAIRS = new HashMap<>();
+
     public static void created(BrokerServer broker) {
         node(broker).config = broker.config();
     }
@@ -54,8 +60,8 @@ public final class Hooks {
     }
 
     /** chronik generates its own cluster id. */
-    public static String clusterId(BrokerServer broker) throws Exception {
-        return node(broker).client.metadata().clusterId();
+    public static String clusterId(SharedServer server) throws Exception {
+        return cluster(server).anyNode().client.metadata().clusterId();
     }
 
     public static boolean isShutdown(BrokerServer broker) {
@@ -63,7 +69,7 @@ public final class Hooks {
     }
 
     public static BrokerState state(BrokerServer broker) {
-        return isShutdown(broker) ? BrokerState.NOT_RUNNING : BrokerState.RUNNING;
+        return isShutdown(broker) ? BrokerState.SHUTTING_DOWN : BrokerState.RUNNING;
     }
 
     public static int boundPort(BrokerServer broker, ListenerName listener) throws Exception {
@@ -97,6 +103,13 @@ public final class Hooks {
 
     public static Object component(SharedServer server, Class<?> type) {
         return new ControllerView(cluster(server)).as(type);
+    }
+
+    public static synchronized KeyPair keyPair(String algorithm) throws Exception {
+        if (!KEY_PAIRS.containsKey(algorithm)) {
+            KEY_PAIRS.put(algorithm, KeyPairGenerator.getInstance(algorithm).generateKeyPair());
+        }
+        return KEY_PAIRS.get(algorithm);
     }
 
     private static Cluster cluster(SharedServer server) {

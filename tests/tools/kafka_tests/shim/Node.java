@@ -52,7 +52,7 @@ final class Node {
         if (process != null && process.isAlive()) {
             return;
         }
-        log = Runner.logFile("node" + id);
+        log = Log.CURRENT.file("node" + id);
         process = new Configuration(this).command()
                 .redirectErrorStream(true)
                 .redirectOutput(ProcessBuilder.Redirect.appendTo(log.toFile()))
@@ -65,10 +65,10 @@ final class Node {
             if (process.waitFor(POLL_MILLIS, TimeUnit.MILLISECONDS)) {
                 kill();
                 List<String> lines = Files.readAllLines(log);
-                throw new IllegalStateException("chronik-server exited: " + lines.subList(Math.max(0, lines.size() - 2), lines.size()));
+                throw failure("exited: " + lines.subList(Math.max(0, lines.size() - 2), lines.size()));
             }
             if (System.nanoTime() > deadline) {
-                throw new IllegalStateException("chronik-server is not ready after " + TIMEOUT_SECONDS + " s; see " + log);
+                throw failure("is not ready after " + TIMEOUT_SECONDS + " s");
             }
         }
     }
@@ -87,8 +87,12 @@ final class Node {
         boolean exited = process.waitFor(TIMEOUT_SECONDS, TimeUnit.SECONDS);
         kill();
         if (!exited) {
-            throw new IllegalStateException("chronik-server still ran " + TIMEOUT_SECONDS + " s after SIGTERM; see " + log);
+            throw failure("still ran " + TIMEOUT_SECONDS + " s after SIGTERM");
         }
+    }
+
+    private IllegalStateException failure(String what) {
+        return new IllegalStateException("chronik-server " + what + "; see " + log);
     }
 
     void kill() {

@@ -11,7 +11,7 @@ import javassist.NotFoundException;
 
 /**
  * Writes modified copies of Kafka's classes to the folder in the first argument. They precede Kafka's jars on the class
- * path. In Javassist's snippets, $0 is `this`, $1 the first argument, $_ the result, and $r and $type the result's type.
+ * path. In Javassist's snippets, $0 is `this`, $1 the first argument, $_ the result, and $r and $type its type.
  */
 public final class Patcher {
     private static final String BROKER = "kafka.server.BrokerServer";
@@ -46,10 +46,10 @@ public final class Patcher {
             replace(server, "startup", "Hooks.startup($0);");
             replace(server, "shutdown", "Hooks.shutdown($0);");
             replace(server, "authorizerPlugin", "return Hooks.authorizer($0);");
+            replace(server, "clusterId", "return Hooks.clusterId(sharedServer());");
             disable(server, "awaitShutdown");
         }
         replace(BROKER, "isShutdown", "return Hooks.isShutdown($0);");
-        replace(BROKER, "clusterId", "return Hooks.clusterId($0);");
         replace(BROKER, "brokerState", "return Hooks.state($0);");
         replace(BROKER, "boundPort", "return Hooks.boundPort($0, $1);");
         replace("kafka.server.SharedServer", "loader", "return ($r) Hooks.component($0, $type);");
@@ -65,15 +65,21 @@ public final class Patcher {
         method("org.apache.kafka.common.test.api.ClusterConfig", "clusterTypes")
                 .insertAfter("$_ = java.util.Collections.singleton(java.util.Collections.min($_));");
         method(EXTENSIONS, "processClusterTestInternal").insertAfter("$_ = $_.subList(0, 1);");
+        // Kafka 4.4 generates RSA keys for every cluster, which takes longer than most tests.
+        replace("org.apache.kafka.test.TestSslUtils", "generateKeyPair", "return Hooks.keyPair($1);");
         // Tests read this setting to decide whether to send request versions that no release offers yet.
         replace("kafka.server.KafkaConfig", "unstableApiVersionsEnabled", "return ($r) Boolean.FALSE;");
     }
 
-    /** Removes checks of the JVM that tests share: the threads that one failure leaves would fail all later tests. */
     private static void removeBookkeeping() throws Exception {
+        // The threads that one failure leaves would fail all later tests of the JVM.
         disable("kafka.server.QuorumTestHarness$", "verifyNoUnexpectedThreads");
         disable(EXTENSIONS, "beforeEach", "afterEach");
-        // Most share consumer tests end with an assertion on a JMX metric of the broker.
+        // These only cost CPU time.
+        disable("org.apache.kafka.common.metrics.JmxReporter", "init", "metricChange", "metricRemoval");
+        disable("org.apache.kafka.common.config.AbstractConfig", "logAll");
+        // Many tests of these two classes end with an assertion on JMX metrics of the broker.
+        disable("kafka.api.EndToEndAuthorizationTest", "confirmReauthenticationMetrics");
         String shareTest = "org.apache.kafka.clients.consumer.ShareConsumerTest";
         if (POOL.find(shareTest) != null) {
             disable(shareTest, "verifyYammerMetricCount");

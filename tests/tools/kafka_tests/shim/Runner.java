@@ -8,12 +8,13 @@ import java.lang.reflect.Method;
 import java.lang.reflect.Modifier;
 import java.net.NetworkInterface;
 import java.nio.charset.StandardCharsets;
-import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Collections;
 import java.util.List;
 import java.util.Map;
+import org.apache.kafka.test.MockConsumerInterceptor;
+import org.apache.kafka.test.MockProducerInterceptor;
 import org.junit.platform.commons.annotation.Testable;
 import org.junit.platform.commons.support.AnnotationSupport;
 import org.junit.platform.commons.support.HierarchyTraversalMode;
@@ -32,16 +33,10 @@ import org.junit.platform.launcher.core.LauncherFactory;
 public final class Runner implements TestExecutionListener {
     private static final ObjectMapper JSON = new ObjectMapper();
     private static final PrintStream EVENTS = new PrintStream(System.out, true, StandardCharsets.UTF_8);
-    private static volatile String logPrefix;
-
-    private final PrintStream log;
+    private static final PrintStream ERRORS = System.err;
 
     /** Runs the methods of a class. Without methods, it lists them. */
     public record Command(String testClass, List<String> methods, String logPrefix) {}
-
-    private Runner(PrintStream log) {
-        this.log = log;
-    }
 
     public static void main(String[] arguments) throws Exception {
         for (NetworkInterface device : Collections.list(NetworkInterface.getNetworkInterfaces())) {
@@ -61,26 +56,24 @@ public final class Runner implements TestExecutionListener {
                 emit(Map.of());
             }
         } catch (Throwable error) {
-            error.printStackTrace();
+            error.printStackTrace(ERRORS);
         }
         // Threads that tests have left would keep the JVM alive.
         Runtime.getRuntime().halt(0);
     }
 
-    static Path logFile(String part) {
-        return Path.of(logPrefix + "." + part + ".log");
-    }
-
     private static void list(Class<?> type) {
-        boolean sharesCluster = Arrays.stream(type.getDeclaredFields()).anyMatch(field ->
-                Modifier.isStatic(field.getModifiers()) && field.getType().getSimpleName().equals("EmbeddedKafkaCluster"));
+        boolean sharesCluster = Arrays.stream(type.getDeclaredFields())
+                .filter(field -> Modifier.isStatic(field.getModifiers()))
+                .anyMatch(field -> field.getType().getSimpleName().equals("EmbeddedKafkaCluster"));
         List<String> names = tests(type).stream().map(Method::getName).distinct().sorted().toList();
         emit(Map.of("methods", names, "sharesCluster", sharesCluster));
     }
 
     /** In a class that uses @ClusterTest or its variants, the other tests have no broker and are left out. */
     private static List<Method> tests(Class<?> type) {
-        List<Method> all = AnnotationSupport.findAnnotatedMethods(type, Testable.class, HierarchyTraversalMode.TOP_DOWN);
+        List<Method> all =
+                AnnotationSupport.findAnnotatedMethods(type, Testable.class, HierarchyTraversalMode.TOP_DOWN);
         List<Method> withCluster = all.stream().filter(method -> Arrays.stream(method.getAnnotations())
                 .anyMatch(annotation -> annotation.annotationType().getSimpleName().startsWith("Cluster"))).toList();
         return withCluster.isEmpty() ? all : withCluster;
@@ -94,19 +87,16 @@ public final class Runner implements TestExecutionListener {
                 .selectors(selectors.toList())
                 .configurationParameter("junit.jupiter.extensions.autodetection.enabled", "true")
                 // The Scala tests read their parameters from the display name.
-                .configurationParameter("junit.jupiter.params.displayname.default", "{displayName}.{argumentsWithNames}")
+                .configurationParameter("junit.jupiter.params.displayname.default",
+                        "{displayName}.{argumentsWithNames}")
                 // The driver enforces one timeout for all tests.
                 .configurationParameter("junit.jupiter.execution.timeout.mode", "disabled");
-        logPrefix = command.logPrefix;
-        PrintStream standardError = System.err;
-        try (PrintStream log = new PrintStream(logFile("test").toFile())) {
-            System.setOut(log);
-            System.setErr(log);
-            LauncherFactory.create().execute(request.build(), new Runner(log));
-        } finally {
-            System.setErr(standardError);
-            Cluster.closeAll();
-        }
+        // Some tests expect to be the first in their JVM that uses these static counters.
+        MockConsumerInterceptor.resetCounters();
+        MockProducerInterceptor.resetCounters();
+        Log.CURRENT.switchTo(command.logPrefix);
+        LauncherFactory.create().execute(request.build(), new Runner());
+        Cluster.closeAll();
     }
 
     @Override
@@ -123,7 +113,7 @@ public final class Runner implements TestExecutionListener {
 
     @Override
     public void executionFinished(TestIdentifier test, TestExecutionResult result) {
-        result.getThrowable().ifPresent(error -> error.printStackTrace(log));
+        result.getThrowable().ifPresent(error -> error.printStackTrace(Log.CURRENT));
         List<String> causes = new ArrayList<>();
         for (Throwable cause = result.getThrowable().orElse(null); cause != null; cause = cause.getCause()) {
             causes.add(cause.getClass().getSimpleName() + ": " + cause.getMessage());
@@ -143,7 +133,7 @@ public final class Runner implements TestExecutionListener {
         String method = test.getSource().orElse(null) instanceof MethodSource source ? source.getMethodName() : "";
         String segment = test.getUniqueIdObject().getLastSegment().getValue();
         int variant = segment.startsWith("#") ? Integer.parseInt(segment.substring(1)) : 1;
-        log.printf("=== %s[%d] %s: %s%n", method, variant, status, message);
+        Log.CURRENT.printf("=== %s[%d] %s: %s%n", method, variant, status, message);
         emit(Map.of("method", method, "variant", variant, "status", status, "message", message));
     }
 

@@ -6,9 +6,12 @@ import java.lang.reflect.Modifier;
 import java.lang.reflect.ParameterizedType;
 import java.util.Arrays;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
-import org.mockito.MockMakers;
-import org.mockito.Mockito;
+import java.util.concurrent.ConcurrentHashMap;
+import javassist.util.proxy.Proxy;
+import javassist.util.proxy.ProxyFactory;
+import org.objenesis.ObjenesisHelper;
 import scala.Option;
 import scala.jdk.javaapi.CollectionConverters;
 
@@ -20,15 +23,28 @@ import scala.jdk.javaapi.CollectionConverters;
  * between which Kafka moves these classes from Scala to Java.
  */
 abstract class View {
+    private static final Map<Class<?>, Class<?>> PROXY_CLASSES = new ConcurrentHashMap<>();
+
     final Object as(Class<?> component) {
+        Proxy proxy = (Proxy) ObjenesisHelper.newInstance(PROXY_CLASSES.computeIfAbsent(component, View::proxyClass));
+        proxy.setHandler((self, called, original, arguments) -> invoke(called, arguments));
+        return proxy;
+    }
+
+    private static Class<?> proxyClass(Class<?> component) {
         if (Modifier.isFinal(component.getModifiers())) {
             throw new NeedsInternals(component.getSimpleName());
         }
-        var settings = Mockito.withSettings().stubOnly().mockMaker(MockMakers.SUBCLASS);
-        return Mockito.mock(component, settings.defaultAnswer(call -> {
-            boolean isScalaDefaultArgument = call.getMethod().getName().contains("$default$");
-            return isScalaDefaultArgument ? call.callRealMethod() : invoke(call.getMethod(), call.getRawArguments());
-        }));
+        ProxyFactory factory = new ProxyFactory();
+        if (component.isInterface()) {
+            factory.setInterfaces(new Class<?>[] {component});
+        } else {
+            factory.setSuperclass(component);
+        }
+        // Scala compiles default arguments into methods.
+        factory.setFilter(method ->
+                method.getDeclaringClass() != Object.class && !method.getName().contains("$default$"));
+        return factory.createClass();
     }
 
     private Object invoke(Method called, Object[] arguments) throws Throwable {
@@ -51,7 +67,8 @@ abstract class View {
         if (result instanceof Optional<?> optional) {
             Object value = optional.orElse(null);
             if (value instanceof View view) {
-                value = view.as((Class<?>) ((ParameterizedType) called.getGenericReturnType()).getActualTypeArguments()[0]);
+                var container = (ParameterizedType) called.getGenericReturnType();
+                value = view.as((Class<?>) container.getActualTypeArguments()[0]);
             }
             return type == Option.class ? Option.apply(value) : Optional.ofNullable(value);
         }
