@@ -116,3 +116,25 @@ fn batches_fit_the_queue_and_an_oversized_record_gets_only_headers() {
     );
     assert!(cluster.has_reported_dead_letters());
 }
+
+#[test]
+fn confirmed_rejection_is_in_the_queue_even_if_the_group_never_fetches_again() {
+    let mut cluster = cluster_with_queue(&[]);
+    cluster.create_topic(QUEUE, 1, &[ENABLED]);
+    let leader = cluster.await_share_leader();
+    cluster.slow_down_disks(10);
+    let _member = cluster.produce_and_reject(&["a"]);
+    let queue_leader = cluster.await_leader(cluster.key_at_running_node(QUEUE, 0));
+    assert_eq!(cluster.list_offset(queue_leader, QUEUE, -1), (ErrorCode::NONE, 1));
+    cluster.kill(leader);
+    assert_eq!(cluster.dead_letters(), [rejected("a", 0)]);
+}
+
+#[test]
+fn group_that_consumes_its_own_queue_writes_no_letters_for_it() {
+    let mut cluster = cluster_with_queue(&[]);
+    cluster.set_group_config("errors.deadletterqueue.topic.name", "t");
+    let mut member = cluster.produce_and_reject(&["a"]);
+    assert_eq!(acquired_values(&cluster.share_fetch(&mut member, &[], 3_000)), []);
+    assert!(!cluster.has_reported_dead_letters());
+}

@@ -54,6 +54,10 @@ impl DeadLetterWriter {
         let (Some(name), Some(source)) = (settings.dead_letter_topic, image.topic_by_id(id.topic)) else {
             return Ok(letters);
         };
+        if *source.name == *name {
+            // These records are in the queue already, and their letters would be rejected endlessly.
+            return Ok(letters);
+        }
         self.check_name_and_create(&name).await?;
         let (destination, bytes_max) = self.find_destination(&name, id.partition)?;
         let originals = if settings.copies_dead_letters {
@@ -98,6 +102,7 @@ impl DeadLetterWriter {
     async fn check_name_and_create(&self, name: &str) -> Result<(), String> {
         let (config, image) = (&self.context.node.config, self.context.node.image());
         let broker = BrokerValues { image: &image, node: config.node, static_config: &config.broker_config };
+        chronik_metadata::check_legal_topic_name(name).map_err(|error| error.message)?;
         let prefix = broker.text(PREFIX_KEY);
         if !name.starts_with(prefix.trim()) {
             return Err(format!(

@@ -132,6 +132,7 @@ async fn run_leader(
         dead_letter_write: None,
         dead_letter_failures: 0,
         waiting: BTreeMap::new(),
+        persisted: Vec::new(),
         is_closing: false,
     };
     leader.serve().await;
@@ -230,6 +231,9 @@ struct ShareLeader {
     dead_letter_failures: u64,
     /// The replies to acknowledgements, by the number of the state write that they wait for.
     waiting: BTreeMap<u64, Vec<oneshot::Sender<ErrorCode>>>,
+    /// The replies to persisted acknowledgements. They wait while the dead-letter queue makes progress, because after a
+    /// failover only another fetch would resume its writes.
+    persisted: Vec<oneshot::Sender<ErrorCode>>,
     /// Whether the inbox has closed. Acknowledgements that were already received are still persisted.
     is_closing: bool,
 }
@@ -257,6 +261,9 @@ impl ShareLeader {
             self.expire_locks();
             self.start_state_write();
             self.start_dead_letter_write();
+            if self.dead_letter_write.is_none() || self.dead_letter_failures > 0 {
+                send_replies(std::mem::take(&mut self.persisted), ErrorCode::NONE);
+            }
         }
     }
 
@@ -397,9 +404,9 @@ impl ShareLeader {
             self.wake_fetches();
         }
         let waiters = number.and_then(|number| self.waiting.remove(&number)).unwrap_or_default();
-        for reply in waiters {
-            // The requester may have stopped waiting.
-            let _ = reply.send(reply_code);
+        match reply_code {
+            ErrorCode::NONE => self.persisted.extend(waiters),
+            _ => send_replies(waiters, reply_code),
         }
         if reply_code == ErrorCode::NOT_LEADER_OR_FOLLOWER {
             tracing::info!(node = self.leaders.config.node.0, group = %self.id.group, partition = ?self.key,
@@ -461,6 +468,13 @@ impl ShareLeader {
 
     fn wake_fetches(&self) {
         self.changes.send_modify(|version| *version = version.wrapping_add(1));
+    }
+}
+
+fn send_replies(replies: Vec<oneshot::Sender<ErrorCode>>, code: ErrorCode) {
+    for reply in replies {
+        // The requester may have stopped waiting.
+        let _ = reply.send(code);
     }
 }
 
