@@ -53,6 +53,9 @@ class Recipe:
         fingerprint = self._fingerprint()
         if stamp.is_file() and stamp.read_text() == fingerprint:
             return
+        # Maven adds the jars of a new version next to the old ones, and both would be on the class path.
+        for jar in (BUILD_DIR / self.language).glob("*/*.jar"):
+            jar.unlink()
         shutil.copytree(HERE / self.language, BUILD_DIR / self.language, dirs_exist_ok=True)
         for step in self.steps:
             result = subprocess.run(
