@@ -238,7 +238,7 @@ def test_empty_fetch_at_the_log_end_returns_the_current_high_watermark(chronik_c
 def test_a_thousand_fetches_at_the_log_end_share_read_index_rounds(chronik_cluster_factory):
     """The fetches arrive together however slow this process is, because the frozen node reads none until it thaws.
 
-    A pause of this process repeats a round, so the broker's `follower_reads.rs` asserts the exact number of two.
+    The first fetch starts a round and all others share the next one. A third round may already be in flight.
     """
     # With the default timeouts, a long freeze would start an election, and a pause would fail the fetches.
     timeouts = ["raft.election.timeout", "node.timeout", "fetch.follower.max.wait"]
@@ -264,7 +264,7 @@ def test_a_thousand_fetches_at_the_log_end_share_read_index_rounds(chronik_clust
         for connection, correlation in zip(connections, sent, strict=True):
             assert receive_fetch(connection, correlation).values == [b"second"]
         assert deltas.of(follower, "fetches_served_as_follower") == len(connections)
-        assert 1 <= deltas.of(follower, "read_gate_rounds") <= len(connections) // 10
+        assert 1 <= deltas.of(follower, "read_gate_rounds") <= 3
 
 
 def send_fetch(connection: Connection, topic: str, offset: int, *, wait_ms: int = 20_000) -> int:
