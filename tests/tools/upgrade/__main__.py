@@ -22,7 +22,7 @@ def main() -> None:
         "--old", type=Path, help="an existing chronik-server of an earlier release (default: build each release)"
     )
     old = parser.parse_args().old
-    for binary in [old] if old else map(old_release.build, old_release.COMMITS):
+    for binary in [old] if old else old_release.build_all():
         upgrade_from(binary)
 
 

@@ -1,9 +1,10 @@
-"""Builds the server of an earlier release from the git history, once."""
+"""Builds the servers of the earlier releases from the git history, once."""
 
 from __future__ import annotations
 
-import shutil
+import os
 import subprocess
+import tempfile
 from pathlib import Path
 
 from tests.support.paths import ROOT
@@ -20,10 +21,16 @@ COMMITS = {
 CACHE = ROOT / "target" / "upgrade"
 
 
-def build(release: str) -> Path:
-    """Returns the path of the binary. Only the binary is kept."""
+def build_all() -> list[Path]:
+    """Returns the paths of the binaries. The builds share their dependencies, and only the binaries are kept."""
+    CACHE.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(dir=CACHE) as folder:
+        return [_build(release, Path(folder)) for release in COMMITS]
+
+
+def _build(release: str, folder: Path) -> Path:
     commit = COMMITS[release]
-    binary, source = CACHE / commit / "chronik-server", CACHE / commit / "source"
+    binary, source, target = CACHE / commit / "chronik-server", folder / commit, folder / "target"
     if binary.exists():
         return binary
     archive = subprocess.run(["git", "archive", commit], cwd=ROOT, capture_output=True, check=False)
@@ -32,11 +39,12 @@ def build(release: str) -> Path:
             f"cannot read commit {commit}: {archive.stderr.decode().strip()}; "
             f"run `git fetch --unshallow`, or name a binary of release {release} with --old"
         )
-    print(f"building commit {commit} in {source}", flush=True)
-    source.mkdir(parents=True, exist_ok=True)
-    subprocess.run(["tar", "-x"], cwd=source, input=archive.stdout, check=True)
-    cargo = ["cargo", "build", "--locked", "--quiet", "--target-dir", "target", "-p", "chronik-server"]
-    subprocess.run(cargo, cwd=source, check=True)
-    (source / "target" / "debug" / "chronik-server").rename(binary)
-    shutil.rmtree(source)
-    return binary
+    print(f"building release {release} in {source}", flush=True)
+    source.mkdir()
+    # `-m` gives the files the current time. Cargo could otherwise reuse a crate of the previous release.
+    subprocess.run(["tar", "-xm"], cwd=source, input=archive.stdout, check=True)
+    variables = {"CARGO_TARGET_DIR": str(target), "CARGO_PROFILE_DEV_DEBUG": "false", "CARGO_INCREMENTAL": "0"}
+    cargo = ["cargo", "build", "--locked", "--quiet", "-p", "chronik-server"]
+    subprocess.run(cargo, cwd=source, env=os.environ | variables, check=True)
+    binary.parent.mkdir(exist_ok=True)
+    return (target / "debug" / "chronik-server").rename(binary)
