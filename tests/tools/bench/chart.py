@@ -32,6 +32,7 @@ def quantity(figure: str) -> float:
 def render(heading: str, names: tuple[str, str], pairs: list[Pair], *, shared_scale: bool = False) -> str:
     """Returns the chart. `names` label the two bars of each pair. Scales are linear."""
     all_figures = [figure for pair in pairs for figure in (pair.first, pair.second)]
+    origins_differ = len({pair.origin for pair in pairs}) > 1
     height = TOP + ROW_HEIGHT * len(pairs)
     parts = [
         f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {height}" width="{WIDTH}" height="{height}">',
@@ -42,7 +43,9 @@ def render(heading: str, names: tuple[str, str], pairs: list[Pair], *, shared_sc
     for index, (title, origin, *figures) in enumerate(pairs):
         top = TOP + index * ROW_HEIGHT
         parts.append(f'<text class="title" x="16" y="{top + 10}">{escape(title)}</text>')
-        parts.append(f'<text class="origin" x="{WIDTH - 16}" y="{top + 10}">{escape(origin)}</text>')
+        if index == 0 or origins_differ:
+            y = top + 10 if origins_differ else height - 6
+            parts.append(f'<text class="origin" x="{WIDTH - 16}" y="{y}">{escape(origin)}</text>')
         longest = max(map(quantity, all_figures if shared_scale else figures))
         for line, (name, style) in enumerate(zip(names, ("first", "second"), strict=True)):
             y = top + 18 + line * (BAR_HEIGHT + 4)
