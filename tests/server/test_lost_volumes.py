@@ -11,8 +11,9 @@ from chronik.testing import Connection, wait_for
 from tests.support import cli
 from tests.support.backups import TIMEOUT, command, values
 from tests.support.listeners import HOST
+from tests.support.platforms import skip_on_windows
 from tests.support.ports import free_ports
-from tests.support.servers import server_cluster, single_server
+from tests.support.servers import server_cluster, set_flags, single_server
 
 LONG = pytest.mark.extended(reason="restarts server processes several times")
 
@@ -172,3 +173,21 @@ def test_only_an_unclean_stop_without_syncs_suspends_votes(tmp_path):
         for server in survivors:
             server.wait_for_log("is ready")
         assert values(servers[1].address, "orders") == [b"acknowledged"]
+
+
+@LONG
+@skip_on_windows("the test itself cannot delete a directory with open files under Wine")
+def test_a_node_that_loses_its_metadata_log_transfers_its_leaderships_and_exits(tmp_path):
+    servers = server_cluster(tmp_path)
+    # These timeouts exceed the last wait, so they cannot cause the election.
+    for server in servers.values():
+        server.command += set_flags({"chronik.raft.election.timeout.ms": 30_000, "chronik.node.timeout.ms": 60_000})
+    with servers:
+        create_topic(servers[1], "orders", [3, 1, 2])
+        servers.wait_until_healthy(["orders"])
+        leader = servers.leader("orders")
+        (metadata_log,) = servers[leader].data.rglob(f"{1:032x}-0")
+        shutil.rmtree(metadata_log)
+        servers[leader].wait_for_log("has shut down because its metadata replica has stopped")
+        assert servers[leader].process.wait(TIMEOUT) == 1
+        wait_for(lambda: servers.leader("orders") not in (leader, -1), 20, "another leader")
