@@ -2,9 +2,9 @@
 
 With a release installed, `python -m tests.tools.stored_data NAME` writes the data set `tests/data/NAME`. It
 contains one archive for each way to run chronik (in process or as servers) and to stop it (cleanly or killed),
-one archive with users, one with schemas, one after an unclean election, one with a journal, one with the commands of
-level 6, a backup, a saved history and a snapshot. Add a set whenever a format changes. Never modify the sets of
-published releases, because they are the exact output of those.
+one archive with users, one with schemas, one after an unclean election, one with a journal, three with the formats
+of levels 6 and 7, a backup, a saved history and a snapshot. Add a set whenever a format changes. Never modify the sets
+of published releases, because they are the exact output of those.
 
 Each of the four main archives contains the data directories of three nodes, and `expected.json`, which records
 what clients read from the cluster before it was stopped.
@@ -35,6 +35,7 @@ from tests.support import backups, journals
 from tests.support.paths import ROOT
 from tests.support.servers import NODES
 from tests.tools.chaos.servers import ProxiedServers
+from tests.tools.stored_level_7 import trim_journal, write_single_server, write_voter
 from tests.tools.stored_schemas import call, read_schemas, write_schemas
 
 PartitionId = tuple[str, int]
@@ -477,10 +478,7 @@ def write_journal_archive(archive: Path) -> None:
         data = Path(folder) / "data"
         written = journals.write_and_cut_power(data)
         data.with_suffix(".log").unlink()
-        # A replay does not read the unused sectors, and their checksums would not compress.
-        journal = data / "node" / "journal"
-        content = journal.read_bytes()
-        journal.write_bytes(content[: journals.USED_BYTES_MAX].ljust(len(content), b"\0"))
+        trim_journal(data)
         (Path(folder) / "expected.json").write_text(json.dumps({journals.TOPIC: written}))
         archive.parent.mkdir()
         pack(Path(folder), archive)
@@ -507,11 +505,21 @@ def write_level_6_archive(archive: Path) -> None:
         pack(Path(folder), archive)
 
 
+def write_level_7_archives(archives: Path) -> None:
+    """Archives a single server with the formats of level 7, and a node of another cluster with a journaled vote."""
+    archives.mkdir()
+    for name, write in (("server", write_single_server), ("voter", write_voter)):
+        with tempfile.TemporaryDirectory() as folder:
+            (Path(folder) / "expected.json").write_text(json.dumps(write(Path(folder))))
+            pack(Path(folder), archives / f"{name}.tar.xz")
+
+
 def write_backup(path: Path) -> None:
     """Backs up three running servers, and saves next to the file what clients read from them."""
     with tempfile.TemporaryDirectory() as folder, run_servers(Path(folder), config=WRITE_CONFIG) as opened:
         expected = write_test_data(opened.address)
         backups.command(min(Path(folder).glob("data*/**/node/identity")).parent.parent, "backup", path)
+    assert path.read_bytes().startswith(b"chronik backup\0\2")
     path.with_suffix(".json").write_text(json.dumps(expected["contents"]))
 
 
@@ -540,6 +548,7 @@ def main(name: str) -> None:
     write_election_archive(set_dir / "election" / "cluster.tar.xz")
     write_journal_archive(set_dir / "journal" / "server.tar.xz")
     write_level_6_archive(set_dir / "level-6" / "cluster.tar.xz")
+    write_level_7_archives(set_dir / "level-7")
     write_backup(set_dir / "running-cluster.backup")
     write_snapshot(set_dir / "snapshot.chronik")
 
