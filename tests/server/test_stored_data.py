@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import lzma
 import subprocess
+from contextlib import closing
 
 import pytest
 from confluent_kafka import Message, Producer
@@ -13,8 +14,9 @@ import chronik
 from chronik.testing import Connection, History, encode_batch, wait_for
 from tests.support.backups import command, serve, transactional_producer, values
 from tests.support.registry import Registry
-from tests.support.servers import single_server
+from tests.support.servers import server_cluster, single_server
 from tests.support.tiers import slow, with_slow
+from tests.tools import stored_level_7 as level_7
 from tests.tools.stored_data import (
     ARCHIVES,
     AUTHORIZER,
@@ -243,6 +245,70 @@ def test_stored_backup_of_a_running_cluster_is_restored(release, tmp_path):
     command(tmp_path / "data", "restore", DATA_DIR / release / "running-cluster.backup")
     with serve(tmp_path / "data") as server:
         assert read_contents(server.address, partitions_of(expected)) == expected
+
+
+@pytest.fixture(params=releases_since("release-0.7"))
+def stored(request, tmp_path):
+    """Extracts the single server of level 7 into `tmp_path`, and returns its `expected.json`."""
+    return unpack(DATA_DIR / request.param / "level-7" / "server.tar.xz", tmp_path)
+
+
+@pytest.fixture
+def connection(stored, tmp_path):
+    """Connects to that server. Its cleanup intervals are long, so nothing expires in a test."""
+    with single_server(tmp_path / "data", settings=AUTHORIZER | {"log.cleaner.backoff.ms": 600_000}) as server:
+        with Connection(server.address, timeout=TIMEOUT_SECONDS) as connection:
+            yield connection
+        assert "ERROR" not in server.log()
+
+
+def test_stored_cluster_settings_and_address_ranges_are_restored(connection):
+    resource = {"resource_type": 4, "resource_name": "1", "configuration_keys": None}
+    (result,) = connection.ask("DescribeConfigs", 1, resources=[resource])["results"]
+    settings = {config["name"]: config["value"] for config in result["configs"]}
+    # The snapshot has both settings. The node has declared only the second, so omitting that restores the default.
+    assert (settings["num.partitions"], settings["producer.id.expiration.ms"]) == ("3", "86400000")
+    (jobs,) = read_users_acls_and_quotas(connection.address)["acls"]
+    assert [acl["host"] for acl in jobs["acls"]] == ["192.0.2.0/24"]
+
+
+def test_stored_compaction_in_parts_is_readable(stored, connection):
+    assert level_7.read_prices(connection.address) == stored["prices"]
+
+
+def test_retry_of_a_stored_expired_producer_is_appended_again(stored, connection):
+    retry = encode_batch([b"one"], timestamp_ms=0, **stored["expired producer"])
+    assert produce_at_leader(connection.address, "retried", 0, retry) == 1
+
+
+def test_stored_dead_letter_is_written_and_its_record_is_not_delivered_again(connection):
+    assert values(connection.address, "dlq.jobs") == []
+    level_7.set_config(connection, level_7.TOPIC, "dlq.jobs", {level_7.QUEUE_KEY: "true"})
+    wait_for(lambda: level_7.acquire_jobs(connection) == [1], TIMEOUT_SECONDS, "only the pending job")
+    wait_for(lambda: values(connection.address, "dlq.jobs") == [b"rejected"], TIMEOUT_SECONDS, "the dead letter")
+
+
+@pytest.mark.usefixtures("stored")
+def test_stored_records_without_timestamps_are_not_dated_again(tmp_path):
+    data = tmp_path / "data"
+    with serve(data) as server, Connection(server.address, timeout=TIMEOUT_SECONDS) as connection:
+        for topic in level_7.UNDATED_TOPICS:
+            assert values(server.address, topic)[0] == bytes(level_7.LARGE_BYTES)
+        # The retention checks that date these topics also visit the stored ones.
+        for topic in ("first", "second"):
+            level_7.create_undated_topic(connection, data, topic)
+    assert [level_7.dump(data, topic).count("WriteTime") for topic in level_7.UNDATED_TOPICS] == [1, 1]
+
+
+@pytest.mark.parametrize("release", releases_since("release-0.7"))
+def test_stored_vote_is_replayed_from_the_journal(release, tmp_path):
+    stored = unpack(DATA_DIR / release / "level-7" / "voter.tar.xz", tmp_path)
+    with closing(server_cluster(tmp_path)[stored["voter"]]) as voter:
+        state = voter.data / stored["directory"] / "state"
+        assert level_7.read_vote(state) < stored["vote"]
+        # The other nodes are not running, so no election can produce this vote.
+        voter.spawn()
+        wait_for(lambda: level_7.read_vote(state) == stored["vote"], TIMEOUT_SECONDS, "the vote in the state file")
 
 
 @pytest.mark.parametrize("path", HISTORIES, ids=archive_id)
