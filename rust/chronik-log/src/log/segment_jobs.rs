@@ -67,8 +67,10 @@ impl PartitionLog {
             if self.config.fsync { self.last_index() <= self.state.get().synced_through } else { is_settled };
         let grown = segment.size_bytes - segment.indexed_bytes;
         let min_growth_bytes = ACTIVE_UNINDEXED_BYTES_MAX.min(self.config.clamped_segment_bytes() / 8);
+        // The job also stores a snapshot, which must not cost more than the entries whose replay it saves.
+        let snapshot_bytes = self.snapshots.stored().last().map_or(0, |snapshot| snapshot.size_bytes);
         is_durable
-            && grown > min_growth_bytes
+            && grown > min_growth_bytes.max(snapshot_bytes)
             && (is_settled || grown > segment.indexed_bytes / ACTIVE_GROWTH_DIVISOR)
     }
 
@@ -175,7 +177,7 @@ impl PartitionLog {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{DIR, build_entries, filled_log, open};
+    use super::super::tests::{DIR, build_entries, filled_log, open, snapshot_at};
     use super::*;
     use crate::{Disk, LogConfig, MemDisk, Offset, Term};
 
@@ -275,6 +277,25 @@ mod tests {
         let log = open();
         assert_log_contents(&log, 310, 2);
         assert_eq!(log.recovery_report().skipped_segments, 0);
+    }
+
+    #[test]
+    fn a_large_state_is_stored_again_only_after_as_many_bytes_of_entries() {
+        let config = Arc::new(LogConfig { segment_bytes: 100_000, ..LogConfig::default() });
+        let mut log = PartitionLog::open(Arc::new(MemDisk::new()), DIR, config).unwrap();
+        log.append(&build_entries(1..=200, 1)).unwrap();
+        log.sync_now().unwrap();
+        assert!(log.begin_segment_job().unwrap().needs_snapshot());
+
+        let mut snapshot = snapshot_at(&log, 1);
+        snapshot.state_machine = vec![0; usize::try_from(log.segments.all()[0].size_bytes).unwrap()].into();
+        log.queue_snapshot(&snapshot).unwrap();
+        log.run_snapshot_jobs().unwrap();
+        assert!(log.begin_segment_job().is_none());
+
+        log.append(&build_entries(201..=230, 1)).unwrap();
+        log.sync_now().unwrap();
+        assert!(log.begin_segment_job().unwrap().needs_snapshot());
     }
 
     #[test]
