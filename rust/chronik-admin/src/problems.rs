@@ -135,7 +135,9 @@ fn faulty_replicas(survey: &Survey) -> Vec<Problem> {
 
 /// The remedy for a replica that has stopped although its data may be intact.
 pub(crate) fn restart_remedy(node: i32) -> String {
-    format!("fix the cause and restart node {node}; if its disk has failed, start it on an empty one")
+    format!(
+        "fix the cause and restart node {node}; if its disk has failed, start it on an empty one with --join"
+    )
 }
 
 fn explain_finding(survey: &Survey, Finding { kind, node, cause }: &Finding) -> Option<Problem> {
