@@ -102,7 +102,7 @@ struct Options {
     /// Raft listeners of a running cluster to join, or to remove a node from: host:port,...
     #[arg(long, global = true, value_name = "ADDRESSES")]
     join: Option<String>,
-    /// When a node on an empty disk regains its vote by itself: never, safe or always
+    /// When a node on an empty disk regains its vote by itself: never or safe
     #[arg(long, global = true, value_name = "WHEN")]
     auto_readmit: Option<String>,
     /// Port of a second listener on which this node serves reads from its own replicas
