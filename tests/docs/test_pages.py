@@ -206,7 +206,9 @@ def check_pip(words: list[str]) -> None:
     project, requirements = (ROOT / "pyproject.toml").read_text(), (ROOT / "tests" / "requirements.txt").read_text()
     for word in words[2:]:
         extra = re.fullmatch(r"\.(?:\[(\w+)\])?", word)
-        if extra is None:
+        if word.endswith(".whl"):
+            assert f'\nname = "{word.partition("-")[0]}"' in project, word
+        elif extra is None:
             assert re.search(rf"^{word}==", requirements, re.MULTILINE), word
         elif extra[1] is not None:
             assert re.search(rf"^{extra[1]} = \[", project, re.MULTILINE), word
