@@ -103,12 +103,23 @@ pub fn sync_logs_and_end_unsynced_writes(disk: &dyn Disk) -> Result<(), DiskErro
     if !exists(disk, UNSYNCED)? {
         return Ok(());
     }
+    sync_logs(disk, |_| false)?;
+    end_unsynced_writes(disk)
+}
+
+/// Syncs the files of every log on the disk. `may_skip` selects the errors for which a file is left out.
+pub(crate) fn sync_logs(disk: &dyn Disk, may_skip: fn(&DiskError) -> bool) -> Result<(), DiskError> {
     for dir in disk.list_dirs()? {
         // The data directory can also hold foreign directories, such as `lost+found`.
         let mut names = if dir.contains('-') { disk.list(&dir)? } else { continue };
         names.retain(|name| is_log_file_name(name));
-        names.iter().try_for_each(|name| disk.open(&dir, name)?.sync())?;
+        for name in names {
+            match disk.open(&dir, &name) {
+                Err(error) if may_skip(&error) => {}
+                file => file?.sync()?,
+            }
+        }
         disk.sync_dir(&dir)?;
     }
-    end_unsynced_writes(disk)
+    Ok(())
 }

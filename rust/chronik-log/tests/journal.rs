@@ -388,6 +388,18 @@ fn salvage_restores_the_records_before_the_corruption_and_overwrites_no_other_da
 }
 
 #[test]
+fn salvage_after_a_kill_makes_the_entries_of_unreadable_records_durable() {
+    let files = MemDisk::new();
+    let mut node = Node::with_journal(&files, LARGE_RING);
+    node.term += 1;
+    node.write_rounds(3).unwrap();
+    files.simulate_process_kill();
+    files.remove("node", "journal-checkpoint").unwrap();
+    replay(&files, ReplayMode::Salvage).unwrap();
+    node.assert_durable(&files, "a power failure after the salvage");
+}
+
+#[test]
 fn journal_does_not_keep_a_removed_segment_open() {
     let files = MemDisk::new();
     let node = Node::with_journal(&files, SMALL_RING);

@@ -15,7 +15,7 @@ use crate::limits::{
     JOURNAL_APPEND_BYTES_MAX, JOURNAL_CHECK_ATTEMPTS_MAX, REPLAY_SYNC_FILES_MAX, SEGMENT_BYTES_MAX,
 };
 use crate::state::{STATE_FILE, StateFile};
-use crate::{Term, segment};
+use crate::{Term, segment, unclean_stop};
 
 /// How far a replay trusts the journal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -94,6 +94,10 @@ pub fn replay(disk: &dyn Disk, mode: ReplayMode) -> Result<usize, LogError> {
         }
     }
     disk.sync_files(&written)?;
+    if mode == ReplayMode::Salvage {
+        // The data of the unreadable records may be only in the page cache, although their logs regard it as durable.
+        unclean_stop::sync_logs(disk, DiskError::is_unreadable)?;
+    }
     using_reserve(disk, || files::remove(disk))?;
     Ok(restored)
 }
