@@ -19,9 +19,9 @@ from tests.support.tiers import slow, with_slow
 from tests.tools import stored_level_7 as level_7
 from tests.tools.stored_data import (
     ARCHIVES,
-    AUTHORIZER,
     COMPRESSIONS,
     DATA_DIR,
+    OPEN_CONFIG,
     OPEN_TRANSACTIONAL_ID,
     RUN_MODES,
     SECURED,
@@ -87,7 +87,7 @@ def test_stored_data_is_complete_and_writable(archive, tmp_path):
 
 @pytest.mark.parametrize("folder", with_slow(RELEASES, RELEASES[:-1], SLOW_REASON), ids=lambda folder: folder.name)
 def test_saved_snapshot_is_complete_and_writable(folder):
-    with chronik.Cluster.open(folder / "snapshot.chronik", config=AUTHORIZER) as running:
+    with chronik.Cluster.open(folder / "snapshot.chronik", config=OPEN_CONFIG) as running:
         verify_and_append(as_running_cluster(running), json.loads((folder / "snapshot.json").read_text()))
 
 
@@ -95,7 +95,7 @@ def test_saved_snapshot_is_complete_and_writable(folder):
 def test_snapshot_file_of_version_2_is_complete_and_writable():
     """This file has the same content as `snapshot.chronik`, stored in interleaved blocks of 1 KiB."""
     folder = DATA_DIR / "format-1"
-    with chronik.Cluster.open(folder / "snapshot-version-2.chronik") as running:
+    with chronik.Cluster.open(folder / "snapshot-version-2.chronik", config=OPEN_CONFIG) as running:
         verify_and_append(as_running_cluster(running), json.loads((folder / "snapshot.json").read_text()))
 
 
@@ -256,7 +256,7 @@ def stored(request, tmp_path):
 @pytest.fixture
 def connection(stored, tmp_path):
     """Connects to that server. Its cleanup intervals are long, so nothing expires in a test."""
-    with single_server(tmp_path / "data", settings=AUTHORIZER | {"log.cleaner.backoff.ms": 600_000}) as server:
+    with single_server(tmp_path / "data", settings=OPEN_CONFIG) as server:
         with Connection(server.address, timeout=TIMEOUT_SECONDS) as connection:
             yield connection
         assert "ERROR" not in server.log()

@@ -69,10 +69,10 @@ TOPICS = {
 }
 
 AUTHORIZER = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
-# A set is written with a short cleanup interval, so that compaction runs immediately. It is opened with the default of
-# several minutes, so that no cleanup runs during the test: the state of an idempotent producer, for example, expires
-# after a day.
+# A set is written with a short cleanup interval, so that compaction runs immediately. It is opened with a long one, so
+# that no cleanup runs during the test: the state of an idempotent producer, for example, expires after a day.
 WRITE_CONFIG = AUTHORIZER | {"log.retention.check.interval.ms": "50"}
+OPEN_CONFIG = AUTHORIZER | {"log.cleaner.backoff.ms": "600000"}
 
 
 @dataclass(frozen=True)
@@ -93,7 +93,7 @@ def as_running_cluster(running: chronik.Cluster) -> RunningCluster:
 
 @contextmanager
 def run_in_process(
-    folder: Path, *, kill: bool = False, config: Mapping[str, str] = AUTHORIZER
+    folder: Path, *, kill: bool = False, config: Mapping[str, str] = OPEN_CONFIG
 ) -> Iterator[RunningCluster]:
     """Runs a `chronik.Cluster` on the data under `folder`. With `kill`, it ends without a clean shutdown."""
     with chronik.Cluster(len(NODES), data_dir=folder / "data", config=config) as running:
@@ -105,7 +105,7 @@ def run_in_process(
 
 @contextmanager
 def run_servers(
-    folder: Path, *, kill: bool = False, config: Mapping[str, str] = AUTHORIZER
+    folder: Path, *, kill: bool = False, config: Mapping[str, str] = OPEN_CONFIG
 ) -> Iterator[RunningCluster]:
     """Runs three `chronik-server` processes on the data under `folder`. With `kill`, they end by SIGKILL."""
     running = ProxiedServers(folder, config)
