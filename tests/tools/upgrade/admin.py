@@ -67,11 +67,12 @@ class Admin:
             connection.create_topic(f"{name}-scratch", 1, 3, **TIMEOUT)
             for api in ("ListGroups", "ListTransactions", "ListPartitionReassignments"):
                 request_ok(connection, api, 0)
+            offered = {api["api_key"]: api["max_version"] for api in connection.ask("ApiVersions", 0)["api_keys"]}
         with SecuredBroker(self._servers.addresses[id]) as broker:
             topics: dict[str, uuid.UUID] = {f"{name}-scratch": broker.topic_id(f"{name}-scratch")}
             # Many of these requests name resources that do not exist. The node must respond and must not log an error.
             for request in RequestCatalog(name, topics).all():
-                request.ask(broker)
+                request.ask(broker, min(request.version or request.kind.max_version, offered[request.kind.API_KEY]))
 
     def _change_topics(self, connection: Connection, name: str) -> None:
         for topic in (name, f"{name}-deleted"):
