@@ -242,7 +242,10 @@ def test_a_thousand_fetches_at_the_log_end_share_read_index_rounds(chronik_clust
     """
     # With the default timeouts, a long freeze would start an election, and a pause would fail the fetches.
     timeouts = ["raft.election.timeout", "node.timeout", "fetch.follower.max.wait"]
-    cluster, topic = chronik_cluster_factory(3, config={f"chronik.{name}.ms": 30_000 for name in timeouts}), "shared"
+    config = {f"chronik.{name}.ms": 30_000 for name in timeouts}
+    # A round is repeated if its response takes two heartbeat intervals, as it can on a busy machine.
+    config["chronik.raft.heartbeat.interval.ms"] = 1_000
+    cluster, topic = chronik_cluster_factory(3, config=config), "shared"
     cluster.create_topic(topic)
     cluster.produce(topic, b"first")
     follower = cluster.followers(topic)[0]
