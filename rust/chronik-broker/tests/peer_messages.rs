@@ -31,7 +31,7 @@ fn node_messages() -> Vec<NodeMessage> {
         Heartbeat { incarnation, leadership_version: 4, levels: None, condition: None },
         Heartbeat { incarnation, leadership_version: 4, levels, condition: None },
         LeadershipRequest,
-        Leadership { from_version: 1, to_version: 2, changes },
+        Leadership { from_version: 1, to_version: 2, changes, incarnation: None },
         ControllerCall { call_id, command: PAYLOAD },
         ControllerReply { call_id, reply: None },
         ControllerReply { call_id, reply: Some(PAYLOAD) },
@@ -70,6 +70,7 @@ fn node_messages() -> Vec<NodeMessage> {
         DetourProbe { incarnation, leadership_version: 4, is_response: true },
         ClockRequest { call_id },
         Stopping { incarnation },
+        Leadership { from_version: 0, to_version: 2, changes: vec![], incarnation: Some(incarnation) },
     ]
 }
 

@@ -39,8 +39,8 @@ pub(crate) fn dispatch_node_message(broker: &Rc<BrokerParts>, from: NodeId, mess
         }
         NodeMessage::Stopping { incarnation } => node.view.with(|view| view.on_stopping(from, incarnation)),
         NodeMessage::LeadershipRequest => cluster.send_leaderships(from),
-        NodeMessage::Leadership { from_version, to_version, changes } => {
-            cluster.on_leadership_announcement(from, from_version, to_version, &changes);
+        NodeMessage::Leadership { from_version, to_version, changes, incarnation } => {
+            cluster.on_leadership_announcement(from, incarnation, from_version, to_version, &changes);
         }
         NodeMessage::ControllerCall { call_id, command } => {
             runtime.spawn(Box::pin(Rc::clone(controller).handle_call(from, call_id, command)));

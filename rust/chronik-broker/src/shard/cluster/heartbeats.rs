@@ -79,17 +79,16 @@ impl Cluster {
 
     /// Applies leadership changes of local replicas to the view, and announces them to all peers.
     pub(crate) fn announce_leader_changes(&self, changes: &[LeaderChange]) {
-        let peers = self.peers();
+        let (peers, incarnation) = (self.peers(), Some(self.config.incarnation));
         // Send under the lock, so that the announcements of different shards leave in the order of their versions.
         self.view.with(|view| {
             let from_version = view.own_announcement_version() + 1;
             changes.iter().for_each(|change| view.on_local_leader_change(change));
             let to_version = view.own_announcement_version();
             for peer in peers {
-                self.rpc.send(
-                    peer,
-                    NodeMessage::Leadership { from_version, to_version, changes: changes.to_vec() },
-                );
+                let changes = changes.to_vec();
+                self.rpc
+                    .send(peer, NodeMessage::Leadership { from_version, to_version, changes, incarnation });
             }
         });
         self.publish_changed_leaders();
@@ -99,11 +98,14 @@ impl Cluster {
     pub(crate) fn on_leadership_announcement(
         &self,
         from: NodeId,
+        incarnation: Option<u64>,
         from_version: u64,
         to_version: u64,
         changes: &[LeaderChange],
     ) {
-        self.view.with(|view| view.on_leadership_announcement(from, from_version, to_version, changes));
+        self.view.with(|view| {
+            view.on_leadership_announcement(from, incarnation, from_version, to_version, changes)
+        });
         self.publish_changed_leaders();
     }
 
@@ -119,7 +121,8 @@ impl Cluster {
     pub(crate) fn send_leaderships(&self, to: NodeId) {
         self.view.with(|view| {
             let (to_version, changes) = view.own_leaderships();
-            self.rpc.send(to, NodeMessage::Leadership { from_version: 0, to_version, changes });
+            let incarnation = Some(self.config.incarnation);
+            self.rpc.send(to, NodeMessage::Leadership { from_version: 0, to_version, changes, incarnation });
         });
     }
 

@@ -396,18 +396,25 @@ impl ClusterView {
     }
 
     /// Applies the changes `from_version..=to_version` of a peer's leaderships, or its complete list if `from_version`
-    /// is 0. An announcement that is older than the copy is ignored.
+    /// is 0. An announcement that is older than the copy is ignored. So is one of another incarnation, which could
+    /// leave a wrong copy with the right version.
     ///
-    /// Announcements do not name their incarnation, so the copy is in doubt after any that does not continue it.
+    /// Releases before 0.7 name no incarnation, so the copy is in doubt after any announcement that does not continue it.
     pub fn on_leadership_announcement(
         &mut self,
         peer: NodeId,
+        incarnation: Option<u64>,
         from_version: u64,
         to_version: u64,
         changes: &[LeaderChange],
     ) {
         let entry = self.peers.entry(peer).or_default();
-        let is_repeated = to_version == entry.version && !entry.has_gap;
+        // Before the first heartbeat, any incarnation is accepted: that heartbeat requests the complete list.
+        if entry.incarnation != UNKNOWN_INCARNATION
+            && incarnation.is_some_and(|sender| sender != entry.incarnation)
+        {
+            return;
+        }
         if to_version == 0 && !changes.is_empty() {
             entry.is_sending_chunks = true;
         } else if to_version < entry.version {
@@ -424,7 +431,6 @@ impl ClusterView {
             }
         }
         changes.iter().for_each(|change| self.apply_leader_change(peer, change));
-        self.peers.entry(peer).or_default().has_gap |= is_repeated && !self.changed.is_empty();
     }
 
     /// Takes the partitions whose leader, epoch or ISR has changed since the last call.
@@ -499,8 +505,8 @@ mod tests {
         let key = leader_change(None, 0).key;
         view.on_heartbeat(NodeId(2), 1, 0, 0);
         view.on_heartbeat(NodeId(3), 1, 0, 0);
-        view.on_leadership_announcement(NodeId(3), 1, 1, &[leader_change(Some(3), 5)]);
-        view.on_leadership_announcement(NodeId(2), 1, 1, &[leader_change(Some(2), 4)]);
+        view.on_leadership_announcement(NodeId(3), None, 1, 1, &[leader_change(Some(3), 5)]);
+        view.on_leadership_announcement(NodeId(2), None, 1, 1, &[leader_change(Some(2), 4)]);
         assert_eq!(view.live_leader(key), Some((NodeId(3), LeaderEpoch(5))));
     }
 
@@ -509,19 +515,28 @@ mod tests {
         let mut view = ClusterView::new(NodeId(1), [NodeId(2)]);
         let key = leader_change(None, 0).key;
         view.on_heartbeat(NodeId(2), 1, 0, 0);
-        view.on_leadership_announcement(NodeId(2), 1, 1, &[leader_change(Some(2), 1)]);
-        view.on_leadership_announcement(NodeId(2), 0, 2, &[]);
-        view.on_leadership_announcement(NodeId(2), 1, 1, &[leader_change(Some(2), 1)]);
+        view.on_leadership_announcement(NodeId(2), None, 1, 1, &[leader_change(Some(2), 1)]);
+        view.on_leadership_announcement(NodeId(2), None, 0, 2, &[]);
+        view.on_leadership_announcement(NodeId(2), None, 1, 1, &[leader_change(Some(2), 1)]);
         assert_eq!(view.live_leader(key), None);
         assert!(!view.is_in_isr(key, NodeId(2)));
         assert!(view.on_heartbeat(NodeId(2), 1, 2, 2).stale, "the list may be from an earlier incarnation");
     }
 
     #[test]
+    fn a_late_list_of_an_earlier_incarnation_withdraws_no_leader() {
+        let mut view = ClusterView::new(NodeId(1), [NodeId(2)]);
+        view.on_heartbeat(NodeId(2), 8, 0, 0);
+        view.on_leadership_announcement(NodeId(2), Some(8), 1, 1, &[leader_change(Some(2), 3)]);
+        view.on_leadership_announcement(NodeId(2), Some(7), 0, 1, &[]);
+        assert_eq!(view.live_leader(leader_change(None, 0).key), Some((NodeId(2), LeaderEpoch(3))));
+    }
+
+    #[test]
     fn a_step_down_names_no_successor() {
         let mut view = ClusterView::new(NodeId(1), [NodeId(2)]);
-        view.on_leadership_announcement(NodeId(2), 1, 1, &[leader_change(Some(2), 1)]);
-        view.on_leadership_announcement(NodeId(2), 2, 2, &[leader_change(Some(1), 1)]);
+        view.on_leadership_announcement(NodeId(2), None, 1, 1, &[leader_change(Some(2), 1)]);
+        view.on_leadership_announcement(NodeId(2), None, 2, 2, &[leader_change(Some(1), 1)]);
         assert_eq!(view.live_leader(leader_change(None, 0).key), None);
     }
 
@@ -530,7 +545,7 @@ mod tests {
         let mut view = ClusterView::new(NodeId(1), [NodeId(2)]);
         let key = leader_change(None, 0).key;
         view.on_heartbeat(NodeId(2), 1, 1, 100);
-        view.on_leadership_announcement(NodeId(2), 1, 1, &[leader_change(Some(2), 1)]);
+        view.on_leadership_announcement(NodeId(2), None, 1, 1, &[leader_change(Some(2), 1)]);
         assert_eq!(view.expire_peers(400, 300), vec![]);
         view.record_contact(NodeId(2), 200);
         assert_eq!(view.expire_peers(500, 300), vec![], "any message restarts the timeout");
@@ -548,7 +563,7 @@ mod tests {
     fn restarted_peer_is_not_a_leader_until_it_announces_leadership() {
         let mut view = ClusterView::new(NodeId(1), [NodeId(2)]);
         let key = leader_change(None, 0).key;
-        view.on_leadership_announcement(NodeId(2), 1, 1, &[leader_change(Some(2), 1)]);
+        view.on_leadership_announcement(NodeId(2), Some(7), 1, 1, &[leader_change(Some(2), 1)]);
         view.on_heartbeat(NodeId(2), 7, 1, 0);
         assert_eq!(
             view.live_leader(key),
@@ -562,7 +577,7 @@ mod tests {
             Some(LeaderEpoch(1)),
             "the leader epoch never decreases"
         );
-        view.on_leadership_announcement(NodeId(2), 1, 1, &[leader_change(Some(2), 2)]);
+        view.on_leadership_announcement(NodeId(2), None, 1, 1, &[leader_change(Some(2), 2)]);
         assert_eq!(view.live_leader(key), Some((NodeId(2), LeaderEpoch(2))));
     }
 
@@ -570,9 +585,9 @@ mod tests {
     fn next_heartbeat_reveals_missed_announcement() {
         let mut view = ClusterView::new(NodeId(1), [NodeId(2)]);
         assert!(!view.on_heartbeat(NodeId(2), 1, 0, 0).stale);
-        view.on_leadership_announcement(NodeId(2), 2, 2, &[leader_change(Some(2), 1)]);
+        view.on_leadership_announcement(NodeId(2), None, 2, 2, &[leader_change(Some(2), 1)]);
         assert!(view.on_heartbeat(NodeId(2), 1, 2, 0).stale, "version 1 never arrived");
-        view.on_leadership_announcement(NodeId(2), 0, 2, &[leader_change(Some(2), 1)]);
+        view.on_leadership_announcement(NodeId(2), None, 0, 2, &[leader_change(Some(2), 1)]);
         assert!(!view.on_heartbeat(NodeId(2), 1, 2, 0).stale);
         assert!(view.on_heartbeat(NodeId(2), 9, 2, 0).stale, "a restart resets the received version");
     }

@@ -75,6 +75,8 @@ pub enum NodeMessage {
         to_version: u64,
         /// The new leadership of each affected partition.
         changes: Vec<LeaderChange>,
+        /// The sender's incarnation, with which the versions restart. Releases before 0.7 omit and ignore it.
+        incarnation: Option<u64>,
     },
     /// A command for the controller, sent to the leader of the metadata group.
     ControllerCall {
@@ -284,7 +286,7 @@ const PRODUCE_API_KEY: [u8; 2] = [0, 0];
 coded_enum!(NodeMessage, "node message" {
     1 => Heartbeat { incarnation, leadership_version, levels as Trailing, condition as Trailing },
     2 => LeadershipRequest,
-    3 => Leadership { from_version, to_version, changes },
+    3 => Leadership { from_version, to_version, changes, incarnation as Trailing },
     4 => ControllerCall { call_id, command as Rest<NODE_MESSAGE_BYTES_MAX> },
     5 => ControllerReply { call_id, reply as Rest<NODE_MESSAGE_BYTES_MAX> },
     6 => AwaitTopics { call_id, applied, topics },
@@ -503,11 +505,12 @@ mod tests {
                 }
             ),
             Just(NodeMessage::LeadershipRequest),
-            (any::<u64>(), any::<u64>(), prop::collection::vec(any_leader_change(), 0..5)).prop_map(
-                |(from_version, to_version, changes)| NodeMessage::Leadership {
+            (any::<(u64, u64, Option<u64>)>(), prop::collection::vec(any_leader_change(), 0..5)).prop_map(
+                |((from_version, to_version, incarnation), changes)| NodeMessage::Leadership {
                     from_version,
                     to_version,
-                    changes
+                    changes,
+                    incarnation
                 }
             ),
             (any::<u64>(), any_payload())
@@ -594,9 +597,9 @@ mod tests {
 
     #[test]
     fn oversized_count_is_rejected_before_allocation() {
-        let mut bytes =
-            encode_to_bytes(&NodeMessage::Leadership { from_version: 1, to_version: 1, changes: vec![] })
-                .to_vec();
+        let empty =
+            NodeMessage::Leadership { from_version: 1, to_version: 1, changes: vec![], incarnation: None };
+        let mut bytes = encode_to_bytes(&empty).to_vec();
         *bytes.last_chunk_mut().unwrap() = u32::MAX.to_be_bytes();
         let error = PeerMessage::decode(bytes.into()).unwrap_err();
         assert!(matches!(error.kind, DecodeErrorKind::ArrayTooLong { .. }));

@@ -71,7 +71,12 @@ pub fn seeds() -> Vec<Vec<u8>> {
     let nodes = [
         NodeMessage::Heartbeat { incarnation: 5, leadership_version: 6, levels: None, condition: None },
         NodeMessage::LeadershipRequest,
-        NodeMessage::Leadership { from_version: 1, to_version: 2, changes: vec![change.clone(), change] },
+        NodeMessage::Leadership {
+            from_version: 1,
+            to_version: 2,
+            changes: vec![change.clone(), change],
+            incarnation: Some(3),
+        },
         NodeMessage::ControllerCall { call_id: 1, command: bytes.clone() },
         NodeMessage::ControllerReply { call_id: 1, reply: Some(bytes.clone()) },
         NodeMessage::AwaitTopics { call_id: 1, applied: Offset(3), topics: vec![TopicId(1), TopicId(2)] },
