@@ -10,21 +10,18 @@ use std::fs::{File, OpenOptions};
 use std::io;
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use super::platform::{directory_options, is_out_of_descriptors};
 
-/// The maximum number of files examined to find one to evict.
+/// The maximum number of files of one clock that are examined to find one to evict.
 const EVICTION_SCAN_MAX: usize = 1024;
 /// The maximum number of files evicted for one operation, to return below the limit or for lack of descriptors.
 const EVICTIONS_PER_OPEN_MAX: usize = 16;
 
 /// The open log files of all nodes in this process, because the descriptor limit applies per process.
-static OPEN_FILES: OpenFiles = OpenFiles {
-    max: AtomicUsize::new(usize::MAX),
-    open: Mutex::new(OpenFileTable { files: BTreeMap::new(), last_slot: 0, clock_hand: 0 }),
-};
+static OPEN_FILES: OpenFiles = OpenFiles::new();
 
 /// Limits the number of log files that this process keeps open. The limit may be exceeded while files are in
 /// use.
@@ -40,11 +37,39 @@ struct OpenFiles {
 }
 
 struct OpenFileTable {
-    /// Keyed by slot number, which increases in the order of opening.
-    files: BTreeMap<u64, Weak<DescriptorState>>,
+    preferred: Clock,
+    /// The files in which a scan has found unsynced writes. They can fill the table, and every scan would
+    /// otherwise pass them again.
+    deferred: Clock,
     last_slot: u64,
+}
+
+impl OpenFileTable {
+    fn len(&self) -> usize {
+        self.preferred.files.len() + self.deferred.files.len()
+    }
+
+    fn files(&self) -> impl Iterator<Item = &Weak<DescriptorState>> {
+        self.preferred.files.values().chain(self.deferred.files.values())
+    }
+}
+
+struct Clock {
+    /// Keyed by slot number, which increases from 1 in the order of opening.
+    files: BTreeMap<u64, Weak<DescriptorState>>,
     /// The slot that the eviction scan examined last.
-    clock_hand: u64,
+    hand: u64,
+}
+
+impl Clock {
+    const EMPTY: Clock = Clock { files: BTreeMap::new(), hand: 0 };
+
+    fn advance(&mut self) -> Option<(u64, Weak<DescriptorState>)> {
+        let after_hand = (Bound::Excluded(self.hand), Bound::Unbounded);
+        let (slot, file) = self.files.range(after_hand).next().or_else(|| self.files.first_key_value())?;
+        self.hand = *slot;
+        Some((*slot, file.clone()))
+    }
 }
 
 /// Opens a directory so that it can be synced.
@@ -76,6 +101,8 @@ struct DescriptorState {
     recently_used: AtomicBool,
     /// Whether the file was written since the last sync began.
     unsynced: AtomicBool,
+    /// The file's slot if it is in [`OpenFileTable::deferred`], or else 0.
+    deferred_slot: AtomicU64,
     /// If false, the file may hold unsynced bytes from an earlier process or from a best-effort write.
     was_synced: AtomicBool,
     sync_failed: AtomicBool,
@@ -93,6 +120,7 @@ impl Descriptor {
             file: Mutex::new(None),
             recently_used: AtomicBool::new(false),
             unsynced: AtomicBool::new(false),
+            deferred_slot: AtomicU64::new(0),
             was_synced: AtomicBool::new(false),
             sync_failed: AtomicBool::new(false),
             replacements: AtomicUsize::new(0),
@@ -176,7 +204,7 @@ pub(super) struct RemainingHandles(Vec<Weak<DescriptorState>>);
 impl RemainingHandles {
     pub(super) fn for_path(path: &Path) -> RemainingHandles {
         let files: Vec<Weak<DescriptorState>> =
-            lock_ignoring_poison(&OPEN_FILES.open).files.values().cloned().collect();
+            lock_ignoring_poison(&OPEN_FILES.open).files().cloned().collect();
         // Upgrade outside the lock: dropping the last reference to a file takes the lock to remove it from
         // the table.
         RemainingHandles(
@@ -210,6 +238,7 @@ impl DescriptorState {
         // Update the flags first, so that a concurrent write is left for the next sync.
         self.unsynced.store(false, Ordering::Release);
         self.was_synced.store(true, Ordering::Release);
+        OPEN_FILES.end_deferral(self);
         // A failure is permanent: the kernel may have dropped the dirty pages, so a second fsync would
         // falsely succeed.
         file.sync_data().inspect_err(|_| self.sync_failed.store(true, Ordering::Release))
@@ -243,6 +272,11 @@ impl Drop for DescriptorState {
 }
 
 impl OpenFiles {
+    const fn new() -> OpenFiles {
+        let table = OpenFileTable { preferred: Clock::EMPTY, deferred: Clock::EMPTY, last_slot: 0 };
+        OpenFiles { max: AtomicUsize::new(usize::MAX), open: Mutex::new(table) }
+    }
+
     fn open(&self, options: &OpenOptions, path: &Path) -> io::Result<File> {
         self.evict_to_below_limit();
         retry_if_out_of_descriptors(|| options.open(path))
@@ -251,7 +285,7 @@ impl OpenFiles {
     /// Evicts files until there is capacity for one more. The table can be above the limit, because threads
     /// open files concurrently and a file in use cannot be evicted.
     fn evict_to_below_limit(&self) {
-        let is_full = || lock_ignoring_poison(&self.open).files.len() >= self.max.load(Ordering::Relaxed);
+        let is_full = || lock_ignoring_poison(&self.open).len() >= self.max.load(Ordering::Relaxed);
         for _ in 0..EVICTIONS_PER_OPEN_MAX {
             if !is_full() || !self.evict_one() {
                 break;
@@ -263,40 +297,55 @@ impl OpenFiles {
         let mut open = lock_ignoring_poison(&self.open);
         open.last_slot += 1;
         let slot = open.last_slot;
-        open.files.insert(slot, file);
+        open.preferred.files.insert(slot, file);
         slot
     }
 
     fn remove(&self, slot: u64) {
-        lock_ignoring_poison(&self.open).files.remove(&slot);
+        let mut open = lock_ignoring_poison(&self.open);
+        open.preferred.files.remove(&slot);
+        open.deferred.files.remove(&slot);
+    }
+
+    /// A concurrent sync can leave the file deferred without need, which only delays its eviction.
+    fn defer(&self, slot: u64, file: &DescriptorState) {
+        let open = &mut *lock_ignoring_poison(&self.open);
+        open.deferred.files.extend(open.preferred.files.remove_entry(&slot));
+        file.deferred_slot.store(slot, Ordering::Relaxed);
+    }
+
+    fn end_deferral(&self, file: &DescriptorState) {
+        let slot = file.deferred_slot.swap(0, Ordering::Relaxed);
+        if slot != 0 {
+            let open = &mut *lock_ignoring_poison(&self.open);
+            open.preferred.files.extend(open.deferred.files.remove_entry(&slot));
+        }
     }
 
     /// Closes a file that was not used since the scan last examined it, preferring one that needs no sync.
     /// Returns false if no file could be closed.
     fn evict_one(&self) -> bool {
-        let next = || {
-            let mut open = lock_ignoring_poison(&self.open);
-            let after_hand = (Bound::Excluded(open.clock_hand), Bound::Unbounded);
-            let (slot, file) =
-                open.files.range(after_hand).next().or_else(|| open.files.first_key_value())?;
-            let (slot, file) = (*slot, file.upgrade());
-            open.clock_hand = slot;
-            Some(file)
-        };
-        let mut unsynced = Vec::new();
-        // References are dropped outside the lock: dropping the last one takes the lock to remove the file
-        // from the table.
-        for file in std::iter::from_fn(next).take(EVICTION_SCAN_MAX).flatten() {
-            if file.recently_used.swap(false, Ordering::Relaxed) {
-                continue;
-            }
+        for (slot, file) in self.scan_for_idle_files(|open| &mut open.preferred) {
             if file.unsynced.load(Ordering::Acquire) {
-                unsynced.push(file);
+                self.defer(slot, &file);
             } else if file.try_close() {
                 return true;
             }
         }
-        unsynced.iter().any(|file| file.try_close())
+        self.scan_for_idle_files(|open| &mut open.deferred).any(|(_, file)| file.try_close())
+    }
+
+    /// Goes around a clock at most twice, because the first round may only clear the marks of recent use.
+    fn scan_for_idle_files(
+        &self,
+        clock: fn(&mut OpenFileTable) -> &mut Clock,
+    ) -> impl Iterator<Item = (u64, Arc<DescriptorState>)> {
+        let steps = 2 * clock(&mut lock_ignoring_poison(&self.open)).files.len();
+        // Upgrade outside the lock: dropping the last reference takes the lock to remove the file from the table.
+        std::iter::from_fn(move || clock(&mut lock_ignoring_poison(&self.open)).advance())
+            .take(steps.min(EVICTION_SCAN_MAX))
+            .filter_map(|(slot, file)| Some((slot, file.upgrade()?)))
+            .filter(|(_, file)| !file.recently_used.swap(false, Ordering::Relaxed))
     }
 }
 
@@ -338,12 +387,29 @@ mod tests {
     fn file_that_needs_a_sync_is_evicted_last() {
         let (written, read) = (unsyncable_file(), unsyncable_file());
         assert!(written.write(|_| ()).is_ok());
-        let files = [&written, &read].map(|file| Arc::downgrade(&file.0));
-        let open = OpenFileTable { files: (1..).zip(files).collect(), last_slot: 2, clock_hand: 0 };
-        let both = OpenFiles { max: AtomicUsize::new(2), open: Mutex::new(open) };
+        let both = OpenFiles::new();
+        both.add(Arc::downgrade(&written.0));
+        both.add(Arc::downgrade(&read.0));
         assert!(both.evict_one());
         assert!(lock_ignoring_poison(&read.0.file).is_none() && !written.sync_has_failed());
         assert!(!both.evict_one() && written.sync_has_failed(), "the written file must be tried next");
+    }
+
+    #[test]
+    fn scans_pass_an_unsynced_file_again_only_after_its_sync() {
+        let (table, written) = (OpenFiles::new(), unsyncable_file());
+        table.add(Arc::downgrade(&written.0));
+        let scan_passes_written_file = || {
+            let read = unsyncable_file();
+            let slot = table.add(Arc::downgrade(&read.0));
+            assert!(written.write(|_| ()).is_ok() && table.evict_one());
+            table.remove(slot);
+            !written.0.recently_used.load(Ordering::Relaxed)
+        };
+        assert!(scan_passes_written_file());
+        assert!(!scan_passes_written_file());
+        table.end_deferral(&written.0);
+        assert!(scan_passes_written_file());
     }
 
     #[test]
