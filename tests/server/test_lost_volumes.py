@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import itertools
 import shutil
 
 import pytest
@@ -24,6 +25,13 @@ def create_topic(server, name, replicas):
     with Connection(server.address, timeout=TIMEOUT) as connection:
         assert connection.ask("CreateTopics", 4, topics=[topic], timeout_ms=30_000)["topics"][0]["error_code"] == 0
     cli.run(server.address, f"produce {name}", input=b"acknowledged\n")
+
+
+def set_retention(server, topic, retention_ms):
+    change = {"name": "retention.ms", "config_operation": 0, "value": str(retention_ms)}
+    resource = {"resource_type": 2, "resource_name": topic, "configs": [change]}
+    with Connection(server.address, timeout=TIMEOUT) as connection:
+        assert connection.ask("IncrementalAlterConfigs", 1, resources=[resource])["responses"][0]["error_code"] == 0
 
 
 def unmount(server):
@@ -188,6 +196,14 @@ def test_a_node_that_loses_its_metadata_log_transfers_its_leaderships_and_exits(
         leader = servers.leader("orders")
         (metadata_log,) = servers[leader].data.rglob(f"{1:032x}-0")
         shutil.rmtree(metadata_log)
+        # Only a write detects the deletion, and a write that closely follows another one skips the check.
+        survivor, values_ms = servers[leader % 3 + 1], itertools.count(3_600_000)
+
+        def exits_after_metadata_write():
+            set_retention(survivor, "orders", next(values_ms))
+            return not servers[leader].is_running()
+
+        wait_for(exits_after_metadata_write, TIMEOUT, f"the exit of node {leader}")
         servers[leader].wait_for_log("has shut down because its metadata replica has stopped")
         assert servers[leader].process.wait(TIMEOUT) == 1
         wait_for(lambda: servers.leader("orders") not in (leader, -1), 20, "another leader")
