@@ -17,9 +17,10 @@ use chronik_wire::types::NodeId;
 
 use super::Simulation;
 use super::expectations::{CHECK_INTERVAL_US, Expectation};
+use super::node_disk::Integrity;
 use super::snapshots::RewindStep;
 use crate::environment::Event;
-use crate::plan::{CutShape, Fault, FaultKind};
+use crate::plan::{CutShape, Fault, FaultKind, SyncPlan};
 
 pub(super) use disks::restart_if_replica_stopped;
 pub(super) use releases::check_release_compatibility;
@@ -379,5 +380,19 @@ impl Simulation {
         }
         restart_if_replica_stopped(&mut self.servers, &ids);
         ids.into_iter().for_each(|id| self.servers.start(id));
+        // After unclean stops, replicas wait for all voters. With fsync, a majority must suffice.
+        if self.plan.cluster.durability == SyncPlan::Os {
+            self.replace_unusable_disks();
+        }
+    }
+
+    /// Gives an empty disk to each node that cannot start on a corrupt one, as its operator would.
+    fn replace_unusable_disks(&mut self) {
+        for (id, ..) in self.servers.down_nodes() {
+            if self.servers.get(id).is_some_and(|server| server.disk.integrity() == Integrity::Lost) {
+                self.servers.start_on_empty_disk(id);
+                self.changes.readmit(id);
+            }
+        }
     }
 }

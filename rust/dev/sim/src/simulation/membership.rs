@@ -442,9 +442,7 @@ impl MembershipChanges {
         if servers.get(id).is_some_and(Server::has_last_start_failed) {
             // The node cannot start without its identity file or its metadata log, so restart it on an empty
             // disk.
-            servers.update_each(&[id], |server| server.disk.files().wipe());
-            servers.auditor.on_disk_wiped(id);
-            servers.start(id);
+            servers.start_on_empty_disk(id);
         }
         if !servers.is_registered(image, id) {
             return true;

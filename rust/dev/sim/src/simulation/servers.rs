@@ -224,6 +224,13 @@ impl Servers {
         true
     }
 
+    /// Wipes the disk of a node that is down, and starts the node.
+    pub(super) fn start_on_empty_disk(&mut self, id: NodeId) {
+        self.update_each(&[id], |server| server.disk.files().wipe());
+        self.auditor.on_disk_wiped(id);
+        self.start(id);
+    }
+
     /// Permanently stops a node that has been removed from the cluster.
     pub(super) fn retire(&mut self, id: NodeId) {
         self.kill(id, UnsyncedPolicy::Keep);
