@@ -132,8 +132,9 @@ def _poll_kafka_python(state: Member) -> None:
         consumer.subscribe([state.topic], listener=_rebalance_listener(kafka.ConsumerRebalanceListener, state))
         while not state.is_stopping.is_set():
             # Use long polls, because kafka-python 3.0.12 loses a group join that completes between two polls.
-            # It also raises if the node is down from which it refreshes its metadata to find the coordinator.
-            with suppress(kafka.errors.KafkaConnectionError):
+            # It also raises if the node is down from which it refreshes its metadata to find the coordinator,
+            # or if new metadata drops the leader that it has just chosen for an offset lookup.
+            with suppress(kafka.errors.KafkaConnectionError, kafka.errors.UnknownBrokerIdError):
                 for records in consumer.poll(timeout_ms=1000).values():
                     state.records.extend((record.key, record.value) for record in records)
     finally:
