@@ -37,7 +37,7 @@ DEMO := target/demo-venv
 
 .PHONY: demo
 demo: check-tools $(DEMO)/.ready crates ## build without optimization, read from a lagging follower, and prepare an environment for a first test
-	@echo "building chronik without optimization; the first build takes about 4 minutes on two cores ..."
+	@echo "building chronik without optimization; the first build takes about 5 minutes on two cores ..."
 	@$(CARGO) build --locked --profile test -p chronik-py
 	@$(DEMO)/bin/python packaging/develop.py "$${CARGO_TARGET_DIR:-target}/debug"
 	@$(DEMO)/bin/python -m chronik demo
