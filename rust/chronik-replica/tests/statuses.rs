@@ -295,6 +295,17 @@ fn a_restarted_peer_sends_all_its_statuses() {
 }
 
 #[test]
+fn a_response_counts_however_often_its_request_was_repeated() {
+    let (mut reader, mut leader) = (reader(1, &[1, 2, 3]), leader(1, &[1, 2, 3], 5));
+    let (ticket, response) = request(&mut reader, &mut leader);
+    for repetition in 1..=2 * limits::STATUS_REQUESTS_IN_FLIGHT_MAX as u64 {
+        assert_eq!(reader.take_requests(repetition * 100, 100).len(), 1);
+    }
+    assert!(reader.on_response(LEADER, response).is_some());
+    assert_eq!(confirmed_index(&mut reader, ticket), Some(5));
+}
+
+#[test]
 fn a_stale_or_inconsistent_response_confirms_no_read() {
     let mut leader = leader(1, &[1, 2, 3], 5);
     let (_, before_restart) = request(&mut reader(1, &[1, 2, 3]), &mut leader);

@@ -18,7 +18,7 @@ pub(super) struct PeerStatuses {
     answered: Ticket,
     /// The newest ticket of a read that needs this peer.
     needed: Ticket,
-    /// The tickets of the requests without a response, oldest first.
+    /// The tickets of the latest requests without a response, oldest first.
     in_flight: VecDeque<Ticket>,
     last_sent_ms: u64,
 }
@@ -68,13 +68,16 @@ impl PeerStatuses {
     }
 
     /// Applies a response and returns the partitions whose status has changed. Returns `None`, and changes
-    /// nothing, if the response belongs to no request in flight or its changes do not continue this copy.
+    /// nothing, if the response is stale, belongs to no request, or has changes that do not continue this copy.
     pub(super) fn apply(&mut self, response: StatusResponse) -> Option<Vec<PartitionKey>> {
         let StatusResponse { ticket, version, since, changes, .. } = response;
         let is_same_incarnation = version.incarnation == self.version.incarnation
             || is_injected(Mutant::StatusVersionOutlivesRestart);
         let continues_copy = since == 0 || (is_same_incarnation && since <= self.version.number);
-        if !self.in_flight.contains(&ticket) || !continues_copy || since > version.number {
+        // Repetitions push a request out of `in_flight` before a very distant peer can respond to it.
+        let is_awaited =
+            ticket > self.answered && self.in_flight.back().is_some_and(|newest| ticket <= *newest);
+        if !is_awaited || !continues_copy || since > version.number {
             return None;
         }
         self.in_flight.retain(|sent| *sent > ticket);
