@@ -71,7 +71,8 @@ pub const FORWARDED_POLL_MS_MAX: u64 = 5_000;
 /// Maximum time for which a pending read gate may delay a response that already has results from other
 /// partitions.
 pub const GATE_STRAGGLER_MS_MAX: u64 = 250;
-/// The same limit while the gate waits for the response of a leader that is in contact, but may be distant.
+/// The same limit while the gate waits for the response of a leader that is in contact, but may be distant. A
+/// longer round-trip time raises it.
 pub const GATE_DISTANT_STRAGGLER_MS_MAX: u64 = 1_000;
 /// Maximum partitions in one request such as Produce, ListOffsets or OffsetForLeaderEpoch. Also the maximum
 /// keys in one FindCoordinator request.

@@ -87,6 +87,25 @@ fn a_distant_partition_is_no_straggler() {
 }
 
 #[test]
+fn a_follower_at_any_distance_below_the_wait_of_the_gate_is_served_next_to_a_busy_partition() {
+    for round_trip_ms in [1_200, 2_000, 3_400, 4_000, 4_600] {
+        let mut cluster = start("linearizable");
+        cluster.create_topic("local", 1, &[("chronik.read.consistency", "local")]);
+        cluster.produce_value("local", "b");
+        (cluster.round_trip_ms, cluster.slow_link) = (round_trip_ms, Some([LEADER, FOLLOWER]));
+        // The link is silent until its first delayed message arrives, so the nodes count each other as down at first.
+        cluster.advance_ms(2 * round_trip_ms);
+        let mut request = fetch_request("t", 0, 500);
+        request.topics.extend(fetch_request("local", 0, 500).topics);
+        let mut fetch =
+            || record_values(&cluster.call(FOLLOWER, FETCH_VERSION, &request).responses[0].partitions[0]);
+        // The first response to a status request shows how distant the leader is.
+        assert!((0..10).any(|_| fetch() == ["a"]), "{round_trip_ms} ms");
+        assert!((0..5).all(|_| fetch() == ["a"]), "{round_trip_ms} ms");
+    }
+}
+
+#[test]
 fn the_leader_serves_a_rack_consumer_while_its_follower_cannot() {
     let mut cluster = start("linearizable");
     assert_eq!(fetch_by_rack(&mut cluster, LEADER, 0).preferred_read_replica, FOLLOWER.0);

@@ -67,7 +67,8 @@ pub const UNANSWERED_ROUNDS_MAX: usize = 8;
 pub const STATUS_REQUESTS_IN_FLIGHT_MAX: usize = 32;
 /// Maximum number of peers whose status requests a host answers in one turn; more than a cluster can have.
 pub const STATUS_REQUESTERS_MAX: usize = 1_024;
-/// How long a read waits for statuses before it falls back to a ReadIndex round, in milliseconds.
+/// How much longer than a round trip a read waits for statuses before it falls back to a ReadIndex round, in
+/// milliseconds.
 pub const STATUS_WAIT_MS_MAX: u64 = 1_000;
 /// Maximum number of withdrawn statuses that a node remembers. Beyond it, each peer is sent all statuses once.
 pub const WITHDRAWN_STATUSES_MAX: usize = 4 * 1024;

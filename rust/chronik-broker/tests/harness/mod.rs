@@ -91,6 +91,8 @@ pub struct TestCluster {
     held_links: SortedMap<(NodeId, NodeId), VecDeque<PeerMessage>>,
     /// The round trip time between any two nodes, in milliseconds.
     pub round_trip_ms: u64,
+    /// The only link that has this round trip time. By default, all links have it.
+    pub slow_link: Option<[NodeId; 2]>,
     /// The messages that are delayed by that time, each with its arrival time, sender and receiver.
     in_transit: VecDeque<(u64, NodeId, NodeId, PeerMessage)>,
     /// The number and the total size of the messages that replicas and the read gate have sent.
@@ -132,6 +134,7 @@ impl TestCluster {
             frozen: SortedSet::new(),
             held_links: SortedMap::new(),
             round_trip_ms: 0,
+            slow_link: None,
             in_transit: VecDeque::new(),
             replica_traffic: (0, 0),
             down: absent.iter().map(|id| (*id, MemDisk::new())).collect(),
@@ -547,7 +550,9 @@ impl TestCluster {
                 let message = PeerMessage::decode(bytes).expect("own messages decode");
                 if let Some(held) = self.held_links.get_mut(&(id, to)) {
                     held.push_back(message);
-                } else if self.round_trip_ms > 0 {
+                } else if self.round_trip_ms > 0
+                    && self.slow_link.is_none_or(|link| link == [id, to] || link == [to, id])
+                {
                     self.in_transit.push_back((now_ms + self.round_trip_ms / 2, id, to, message));
                 } else if let Some(peer) = self.nodes.get_mut(&to) {
                     peer.inbox.push_back((id, message));

@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::node_statuses::{Decision, NodeStatuses, Witnesses};
+use super::round_trips::RoundTrips;
 use super::status::{ReplicaStatus, StatusRequest, StatusResponse, Ticket};
 use crate::cluster::LiveNodes;
 use crate::limits;
@@ -36,6 +37,7 @@ struct BoardState {
     last_contact_ms: SortedMap<NodeId, u64>,
     /// The time without such contact after which a peer is silent.
     silence_ms: u64,
+    round_trips: RoundTrips,
 }
 
 /// Schedules a host's turn from any thread, so that the host decides again on its pending reads.
@@ -77,6 +79,7 @@ impl StatusBoard {
             waiting_hosts: Vec::new(),
             last_contact_ms: SortedMap::new(),
             silence_ms: limits::PEER_SILENCE_MS.max(peer_timeout_ms * 2 / 5),
+            round_trips: RoundTrips::default(),
         };
         Arc::new(StatusBoard { state: Mutex::new(state), live, updated: Notify::new() })
     }
@@ -122,6 +125,11 @@ impl StatusBoard {
         self.state.lock().record_contact(node, now_ms);
     }
 
+    /// Returns the round-trip time to the most distant peer that has responded to a status request.
+    pub fn longest_round_trip_ms(&self) -> u64 {
+        self.state.lock().round_trips.longest_ms()
+    }
+
     /// Returns how many of the nodes are in contact.
     pub(crate) fn count_in_contact(&self, nodes: impl Iterator<Item = NodeId>, now_ms: u64) -> usize {
         let state = self.state.lock();
@@ -150,7 +158,12 @@ impl StatusBoard {
     }
 
     pub(crate) fn take_requests(&self, now_ms: u64, retry_ms: u64) -> Vec<(NodeId, StatusRequest)> {
-        self.state.lock().statuses.take_requests(now_ms, retry_ms)
+        let mut state = self.state.lock();
+        let requests = state.statuses.take_requests(now_ms, retry_ms);
+        requests
+            .iter()
+            .for_each(|(peer, request)| state.round_trips.on_request(*peer, request.ticket, now_ms));
+        requests
     }
 
     pub(crate) fn respond(&self, from: NodeId, request: StatusRequest) -> StatusResponse {
@@ -160,7 +173,9 @@ impl StatusBoard {
     /// Applies a peer's response. Returns false if it is ignored.
     pub(crate) fn on_response(&self, from: NodeId, response: StatusResponse, now_ms: u64) -> bool {
         self.update(|state| {
+            let ticket = response.ticket;
             let changed = state.statuses.on_response(from, response)?;
+            state.round_trips.on_response(from, ticket, now_ms);
             state.record_contact(from, now_ms);
             Some(changed)
         })
@@ -169,6 +184,7 @@ impl StatusBoard {
     pub(crate) fn on_peer_down(&self, node: NodeId) {
         self.update(|state| {
             state.last_contact_ms.remove(&node);
+            state.round_trips.on_peer_down(node);
             Some(state.statuses.on_peer_down(node))
         });
     }

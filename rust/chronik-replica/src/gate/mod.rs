@@ -85,6 +85,7 @@ mod node_statuses;
 mod own_statuses;
 mod peer_statuses;
 mod read_index_queue;
+mod round_trips;
 mod status;
 mod waiters;
 

@@ -189,10 +189,11 @@ impl<W> ReadGate<W> {
         count
     }
 
-    /// Returns the tickets whose requests have waited too long for statuses.
-    pub fn overdue_tickets(&mut self, now_ms: u64) -> Vec<Ticket> {
+    /// Returns the tickets whose requests have waited too long for statuses, which take `round_trip_ms` to arrive.
+    pub fn overdue_tickets(&mut self, now_ms: u64, round_trip_ms: u64) -> Vec<Ticket> {
+        let wait_ms = round_trip_ms + limits::STATUS_WAIT_MS_MAX;
         let overdue = |(ticket, wait): (&Ticket, &mut StatusWait<W>)| {
-            (*wait.since_ms.get_or_insert(now_ms) + limits::STATUS_WAIT_MS_MAX <= now_ms).then_some(*ticket)
+            (*wait.since_ms.get_or_insert(now_ms) + wait_ms <= now_ms).then_some(*ticket)
         };
         self.awaiting_statuses.iter_mut().filter_map(overdue).collect()
     }

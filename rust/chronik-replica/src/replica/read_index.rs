@@ -417,7 +417,7 @@ impl ReadIndexExchange {
     ) {
         self.clamp_deadlines(env);
         complete_reads(self.gate.take_expired(env.now_ms, contact, GateSender::is_closed), member, env);
-        for ticket in self.gate.overdue_tickets(env.now_ms) {
+        for ticket in self.gate.overdue_tickets(env.now_ms, env.board.longest_round_trip_ms()) {
             self.fall_back(ticket, member, env, queues);
         }
         if self.gate.time_out_round(env.now_ms) {

@@ -2,7 +2,8 @@
 //!
 //! A *straggler* is a partition whose gate is still closed when other partitions have something to return. It
 //! fails after `GATE_STRAGGLER_MS_MAX`. The wait for the response of a distant leader does not count toward that
-//! time, up to `GATE_DISTANT_STRAGGLER_MS_MAX`. A forwarded partition waits here too, for the gate of another node.
+//! time, up to `GATE_DISTANT_STRAGGLER_MS_MAX` or the measured round-trip time. A forwarded partition waits here
+//! too, for the gate of another node.
 
 use std::future::poll_fn;
 use std::task::{Context, Poll, Waker};
@@ -70,8 +71,11 @@ impl ActiveFetch {
     /// Returns the deadline of a wait that delays other partitions.
     pub(super) fn straggler_deadline(&self) -> GateDeadline {
         let after = |wait_ms: u64| self.gate_deadline.at_ms.min(self.context.arrived_ms + wait_ms);
+        // With a limit below the round-trip time, busy partitions would starve a distant one permanently.
+        let distant_ms =
+            self.context.broker.node.statuses.longest_round_trip_ms() + limits::GATE_STRAGGLER_MS_MAX;
         GateDeadline {
-            at_ms: after(limits::GATE_DISTANT_STRAGGLER_MS_MAX),
+            at_ms: after(distant_ms.max(limits::GATE_DISTANT_STRAGGLER_MS_MAX)),
             if_silent_ms: after(limits::GATE_STRAGGLER_MS_MAX),
         }
     }
