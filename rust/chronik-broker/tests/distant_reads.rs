@@ -1,5 +1,7 @@
 //! Tests of reads at replicas that are distant, slow or cut off, in every read consistency.
 
+use std::task::{Context, Poll, Waker};
+
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::fetch::{FetchRequest, PartitionData};
 use chronik_wire::messages::list_offsets::{EARLIEST_TIMESTAMP, LATEST_TIMESTAMP};
@@ -102,6 +104,32 @@ fn a_follower_at_any_distance_below_the_wait_of_the_gate_is_served_next_to_a_bus
         // The first response to a status request shows how distant the leader is.
         assert!((0..10).any(|_| fetch() == ["a"]), "{round_trip_ms} ms");
         assert!((0..5).all(|_| fetch() == ["a"]), "{round_trip_ms} ms");
+    }
+}
+
+#[test]
+fn a_distant_follower_keeps_its_hibernating_leader_while_reads_overlap() {
+    for interval_ms in [300, 700, 1_100, 1_700, 2_300] {
+        let mut cluster = with_topic(TestCluster::start(3, &Options::default()), "linearizable");
+        (cluster.round_trip_ms, cluster.slow_link) = (4_000, Some([LEADER, FOLLOWER]));
+        let (mut pending, mut is_served) = (Vec::new(), Vec::new());
+        for _ in 0..30_000 / interval_ms {
+            let request = fetch_request("t", 0, 500);
+            pending.push(Box::pin(cluster.start_request(FOLLOWER, true, FETCH_VERSION, &request)));
+            pending.retain_mut(|fetch| match fetch.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
+                Poll::Pending => true,
+                Poll::Ready(response) => {
+                    let response = response.expect("stays open").expect("responds");
+                    is_served.push(record_values(&response.responses[0].partitions[0]) == ["a"]);
+                    false
+                }
+            });
+            cluster.advance_ms(interval_ms);
+        }
+        assert!(
+            is_served[is_served.len() / 2..].iter().all(|is_served| *is_served),
+            "{interval_ms}: {is_served:?}"
+        );
     }
 }
 

@@ -130,6 +130,11 @@ impl StatusBoard {
         self.state.lock().round_trips.longest_ms()
     }
 
+    /// Returns the round-trip time to a peer, or 0 if it has not responded to a status request.
+    pub(crate) fn round_trip_ms(&self, node: NodeId) -> u64 {
+        self.state.lock().round_trips.to_peer_ms(node)
+    }
+
     /// Returns how many of the nodes are in contact.
     pub(crate) fn count_in_contact(&self, nodes: impl Iterator<Item = NodeId>, now_ms: u64) -> usize {
         let state = self.state.lock();

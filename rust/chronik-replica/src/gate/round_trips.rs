@@ -39,6 +39,10 @@ impl RoundTrips {
         self.peers.remove(&node);
     }
 
+    pub(super) fn to_peer_ms(&self, node: NodeId) -> u64 {
+        self.peers.get(&node).map_or(0, |peer| peer.last_ms)
+    }
+
     /// Returns the latest round-trip time of the most distant peer.
     pub(super) fn longest_ms(&self) -> u64 {
         self.peers.values().map(|peer| peer.last_ms).max().unwrap_or(0)

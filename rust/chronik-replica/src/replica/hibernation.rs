@@ -13,7 +13,8 @@
 //! announcements are corrected in the same way, by the broker.
 //!
 //! The election timer of a hibernating follower does not run. If the leader's node is reported as down, its silence
-//! counts toward the election timeout, so a failover takes no longer than in a group that is awake.
+//! counts toward the election timeout, so a failover takes no longer than in a group that is awake. A follower that
+//! wakes for another reason starts its timer one round trip later, because no heartbeat can arrive earlier.
 //!
 //! Reads never rely on hibernation as proof that nothing has changed. They are confirmed by the statuses that the
 //! nodes exchange on behalf of their replicas, which wakes none of them (see `gate`).
@@ -38,6 +39,8 @@ pub(super) struct Hibernation {
     /// message from the leader or request to it.
     ticks: u32,
     timer: ElectionTimer,
+    /// The time of a follower's first tick since the last message from its leader.
+    silent_since_ms: Option<u64>,
 }
 
 /// How a follower's election timer relates to the real silence of its leader.
@@ -144,6 +147,15 @@ impl Replica {
             && self.member.disk_budget.is_space_reported(env)
     }
 
+    /// Whether this follower's leader may be hibernating, and cannot have responded to a `HeartbeatRequest` yet.
+    pub(super) fn is_waking_leader(&mut self, env: &Environment) -> bool {
+        let Some(leader) = self.member.remote_leader().filter(|_| self.may_follower_hibernate(env)) else {
+            return false;
+        };
+        env.now_ms
+            < *self.hibernation.silent_since_ms.get_or_insert(env.now_ms) + env.board.round_trip_ms(leader)
+    }
+
     fn log_end_in_term(&self) -> LogPosition {
         LogPosition { term: self.term(), index: self.member.last_index() }
     }
@@ -197,6 +209,7 @@ impl Replica {
     pub(super) fn on_hibernate_message(&mut self, from: NodeId, end: LogPosition, shared: &mut Shared) {
         if self.member.remote_leader() == Some(from) && self.term() == end.term {
             self.hibernation.leader_end = self.hibernation.leader_end.max(end);
+            self.hibernation.silent_since_ms = None;
             if !self.is_hibernating() && self.may_hibernate(&shared.env, &shared.queues) {
                 self.hibernate(shared);
             }
@@ -204,7 +217,7 @@ impl Replica {
     }
 
     fn hibernate(&mut self, shared: &mut Shared) {
-        self.hibernation.is_hibernating = true;
+        (self.hibernation.is_hibernating, self.hibernation.silent_since_ms) = (true, None);
         if !self.member.is_leader() {
             // After waking, the first tick requests a heartbeat.
             (self.hibernation.timer, self.hibernation.ticks) = (ElectionTimer::Behind, u32::MAX);
@@ -223,6 +236,7 @@ impl Replica {
 
     /// Records that Raft has processed an append or a heartbeat from the leader, which has restarted its timer.
     pub(super) fn on_leader_contact(&mut self, env: &Environment, queues: &mut WorkQueues) {
+        self.hibernation.silent_since_ms = None;
         self.wake_if_needed(env, queues);
         if !self.is_hibernating() {
             (self.hibernation.timer, self.hibernation.ticks) = (ElectionTimer::Current, 0);

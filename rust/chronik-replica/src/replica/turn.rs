@@ -71,7 +71,8 @@ impl Replica {
         if !self.readies.is_stalled(&self.member) {
             if self.member.leader().is_none() && !self.readies.is_idle() {
                 self.member.tick_during_sync(&shared.env);
-            } else if !self.may_hibernate(&shared.env, &shared.queues) {
+            } else if !self.may_hibernate(&shared.env, &shared.queues) && !self.is_waking_leader(&shared.env)
+            {
                 self.member.tick_raft(&shared.env, &mut shared.queues);
             }
             self.tick_leader(shared);
