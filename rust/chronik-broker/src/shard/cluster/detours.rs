@@ -114,8 +114,9 @@ impl Cluster {
         {
             tracing::warn!(
                 node = self.config.node.0,
-                "transferring the controller role to node {successor}, because a link of this node is cut; check \
-                 the network between the nodes"
+                "transferring the controller role to node {successor}, because a peer has been reachable only \
+                 through that node for {delay_ms} ms; the direct link is cut or very slow, so check the network \
+                 between the nodes"
             );
         }
     }
