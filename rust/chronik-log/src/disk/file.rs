@@ -74,7 +74,7 @@ impl FileDisk {
         Ok(Arc::new(OsFile::new(descriptor, length)))
     }
 
-    fn volume_space(&self) -> Result<platform::VolumeSpace, DiskError> {
+    fn volume_space(&self) -> Result<Option<platform::VolumeSpace>, DiskError> {
         platform::volume_space(&self.root)
             .map_err(|source| DiskError::from_io("inspect the file system of", &self.root, source))
     }
@@ -200,7 +200,7 @@ impl Disk for FileDisk {
     }
 
     fn available_bytes(&self) -> Result<Option<u64>, DiskError> {
-        Ok(Some(self.volume_space()?.available_bytes))
+        Ok(self.volume_space()?.map(|space| space.available_bytes))
     }
 
     fn grow_reserve(&self, bytes: u64) -> Result<(), DiskError> {
@@ -216,7 +216,7 @@ impl Disk for FileDisk {
     }
 
     fn volume_bytes(&self) -> Result<Option<u64>, DiskError> {
-        Ok(Some(self.volume_space()?.total_bytes))
+        Ok(self.volume_space()?.map(|space| space.total_bytes))
     }
 }
 

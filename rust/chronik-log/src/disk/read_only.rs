@@ -32,7 +32,7 @@ impl ReadOnlyDisk {
 
     /// Returns the free space of the directory's volume, or `None` if it is unknown.
     pub fn volume_free_bytes(&self) -> Option<u64> {
-        Some(platform::volume_space(&self.root).ok()?.available_bytes)
+        Some(platform::volume_space(&self.root).ok()??.available_bytes)
     }
 
     fn reject<T>(&self, action: &'static str, dir: &str, name: &str) -> Result<T, DiskError> {

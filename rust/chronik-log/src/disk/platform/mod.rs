@@ -17,8 +17,26 @@ pub(crate) struct VolumeSpace {
     pub(crate) total_bytes: u64,
 }
 
+impl VolumeSpace {
+    /// Returns `None` for a file system that reports no size, such as ramfs or tmpfs with `size=0`. It is not full.
+    fn if_reported(available_bytes: u64, total_bytes: u64) -> Option<VolumeSpace> {
+        (total_bytes > 0).then_some(VolumeSpace { available_bytes, total_bytes })
+    }
+}
+
 /// The identity of a file within its file system, and its number of hard links.
 pub(crate) struct Links {
     pub(crate) file_id: u64,
     pub(crate) count: u64,
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use std::path::Path;
+
+    #[test]
+    fn a_file_system_without_a_size_is_not_full() {
+        assert!(super::volume_space(Path::new("/proc")).unwrap().is_none());
+        assert!(super::volume_space(&std::env::temp_dir()).unwrap().is_some());
+    }
 }

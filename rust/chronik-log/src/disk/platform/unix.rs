@@ -46,12 +46,10 @@ pub(crate) fn recover_interrupted_operations(_root: &Path) -> io::Result<()> {
     Ok(())
 }
 
-pub(crate) fn volume_space(path: &Path) -> io::Result<VolumeSpace> {
+pub(crate) fn volume_space(path: &Path) -> io::Result<Option<VolumeSpace>> {
     let stat = rustix::fs::statvfs(path)?;
-    Ok(VolumeSpace {
-        available_bytes: stat.f_bavail.saturating_mul(stat.f_frsize),
-        total_bytes: stat.f_blocks.saturating_mul(stat.f_frsize),
-    })
+    let bytes = |blocks: u64| blocks.saturating_mul(stat.f_frsize);
+    Ok(VolumeSpace::if_reported(bytes(stat.f_bavail), bytes(stat.f_blocks)))
 }
 
 pub(crate) fn links_of_file(file: &File) -> io::Result<Links> {

@@ -148,7 +148,7 @@ fn retry_while_in_use(mut operation: impl FnMut() -> io::Result<()>) -> io::Resu
 }
 
 #[expect(unsafe_code, reason = "std does not report free space")]
-pub(crate) fn volume_space(path: &Path) -> io::Result<VolumeSpace> {
+pub(crate) fn volume_space(path: &Path) -> io::Result<Option<VolumeSpace>> {
     // The path of a network share must end with a separator.
     let path: Vec<u16> = path.join("").as_os_str().encode_wide().chain([0]).collect();
     let (mut available_bytes, mut total_bytes) = (0, 0);
@@ -157,7 +157,7 @@ pub(crate) fn volume_space(path: &Path) -> io::Result<VolumeSpace> {
         GetDiskFreeSpaceExW(path.as_ptr(), &mut available_bytes, &mut total_bytes, ptr::null_mut())
     } {
         0 => Err(io::Error::last_os_error()),
-        _ => Ok(VolumeSpace { available_bytes, total_bytes }),
+        _ => Ok(VolumeSpace::if_reported(available_bytes, total_bytes)),
     }
 }
 
