@@ -6,9 +6,11 @@ import subprocess
 from pathlib import Path
 
 import pytest
+from confluent_kafka import Producer
 from kafka import KafkaConsumer, KafkaProducer, TopicPartition
 from kafka.structs import OffsetAndMetadata
 
+import chronik
 from tests.support.servers import ENVIRONMENT, SERVER, single_server
 from tests.support.tiers import with_slow
 from tests.tools.stored_data import ARCHIVES, archive_id, unpack
@@ -38,6 +40,29 @@ def read_files(folder: Path) -> dict[Path, bytes]:
     return {path: path.read_bytes() for path in folder.rglob("*") if path.is_file()}
 
 
+def test_a_json_dump_loads_the_records_that_a_consumer_would_receive(tmp_path, chronik_cluster):
+    with chronik.Cluster(1, data_dir=tmp_path / "data") as source:
+        source.produce("orders", 'a "quoted"\nline', key="é", headers=[("id", b"\xff"), ("id", None)])
+        source.produce("orders", None, key=b"\x00\xfe")
+        producer = Producer({"bootstrap.servers": source.bootstrap_servers, "transactional.id": "shop"})
+        producer.init_transactions()
+        for value in ("aborted", "committed", "aborted", "open"):
+            producer.begin_transaction()
+            producer.produce("orders", value)
+            assert producer.flush(30) == 0
+            {"aborted": producer.abort_transaction, "committed": producer.commit_transaction}.get(value, list)()
+        written = source.records("orders")
+        (directory,) = (path for path in (tmp_path / "data").iterdir() if path.is_dir())
+        (tmp_path / "dump.json").write_text(dump(directory, "--records", "--json"), encoding="utf-8")
+        assert len(dump(directory, "--json", "--from", "1", "--limit", "1").splitlines()) == 1
+        producer.abort_transaction()
+
+    assert chronik_cluster.load("copy", tmp_path / "dump.json") == 3
+    for loaded, record in zip(chronik_cluster.records("copy"), written, strict=True):
+        assert (loaded.key, loaded.value, loaded.headers) == (record.key, record.value, record.headers)
+        assert loaded.timestamp_ms == record.timestamp_ms
+
+
 def test_dump_reads_running_and_stopped_nodes_and_reports_corruption(tmp_path):
     data = tmp_path / "data"
     with single_server(data) as server:
@@ -57,7 +82,7 @@ def test_dump_reads_running_and_stopped_nodes_and_reports_corruption(tmp_path):
         for offset, customer in enumerate(CUSTOMERS):
             (line,) = (line for line in while_running.splitlines() if customer in line)
             assert line.split()[0] == str(offset)
-            assert f'key "order"  value "{{"customer": "{customer}"}}"  header "shop" "north"' in line
+            assert rf'key "order"  value "{{\"customer\": \"{customer}\"}}"  header "shop" "north"' in line
         assert '"accountants"' in dump(data, "--topic", "__consumer_offsets", "--records")
         assert 'name: "orders"' in dump(data, "--topic", "__meta", "--records", "--full")
         assert server.terminate() == 0

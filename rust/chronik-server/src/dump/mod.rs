@@ -1,13 +1,15 @@
 //! `chronik-server dump`: prints the contents of a data directory without modifying it.
 //!
 //! `input` determines what kind of path was given, `overview` prints one line per partition, `partition`
-//! prints the segments of a partition, `batch` prints its batches and records, and `text` formats values.
+//! prints the segments of a partition, `batch` prints its batches and records, `json` prints them for other programs,
+//! and `text` formats values.
 //! `chronik_log::inspect` reads the files, and the crates that write the internal topics decode their
 //! records.
 
 mod batch;
 mod error;
 mod input;
+mod json;
 mod overview;
 mod partition;
 #[cfg(test)]
@@ -66,12 +68,15 @@ pub(crate) struct DumpOptions {
     /// Do not truncate long keys and values
     #[arg(help_heading = HELP_HEADING, long)]
     full: bool,
+    /// Print only the records, as JSON lines that `chronik produce` reads back
+    #[arg(help_heading = HELP_HEADING, long, conflicts_with = "batches")]
+    json: bool,
 }
 
 impl DumpOptions {
     /// Whether each partition is printed in detail, instead of the overview.
     fn is_detailed(&self) -> bool {
-        self.topic.is_some() || self.partition.is_some() || self.shows_batches()
+        self.topic.is_some() || self.partition.is_some() || self.shows_batches() || self.json
     }
 
     fn shows_batches(&self) -> bool {
@@ -131,7 +136,7 @@ impl Dumper<'_> {
         match journal::is_replay_needed(input.disk()) {
             Ok(true) => {
                 self.error_count += 1;
-                writeln!(self.out, "WARNING: {}\n", RecoveryError::UnreplayedJournal)?;
+                self.report(&format!("WARNING: {}\n", RecoveryError::UnreplayedJournal))?;
             }
             Err(error @ LogError::CorruptJournal { .. }) => self.report_corruption(&error)?,
             // The dump itself reports the files that cannot be read.
@@ -168,8 +173,11 @@ impl Dumper<'_> {
         replicas: &'r [ReplicaDirectory],
     ) -> Result<Vec<&'r ReplicaDirectory>, DumpError> {
         let DumpOptions { topic, partition, .. } = self.options;
-        let matches_topic =
-            |replica: &&ReplicaDirectory| topic.as_ref().is_none_or(|topic| *topic == replica.topic);
+        let matches_topic = |replica: &&ReplicaDirectory| match topic {
+            Some(topic) => *topic == replica.topic,
+            // The records of internal topics cannot be produced again.
+            None => !(self.options.json && replica.topic.starts_with("__")),
+        };
         if let Some(topic) =
             topic.as_ref().filter(|_| !replicas.iter().any(|replica| matches_topic(&replica)))
         {
@@ -204,11 +212,20 @@ impl Dumper<'_> {
             return Ok(());
         }
         self.error_count += 1;
-        writeln!(self.out, "{message}")?;
+        self.report(&message)?;
         if self.reported_errors.len() < REPORTED_ERRORS_MAX {
             self.reported_errors.insert(message);
         }
         Ok(())
+    }
+
+    /// Prints a problem where it was found in the output, or on standard error if the output is JSON.
+    fn report(&mut self, problem: &str) -> std::io::Result<()> {
+        if self.options.json {
+            crate::output::write_stderr_line(format_args!("{problem}"));
+            return Ok(());
+        }
+        writeln!(self.out, "{problem}")
     }
 }
 

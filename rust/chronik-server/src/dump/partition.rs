@@ -23,6 +23,9 @@ impl Dumper<'_> {
         replica: &ReplicaDirectory,
         files: &LogFiles,
     ) -> Result<(), DumpError> {
+        if self.options.json {
+            return self.print_json_records(replica, files);
+        }
         let ReplicaDirectory { dir, topic, partition } = replica;
         let (start, end) = (files.log_start(), files.log_end());
         write!(

@@ -126,7 +126,7 @@ fn batches_and_records_are_shown_as_text() {
     let (text, _) = run_dump(&options_for_orders_records(), data_dir.path());
     for expected in [
         "  offsets 0-1  records 2  time 2026-12-20T05:41:07.123Z  codec gzip  epoch ",
-        "    0  2026-12-20T05:41:07.123Z  key \"k\"  value \"{\"customer\": 7}\"\n",
+        "    0  2026-12-20T05:41:07.123Z  key \"k\"  value \"{\\\"customer\\\": 7}\"\n",
         "  key null  value \"\\xff\\x00a\"\n",
         "  producer 9 epoch 1 sequence 4  ",
         "xxx\"... of 500 bytes\n",

@@ -38,8 +38,8 @@ fn epoch_days_to_date(days: i64) -> (i64, i64, i64) {
     (era * 400 + year_of_era + year, month, day)
 }
 
-/// Quotes bytes as text if they are valid UTF-8, and as escaped ASCII otherwise. Control characters are
-/// escaped, so the result is a single line without terminal escape sequences.
+/// Quotes bytes as text if they are valid UTF-8, and as escaped ASCII otherwise. Double quotes and control
+/// characters are escaped, so the result is an unambiguous single line without terminal escape sequences.
 pub(super) fn quote(bytes: &[u8], max_chars: usize) -> String {
     let mut out = String::from("\"");
     let mut shown_bytes = 0;
@@ -48,8 +48,7 @@ pub(super) fn quote(bytes: &[u8], max_chars: usize) -> String {
             for character in text.chars().take(max_chars) {
                 shown_bytes += character.len_utf8();
                 match character {
-                    // Quotes are not escaped, so that JSON stays readable.
-                    '"' | '\'' => out.push(character),
+                    '\'' => out.push(character),
                     _ => out.extend(character.escape_debug()),
                 }
             }
@@ -99,7 +98,10 @@ mod tests {
 
     #[test]
     fn control_characters_are_escaped_and_long_values_are_truncated() {
-        assert_eq!(quote("a \"b\" é\n\u{1b}[2J".as_bytes(), VALUE_CHARS_MAX), "\"a \"b\" é\\n\\u{1b}[2J\"");
+        assert_eq!(
+            quote("a \"b\" é\n\u{1b}[2J".as_bytes(), VALUE_CHARS_MAX),
+            "\"a \\\"b\\\" é\\n\\u{1b}[2J\""
+        );
         assert_eq!(quote(&[0xc3, b'x', 0], VALUE_CHARS_MAX), "\"\\xc3x\\x00\"");
         assert_eq!(quote("ééé".as_bytes(), 2), "\"éé\"... of 6 bytes");
         assert_eq!(quote("éé".as_bytes(), 2), "\"éé\"");
