@@ -716,6 +716,9 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
     def _advanced_ms(self) -> int:
         return self._runtime.advanced_ms
 
+    def _faults_in_effect(self) -> list[str]:
+        return self._runtime.faults.texts()
+
     def _warn_of_running_consumers(self, call: str) -> None:
         from ._cluster.members import describe_running_consumers
 

@@ -103,7 +103,8 @@ def test_a_slow_metadata_request_does_not_hide_the_lag(chronik_cluster, topic, m
 def test_a_node_that_is_cut_off_fails_the_read(chronik_cluster, topic, monkeypatch, method):
     follower = isolate_follower_between_writes(chronik_cluster, topic)
     monkeypatch.setattr("chronik._cluster.records.CALL_SECONDS", 0.5)
-    with pytest.raises(chronik.ClusterTimeoutError, match=f"node {follower.id} is neither frozen nor cut off"):
+    expected = f"in effect: isolation of node {follower.id}.* node {follower.id} is neither frozen nor cut off"
+    with pytest.raises(chronik.ClusterTimeoutError, match=expected):
         getattr(chronik_cluster, method)(topic, node=follower)
 
 

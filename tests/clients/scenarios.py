@@ -16,6 +16,7 @@ from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, C
 
 import chronik
 from tests.support.replicas import CounterDeltas
+from tests.support.tiers import slow
 
 from .builds import Recipe, ToolMissingError
 from .client_settings import MECHANISMS, TOKEN_MECHANISM, token_with_wrong_signature, write_json
@@ -110,6 +111,15 @@ class ProduceConsume(Client):
             producer.finish()
         if without_replica := [node for node in cluster.nodes if node not in (leader, *followers)]:
             assert self.read(cluster, "orders", 1, bootstrap=without_replica[0].pinned_bootstrap_servers) == ["mine"]
+
+    @slow("each request takes a round trip of four seconds")
+    def test_the_pinned_address_of_a_very_distant_follower_serves_reads(self, chronik_cluster_factory):
+        cluster = chronik_cluster_factory(5, topics={"orders": 5})
+        leader, follower = cluster.leader("orders"), cluster.followers("orders")[0]
+        with cluster.delay(leader, follower, ms=2_000):
+            cluster.produce("orders", "mine", partition=0)
+            assert self.read(cluster, "orders", 1, bootstrap=follower.pinned_bootstrap_servers) == ["mine"]
+        assert follower.stats()["fetches_served_as_follower"] > 0
 
 
 class PinnedFollowerReads(Client):

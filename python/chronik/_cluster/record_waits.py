@@ -70,12 +70,13 @@ class RecordWait:
         timeout: float,
         decode: DecodeFunction | None = None,
         checkpoint: Checkpoint | None = None,
+        faults_in_effect: Callable[[], list[str]] = list,
     ) -> None:
         """Takes ownership of ``brokers``. The timeout starts now."""
         self._brokers, self._selection, self._count, self._timeout = brokers, selection, count, timeout
         self._topic, self._decode = selection.topic, decode
         self._deadline = clock.wait_time() + timeout
-        self._checkpoint = checkpoint
+        self._checkpoint, self._faults_in_effect = checkpoint, faults_in_effect
         self._reader = selection.reader(brokers, checkpoint)
         self._filtered: dict[int, _FilteredPartition] = {}
         self._lock = threading.Lock()
@@ -131,6 +132,7 @@ class RecordWait:
         failure = failure or _catch_transient_error(lambda: lines.extend(self._describe_topics()))
         if failure is not None:
             lines.append(f"the last request failed: {failure}")
+            lines.append(summaries.format_timeout_advice(self._faults_in_effect(), node))
         return "\n".join(lines) + describe_blocked_loop()
 
     def _describe_topics(self) -> list[str]:

@@ -22,7 +22,7 @@ from ..errors import ClusterStateError, ClusterTimeoutError, InvalidTypeError, I
 from ..node import Node
 from ..record import DecodeFunction, Record, enable_decoding
 from ..schema import SchemaLike
-from . import misleading_results, options, serialization
+from . import misleading_results, options, serialization, summaries
 from .base import RuntimeHandle, runtime_of
 from .internal_client import CALL_SECONDS, WAIT_RESPONSE_SECONDS
 from .record_waits import RecordWait, Selection
@@ -485,6 +485,10 @@ class Records:
         """Returns how far ``advance()`` has moved the broker clock, as far as this process knows."""
         return 0
 
+    def _faults_in_effect(self) -> list[str]:
+        """Describes the injected faults, as far as this process knows."""
+        return []
+
     def _serialize(
         self, schema: SchemaLike | None, subject: str, argument: str, items: list[Any]
     ) -> Callable[[], list[bytes | None]]:
@@ -504,8 +508,8 @@ class Records:
         try:
             yield brokers
         except RetryTimeoutError as error:
-            remedy = "" if node is None else f", and that node {node} is neither frozen nor cut off from the leader"
-            raise ClusterTimeoutError(f"{error}{remedy}") from None
+            advice = summaries.format_timeout_advice(self._faults_in_effect(), node)
+            raise ClusterTimeoutError(f"{error.failure}: {advice}") from None
         finally:
             brokers.close()
 
@@ -560,8 +564,10 @@ def create_record_wait(cluster: Records, selection: Selection, count: int, timeo
     options.integer("count", count, 1, _INT32_MAX)
     seconds = duration("timeout", timeout, 0.0, options.TIMEOUT_SECONDS_MAX)
     decode = _decode_function(cluster._registry(), selection.topic)  # noqa: SLF001
-    brokers = connect_function(cluster)(WAIT_RESPONSE_SECONDS)
-    return RecordWait(brokers, selection, count, seconds, decode, cluster._checkpoint)  # noqa: SLF001
+    # A slow leader is replaced by another, but only the chosen node can respond for itself.
+    response_seconds = WAIT_RESPONSE_SECONDS if selection.node is None else max(WAIT_RESPONSE_SECONDS, seconds)
+    brokers = connect_function(cluster)(response_seconds)
+    return RecordWait(brokers, selection, count, seconds, decode, cluster._checkpoint, cluster._faults_in_effect)  # noqa: SLF001
 
 
 def connect_function(cluster: Records) -> Callable[[float], Brokers]:

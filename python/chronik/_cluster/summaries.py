@@ -33,6 +33,17 @@ def printable(text: str) -> str:
     return "".join(character if character.isprintable() else ascii(character)[1:-1] for character in text)
 
 
+def format_timeout_advice(faults: Sequence[str], node: int | None) -> str:
+    """Returns the probable cause of a timeout and its remedy, for a request to the leaders or to the chosen node."""
+    advice = "check that a majority of the nodes is running and connected"
+    if node is not None:
+        advice += (
+            f", and that node {node} is neither frozen nor cut off from the leader; a round trip between the two "
+            "must take less than chronik.fetch.follower.max.wait.ms"
+        )
+    return f"in effect: {'; '.join(map(printable, faults))}. End the fault, or {advice}" if faults else advice
+
+
 def output_lines(output: str) -> list[str]:
     """Returns the last lines of a process's output, with their control characters escaped."""
     lines = output.expandtabs().splitlines()

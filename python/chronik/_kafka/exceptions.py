@@ -26,7 +26,12 @@ class SettingsError(ChronikError):
 
 
 class RetryTimeoutError(ChronikError):
-    """A retriable error persisted until the timeout."""
+    """A retriable error persisted until the timeout. ``failure`` is the message without the remedy."""
+
+    def __init__(self, failure: str, remedy: str) -> None:
+        """Joins both parts into the message."""
+        super().__init__(f"{failure}: {remedy}")
+        self.failure = failure
 
 
 def raise_for_error(code: int, action: str, message: str | None = None) -> None:

@@ -19,6 +19,8 @@ PENDING_BYTES_MAX = 2 << 20
 # The maximum number of ACLs in one CreateAcls request.
 ACLS_PER_REQUEST = 500
 FETCH_WAIT_MS = 500
+# The default of `chronik.fetch.follower.max.wait.ms`.
+GATE_WAIT_MS = 5_000
 FETCH_BYTES = 8 << 20
 FETCH_PARTITION_BYTES = 1 << 20
 # How often a read continues after it has reached the end that a Fetch reported, before it looks up the latest offset.

@@ -166,6 +166,10 @@ class TopicReader(Fetcher):
             if not unread:
                 continue
             request = self._request(unread, limits.FETCH_PARTITION_BYTES)
+            if self._node is not None:
+                # No other node may serve the read, so it waits at the read gate even while the leader is silent. With
+                # `min_bytes=0`, it still does not wait for records. A first read may fetch twice before it fails.
+                request["max_wait_ms"] = min(limits.GATE_WAIT_MS, round(self._brokers.settings.timeout * 1000 / 2))
             results = self._results(node, self._brokers.request(node, "Fetch", **request))
             if len(results) < len(unread):
                 # A broker omits the partitions when the client is over its quota.

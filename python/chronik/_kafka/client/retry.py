@@ -57,7 +57,7 @@ class Backoff:
         if not is_retriable(error):
             raise error
         if self.is_expired():
-            raise RetryTimeoutError(f"{error}; gave up after {self._seconds:g} s: {self._remedy}")
+            raise RetryTimeoutError(f"{error}; gave up after {self._seconds:g} s", self._remedy)
         delay, self._delay = self._delay, min(2 * self._delay, limits.BACKOFF_SECONDS_MAX)
         return delay
 
