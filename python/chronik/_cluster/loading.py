@@ -22,7 +22,9 @@ _SKIP_LINES_MAX: Final = 1 << 31
 # The errors of `_formats` refer to the flags of `chronik produce`. These patterns find the flags, so that they can be
 # replaced with the keyword arguments of `load`.
 _FLAG_NAMES: Final = "|".join(name.replace("_", "-") for name in InputOptions._fields)
-_FLAG: Final = re.compile(rf"--format ({'|'.join(FORMATS)})\b|--columns ([\w,]*value)\b|--({_FLAG_NAMES})(?![\w-])")
+_FLAG: Final = re.compile(
+    rf"--format ({'|'.join(FORMATS)})(?![\w-])|--columns ([\w,]*value)\b|--({_FLAG_NAMES})(?![\w-])"
+)
 
 
 def read_file(

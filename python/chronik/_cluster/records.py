@@ -233,11 +233,13 @@ class Records:
 
         Args:
             topic: The topic. If it does not exist and the cluster auto-creates topics, it is created.
-            path: A file of JSON Lines, a JSON array, CSV with a header row, lines of text, the output of
-                ``chronik consume --json``, or an export of the web UI. Each CSV row becomes a JSON object.
-            format: The format, if the file's name and first line do not show it. ``"raw"`` makes the whole file one
+            path: A file of JSON Lines, a JSON array, CSV with a header row, lines of text, records that chronik wrote
+                as JSON, or an export of Redpanda Console, Confluent Cloud, Control Center or AKHQ. Each row of other
+                CSV becomes a JSON object.
+            format: The format, if the file's name and first record do not show it. ``"raw"`` makes the whole file one
                 record. The dumps of other tools need ``"kcat"``, ``"rpk"``, ``"kafbat"`` or ``"console-consumer"``; a
-                file that looks like one causes a :class:`ChronikWarning` otherwise.
+                file that looks like a dump causes a :class:`ChronikWarning` otherwise. ``"json"``, ``"jsonl"`` and
+                ``"csv"`` load any dump as plain values, without a warning.
             key_field: The JSON field or CSV column that holds the key, such as ``"customer.id"``.
             key_separator: The text between the key and the value in each line of a text file.
             timestamp_field: The JSON field or CSV column that holds the timestamp.

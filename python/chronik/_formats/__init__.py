@@ -5,7 +5,8 @@
 - ``documents``: JSON arrays and indented JSON;
 - ``tables``: CSV with a header row;
 - ``record_json``: a complete record as JSON, as ``chronik consume --json`` prints it;
-- ``dumps``: a record as kcat, rpk and Kafbat UI write it;
+- ``dumps``: recognizes and reads the dumps of other tools;
+- ``consoles``: the exports of web consoles;
 - ``console_consumer``: the output of Kafka's console consumer;
 - ``times``: parses human-readable timestamps and log positions.
 

@@ -10,8 +10,8 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from .._kafka.protocol.messages import FieldDict
-from .dumps import record_fields
 from .lines import Line, LineError
+from .record_json import record_fields
 
 _LABELLED_COLUMNS = {
     "timestamp": r"(?:CreateTime|LogAppendTime):(?P<timestamp>-?\d{1,19})|NO_TIMESTAMP",

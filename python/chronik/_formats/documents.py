@@ -1,96 +1,127 @@
-"""Reads JSON that is not one value per line: a top-level array of records, or values that span several lines."""
+"""Reads JSON in any layout: one value per line, values that span several lines, or a top-level array of records.
+
+Only the current record is kept in memory, and it is returned as soon as its last line has arrived.
+"""
 
 from __future__ import annotations
 
-import itertools
 import json
 import re
 from collections.abc import Iterator
+from typing import Any, NamedTuple
 
+from .._common.exact_json import ExactFloat
 from . import limits
 from .lines import Line, LineError
 
-_WHITESPACE = re.compile(r"[ \t\r\n]*")
-_STRING_OR_WHITESPACE = re.compile(r'("[^"\\]*(?:\\.[^"\\]*)*")|[ \t\r\n]+')
-_REMEDY = "correct it, or use --format lines to write each line as it is"
-_decode = json.JSONDecoder().raw_decode
+_STRING = r'"[^"\\]*(?:\\.[^"\\]*)*"'
+_TOKEN_START = re.compile(r"[^ \t\r\n]")
+_STRING_OR_WHITESPACE = re.compile(rf"({_STRING})|[ \t\r\n]+")
+# The closing quote is optional, so that an unterminated string is not scanned again from each escaped quote.
+_STRING_OR_BRACKET = re.compile(rf"{_STRING}?|([\[\]{{}}])")
+_DEPTH_CHANGE = {"[": 1, "{": 1, "]": -1, "}": -1, "": 0}
+_decode = json.JSONDecoder(parse_float=ExactFloat).raw_decode
 
 
-def read_documents(lines: Iterator[Line]) -> Iterator[Line]:
-    """Yields each element of a top-level array, and each other top-level value, with the number of its first line.
-
-    Only the whitespace between tokens is removed, so numbers and escapes stay as they were written.
-    """
-    first_line, text = _join_lines(lines)
-    line_number, counted_to = first_line, 0
-    try:
-        for start, end in _record_spans(text):
-            line_number, counted_to = line_number + text.count("\n", counted_to, start), start
-            yield line_number, _STRING_OR_WHITESPACE.sub(lambda token: token[1] or "", text[start:end])
-    except json.JSONDecodeError as error:
-        cause = f"{error.msg.removesuffix(' at')} at column {error.colno}"
-        raise LineError(first_line + error.lineno - 1, f"this is not JSON ({cause}); {_REMEDY}") from None
-    except RecursionError:
-        raise LineError(line_number, f"this is not JSON (nested too deeply); {_REMEDY}") from None
+class NotJsonError(LineError):
+    """The input is text, but not JSON."""
 
 
-def stream_documents(lines: Iterator[Line]) -> Iterator[Line]:
-    """Like ``read_documents``, but yields a top-level object as soon as it is complete, for pipes and large files."""
-    for first in lines:
-        text = first[1].rstrip()
-        if text.startswith("{") and text.endswith("}"):
-            yield first
-        elif text.startswith("{"):
-            yield from read_documents(itertools.chain([first], _through_closing_brace(lines)))
-        elif text:
-            yield from read_documents(itertools.chain([first], lines))
+class Document(NamedTuple):
+    """An element of a top-level array, or another top-level value."""
+
+    line_number: int
+    value: Any
+    text: str
+
+    def compact_text(self) -> str:
+        """Returns the text without the whitespace between tokens. Numbers and escapes stay as they were written."""
+        return _STRING_OR_WHITESPACE.sub(lambda token: token[1] or "", self.text)
 
 
-def _through_closing_brace(lines: Iterator[Line]) -> Iterator[Line]:
-    """Yields the lines up to a brace that is not indented, which ends an indented object."""
-    for line in lines:
-        yield line
-        if line[1].rstrip() == "}":
-            return
+def read_documents(lines: Iterator[Line], remedy: str) -> Iterator[Document]:
+    """Yields each document. ``remedy`` is appended to the message of a syntax error."""
+    scanner = _Scanner(lines, remedy)
+    while scanner.peek():
+        if not scanner.skip("["):
+            yield scanner.read_document()
+        elif not scanner.skip("]"):
+            yield scanner.read_document()
+            while scanner.skip(","):
+                yield scanner.read_document()
+            if not scanner.skip("]"):
+                raise scanner.error("Expecting ',' or ']'")
 
 
-def _join_lines(lines: Iterator[Line]) -> tuple[int, str]:
-    first_line, parts, size = 0, [], 0
-    for line_number, line in lines:
-        first_line = first_line or line_number
-        parts.append(line.rstrip("\r\n"))
-        size += len(line)
-        if size > limits.RECORD_BYTES_MAX:
-            raise LineError(
-                line_number,
-                f"a JSON document cannot be larger than {limits.RECORD_BYTES_MAX >> 20} MiB; "
-                "convert it to one value per line with `jq -c '.[]'`",
-            )
-    return first_line, "\n".join(parts)
+class _Scanner:
+    """A position in the current line. No JSON token spans lines, so earlier lines are not needed."""
+
+    def __init__(self, lines: Iterator[Line], remedy: str) -> None:
+        self._lines = ((number, line.rstrip("\r\n")) for number, line in lines)
+        self._remedy = remedy
+        self._number, self._line, self._index = 0, "", 0
+
+    def peek(self) -> str:
+        """Moves to the next token and returns its first character, or an empty string at the end of the input."""
+        while not (token := _TOKEN_START.search(self._line, self._index)):
+            self._index = len(self._line)
+            if (line := next(self._lines, None)) is None:
+                return ""
+            (self._number, self._line), self._index = line, 0
+        self._index = token.start()
+        return token[0]
+
+    def skip(self, character: str) -> bool:
+        """Moves past the next token if it is ``character``."""
+        if is_next := self.peek() == character:
+            self._index += 1
+        return is_next
+
+    def read_document(self) -> Document:
+        self.peek()
+        number, text, start = self._number, self._line, self._index
+        try:
+            try:
+                value, end = _decode(text, start)
+            except json.JSONDecodeError as error:
+                if error.pos < len(text):
+                    raise
+                text = self._read_through_closing_bracket()
+                value, end = _decode(text, start)
+        except json.JSONDecodeError as error:
+            self._number, self._index = number + error.lineno - 1, error.colno - 1
+            raise self.error(error.msg.removesuffix(" at")) from None
+        except RecursionError:
+            raise self.error("nested too deeply") from None
+        except ValueError:
+            raise self.error("a number has too many digits") from None
+        self._index = end - (len(text) - len(self._line))
+        return Document(number, value, text[start:end])
+
+    def error(self, cause: str) -> NotJsonError:
+        return NotJsonError(self._number, f"this is not JSON ({cause} at column {self._index + 1}); {self._remedy}")
+
+    def _read_through_closing_bracket(self) -> str:
+        """Returns the current line and those up to the end of the object or array that begins at the position."""
+        first_number, parts, size = self._number, [self._line], 0
+        depth = _depth_after(self._line[self._index :], 0)
+        while depth > 0 and (line := next(self._lines, None)):
+            self._number, self._line = line
+            parts.append(self._line)
+            depth = _depth_after(self._line, depth)
+            if (size := size + len(self._line) + 1) > limits.RECORD_BYTES_MAX:
+                raise NotJsonError(
+                    first_number,
+                    f"the JSON value that begins here exceeds {limits.RECORD_BYTES_MAX >> 20} MiB; "
+                    "close its brackets, or move the records in it to the top level",
+                )
+        return "\n".join(parts)
 
 
-def _record_spans(text: str) -> Iterator[tuple[int, int]]:
-    """Yields the start and end index of each record in the text."""
-    index = _skip_whitespace(text, 0)
-    while index < len(text):
-        if text[index] != "[":
-            end = _decode(text, index)[1]
-            yield index, end
-            index = _skip_whitespace(text, end)
-            continue
-        index = _skip_whitespace(text, index + 1)
-        has_more = not text.startswith("]", index)
-        while has_more:
-            end = _decode(text, index)[1]
-            yield index, end
-            index = _skip_whitespace(text, end)
-            if has_more := text.startswith(",", index):
-                index = _skip_whitespace(text, index + 1)
-            elif not text.startswith("]", index):
-                raise json.JSONDecodeError("Expecting ',' or ']'", text, index)
-        index = _skip_whitespace(text, index + 1)
-
-
-def _skip_whitespace(text: str, index: int) -> int:
-    whitespace = _WHITESPACE.match(text, index)
-    return whitespace.end() if whitespace else index
+def _depth_after(line: str, depth: int) -> int:
+    """Returns the number of open brackets after the line, or 0 if all are closed anywhere in it."""
+    for bracket in _STRING_OR_BRACKET.findall(line):
+        depth += _DEPTH_CHANGE[bracket]
+        if depth <= 0:
+            break
+    return depth

@@ -89,7 +89,9 @@ def _split_lines(texts: Iterable[str]) -> Iterator[Line]:
                 line_number += 1
         if len(pending) > limits.RECORD_BYTES_MAX:
             raise LineError(
-                line_number, f"the line exceeds {limits.RECORD_BYTES_MAX >> 20} MiB; use one line per record"
+                line_number,
+                f"the line exceeds {limits.RECORD_BYTES_MAX >> 20} MiB; use one line per record, "
+                "as `jq -c '.[]'` prints a JSON array",
             )
     if "\n" in pending.rstrip():
         raise LineError(line_number, _MIXED_LINE_ENDINGS)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import base64
 import json
-from collections.abc import Container
+from collections.abc import Container, Iterable
 from typing import Any
 
 from .._common import exact_json
@@ -13,11 +13,14 @@ from .._kafka.protocol.messages import FieldDict
 from ..record import Record
 from .times import parse_timestamp
 
-# A JSON object that has all of these fields is recognized as output of `consume --json`.
-SIGNATURE_FIELDS = {"topic", "partition", "offset", "timestamp", "headers", "served_by"}
+# Every record that chronik writes has these fields. The control API omits `served_by`, and a dump of a data directory
+# may also omit `topic`.
+_SIGNATURE_FIELDS = {"partition", "offset", "timestamp", "headers"}
 # The fields that `consume` derives with a Schema Registry. They are read only to be encoded again.
 _DERIVED_FIELDS = {"key_decoded", "key_error", "value_decoded", "value_error"}
-_FIELDS = SIGNATURE_FIELDS | {"key", "key_base64", "value", "value_base64"}
+_FIELDS = _SIGNATURE_FIELDS | {"topic", "served_by", "key", "key_base64", "value", "value_base64"}
+# The fields of a record in the web UI's API, which gives each key, value and header as an object with Base64.
+_WEB_UI_FIELDS = {"offset", "timestamp", "key", "value", "headers", "headers_left_out", "truncated", "marker"}
 
 
 def to_json(topic: str, partition: int, node: int, record: Record) -> FieldDict:
@@ -43,14 +46,95 @@ def _encode_field(name: str, data: bytes | None) -> FieldDict:
         return {f"{name}_base64": base64.b64encode(data).decode()}
 
 
-def from_json(fields: Any, defaults: NewRecord, *, keep_partition: bool, decoded_parts: Container[str]) -> NewRecord:
+def is_own(document: Any) -> bool:
+    """Whether chronik wrote a JSON value: a record, or a response of the control API or the web UI with records."""
+    fields = next(iter(unwrap(document)), None)
+    if not isinstance(fields, dict):
+        return _is_web_ui_page(document)
+    if fields.keys() >= _WEB_UI_FIELDS or fields.keys() >= _SIGNATURE_FIELDS | {"served_by"}:
+        return True
+    # rpk uses the same field names, but omits an empty list of headers, and gives each header a "key".
+    return (
+        _SIGNATURE_FIELDS <= fields.keys() <= _FIELDS | _DERIVED_FIELDS
+        and bool(fields.keys() & {"value", "value_base64"})
+        and isinstance(fields["headers"], list)
+        and all(isinstance(header, dict) and "name" in header for header in fields["headers"])
+    )
+
+
+def unwrap(document: Any) -> list[Any]:
+    """Returns the records in a response of the control API or the web UI. Any other value is one record."""
+    if isinstance(document, dict) and document.keys() - {"warnings"} == {"result"}:
+        return document["result"] if isinstance(document["result"], list) else [document["result"]]
+    if _is_web_ui_page(document):
+        # A search can list the newest record first.
+        return sorted(document["records"], key=lambda fields: fields["offset"])
+    return [document]
+
+
+def _is_web_ui_page(document: Any) -> bool:
+    return (
+        isinstance(document, dict)
+        and bool(document.keys() & {"served_by", "scanned"})
+        and isinstance(document.get("records"), list)
+        and all(isinstance(fields, dict) and type(fields.get("offset")) is int for fields in document["records"])
+    )
+
+
+def from_web_ui(fields: FieldDict) -> FieldDict | None:
+    """Converts a record of the web UI's API, and returns any other unchanged. Returns None for a transaction marker."""
+    if not fields.keys() >= _WEB_UI_FIELDS:
+        return fields
+    if fields["marker"]:
+        return None
+    if fields["truncated"]:
+        raise ValueError("the web UI has truncated a record; use its Export button, or `chronik consume --json`")
+
+    def data(name: str, owner: Any) -> FieldDict:
+        return {name: None} if owner[name] is None else {f"{name}_base64": owner[name]["base64"]}
+
+    try:
+        headers = [{"name": header["name"], **data("value", header)} for header in fields["headers"]]
+        parts = data("key", fields) | data("value", fields)
+    except (KeyError, TypeError):
+        raise ValueError('expected "base64" in each key, value and header; save the records again') from None
+    return parts | {"headers": headers, "partition": fields.get("partition"), "timestamp": fields["timestamp"]}
+
+
+def record_fields(
+    key: Any, value: Any, headers: Iterable[tuple[Any, Any]], partition: Any, timestamp: Any
+) -> FieldDict:
+    """Returns the fields of a record of another tool. A key or value that the tool has decoded is written as JSON."""
+    fields = {**_data_field("key", key), **_data_field("value", value), "partition": partition}
+    fields["headers"] = [{"name": name, **_data_field("value", data)} for name, data in headers]
+    return fields if timestamp is None else fields | {"timestamp": timestamp}
+
+
+def _data_field(name: str, data: Any) -> FieldDict:
+    # `read_lines` keeps bytes that are not UTF-8 as lone surrogates.
+    data = data.encode(errors="surrogateescape") if isinstance(data, str) else data
+    raw = data if isinstance(data, bytes) else as_exact_bytes(data)
+    return {name: None} if raw is None else {f"{name}_base64": base64.b64encode(raw)}
+
+
+def header_pairs(headers: Any, other_value_field: str = "value") -> list[tuple[Any, Any]]:
+    """Returns the names and values in the list of ``{"key": ..., "value": ...}`` that most other tools write."""
+    headers = headers or []
+    if not isinstance(headers, list) or not all(isinstance(header, dict) and "key" in header for header in headers):
+        raise ValueError('"headers" is invalid; expected [{"key": "...", "value": "..."}]')
+    return [(header["key"], header.get("value", header.get(other_value_field))) for header in headers]
+
+
+def from_json(
+    fields: FieldDict, defaults: NewRecord, *, keep_partition: bool, decoded_parts: Container[str]
+) -> NewRecord:
     """Builds a record from its JSON fields and ``defaults``. Raises ValueError if the fields are invalid.
 
     For ``decoded_parts``, which are ``"key"`` or ``"value"``, the decoded JSON takes precedence over the bytes.
     """
     # A missing value is an error and not null, because a null value would delete the key from a compacted topic.
-    if not isinstance(fields, dict) or not fields.keys() & {"value", "value_base64"}:
-        raise ValueError('expected an object with a "value"; use --format jsonl to write each line unchanged')
+    if not fields.keys() & {"value", "value_base64"}:
+        raise ValueError('expected an object with a "value"; add it, or omit --format if the file is not a dump')
     if unknown := fields.keys() - _FIELDS - _DERIVED_FIELDS:
         raise ValueError(f"unknown record field {min(unknown)!r}; expected one of {', '.join(sorted(_FIELDS))}")
     time = fields.get("timestamp", defaults.timestamp_ms)

@@ -11,18 +11,17 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, NamedTuple
 
-from .._common.exact_json import ExactFloat
 from .._kafka.client.producer import Header, NewRecord
 from ..errors import ChronikError
 from . import dumps, limits
 from .console_consumer import is_console_output, read_console_output
-from .documents import read_documents, stream_documents
+from .documents import NotJsonError, read_documents
 from .lines import Line, LineError, read_lines
-from .record_json import SIGNATURE_FIELDS, as_bytes, from_json
-from .tables import read_rows
+from .record_json import as_bytes, from_json
+from .tables import header_names, read_rows
 from .times import parse_timestamp
 
-FORMATS = ("lines", "jsonl", "json", "csv", "records", "raw", *dumps.TOOLS, "console-consumer")
+FORMATS = ("lines", "jsonl", "json", "csv", "raw", *dumps.TOOLS, "console-consumer")
 _FORMAT_BY_SUFFIX = {".csv": "csv", ".tsv": "csv", ".json": "json", ".jsonl": "jsonl", ".ndjson": "jsonl"}
 # The formats to which each option applies.
 _FORMATS_BY_OPTION = {
@@ -30,13 +29,15 @@ _FORMATS_BY_OPTION = {
     "keep_empty": ("lines", "console-consumer"),
     "key_field": ("jsonl", "json", "csv"),
     "timestamp_field": ("jsonl", "json", "csv"),
-    "delimiter": ("csv",),
+    "delimiter": ("csv", *(format for format, tool in dumps.TOOLS.items() if tool.from_row)),
     "columns": ("csv", "console-consumer"),
-    "keep_partitions": ("records", *dumps.TOOLS, "console-consumer"),
+    "keep_partitions": (*dumps.TOOLS, "console-consumer"),
 }
 # Without a format, each of these options selects the first one to which it applies.
 _SELECTING_OPTIONS = ("key_separator", "keep_empty", "delimiter", "columns", "keep_partitions")
 _ENCODING_REMEDY = "use --encoding, such as windows-1252, or --format raw for binary data"
+_JSON_REMEDY = "correct it, or use --format lines to write each line as it is"
+_VERBOSE_OUTPUT = re.compile(r"partition \d+  offset \d+  .*  node \d+")
 _HEADER_ROW = re.compile(r'"?[^\W\d][\w ]*"?([,;\t]"?[^\W\d][\w ]*"?)+\s*')
 
 
@@ -88,17 +89,34 @@ class RecordReader:
         first = next((line for line in lines if options.keep_empty or line[1].strip()), None)
         if first is None:
             return
-        if options.format is None and is_console_output(first[1]):
-            self._warn_of_dump("Kafka's console consumer", "console-consumer")
-        format = options.format or _detect_format(self._path, first[1], options)
-        if format == "json" and options.format is None and _is_json(first[1]):
-            # More values after a complete first line make the file JSON Lines, even if each of them is an array.
-            second = next((line for line in lines if line[1].strip()), None)
-            if second is not None:
-                format, lines = "jsonl", itertools.chain([second], lines)
+        format = options.format
+        if format is None:
+            format, lines = self._detect(first, lines)
         _check_options(format, options)
         self.format = format
         yield from self._convert(format, self._split(format, first, lines))
+
+    def _detect(self, first: Line, others: Iterator[Line]) -> tuple[str, Iterator[Line]]:
+        """Returns the format, and the lines after the first. Warns if a dump is going to be read as plain values."""
+        options = self._options
+        fields, others = _peek_fields(first, others)
+        found = dumps.recognize(fields)
+        if found and dumps.TOOLS[found].is_detected and not _inapplicable_option(found, options):
+            return found, others
+        format = _detect_format(self._path, first[1], options)
+        if format == "json" and _is_json(first[1]):
+            # More values after a complete first line make the file JSON Lines, even if each of them is an array.
+            second = next((line for line in others if line[1].strip()), None)
+            if second is not None:
+                format, others = "jsonl", itertools.chain([second], others)
+        if format not in dumps.TOOLS and (dump := _describe_dump(first[1], fields, options)):
+            # The error for indented JSON would advise the format that silences this warning.
+            format = "json" if format == "jsonl" and not _is_json(first[1]) else format
+            self._warn(
+                f"the input looks like {dump[0]}, but is read as plain values, without its keys, headers and "
+                f"tombstones; {dump[1]}, or use --format {format} to load plain values without this warning"
+            )
+        return format, others
 
     def _split(self, format: str, first: Line, others: Iterator[Line]) -> Iterable[tuple[int, Any]]:
         """Returns the input of each record, with its line number."""
@@ -108,14 +126,11 @@ class RecordReader:
         if format == "console-consumer":
             kept = (line for line in lines if options.keep_empty or line[1].strip("\r\n"))
             return read_console_output(kept, options.key_separator or "\t", options.columns, self._warn)
-        if format == "kafbat" and not first[1].lstrip().startswith(("{", "[")):
-            return dumps.in_offset_order(_map_items(dumps.from_kafbat_row, read_rows(lines, None, None)))
         if format in dumps.TOOLS:
-            # The notices of kcat and the log lines of librdkafka begin with %, and `2>&1` mixes them with the records.
-            objects = _map_items(_parse_exactly, stream_documents(line for line in lines if line[1][:1] != "%"))
-            return dumps.in_offset_order(objects) if format == "kafbat" else objects
-        texts = read_documents(lines) if format == "json" else lines
-        return ((number, text.rstrip("\r\n")) for number, text in texts if options.keep_empty or text.strip())
+            return dumps.read_dump(format, first, others, options.delimiter, self._warn)
+        if format == "json":
+            return ((one.line_number, one.compact_text()) for one in read_documents(lines, _JSON_REMEDY))
+        return ((number, text.rstrip("\r\n")) for number, text in lines if options.keep_empty or text.strip())
 
     def _convert(self, format: str, items: Iterable[tuple[int, Any]]) -> Iterator[NewRecord]:
         converters: dict[str, Callable[[int, Any, InputOptions], NewRecord]] = {
@@ -123,20 +138,15 @@ class RecordReader:
             "jsonl": _record_from_json_value,
             "json": _record_from_json_value,
             "csv": _record_from_row,
-            "records": _record_from_json_text,
-            "console-consumer": _record_from_fields,
         }
-        convert, tool = converters.get(format, _record_from_dump), dumps.TOOLS.get(format)
-        may_be_dump = self._options.format is None and format in ("jsonl", "json", "csv")
+        convert, tool = converters.get(format, _record_from_fields), dumps.TOOLS.get(format)
         may_be_lossy = tool is not None and tool.is_lossy
         for line_number, item in items:
             try:
-                if may_be_dump and (found := dumps.recognize(item if format == "csv" else _parse_json(item))):
-                    self._warn_of_dump(dumps.TOOLS[found].name, found)
-                may_be_dump = False
                 record = convert(line_number, item, self._options)
             except ValueError as error:
-                raise LineError(line_number, str(error)) from None
+                cause = dumps.explain(error, item, format) if format == "records" else str(error)
+                raise LineError(line_number, cause) from None
             if tool and may_be_lossy and _has_replacement_character(record):
                 may_be_lossy = False
                 self._warn(
@@ -145,20 +155,39 @@ class RecordReader:
                 )
             yield record
 
-    def _warn_of_dump(self, tool: str, format: str) -> None:
-        self._warn(
-            f"the input looks like a dump of {tool}, but is read as plain values, without its keys, headers and "
-            f"tombstones; use --format {format}, or name another format to keep this behaviour"
-        )
+
+def _peek_fields(first: Line, others: Iterator[Line]) -> tuple[Any, Iterator[Line]]:
+    """Returns the first JSON value or the header row, and an iterator that again yields all of ``others``."""
+    seen: list[Line] = []
+
+    def remember() -> Iterator[Line]:
+        yield first
+        for line in others:
+            seen.append(line)
+            yield line
+
+    fields = None
+    if re.match(r"\s*(\{|\[\s*(\{|$))", first[1]):
+        with contextlib.suppress(NotJsonError):
+            fields = next((document.value for document in read_documents(remember(), "")), None)
+    else:
+        fields = dict.fromkeys(header_names(remember()), "")
+    return fields, itertools.chain(seen, others)
 
 
-def _map_items(convert: Callable[[Any], Any], items: Iterable[tuple[int, Any]]) -> Iterator[tuple[int, Any]]:
-    for line_number, item in items:
-        try:
-            converted = convert(item)
-        except ValueError as error:
-            raise LineError(line_number, str(error)) from None
-        yield line_number, converted
+def _describe_dump(first: str, fields: Any, options: InputOptions) -> tuple[str, str] | None:
+    """Returns what kind of dump a file appears to be, and how to load its records."""
+    if found := dumps.recognize(fields):
+        option = _inapplicable_option(found, options)
+        without = f" without --{option.replace('_', '-')}" if option else ""
+        return f"a dump of {dumps.TOOLS[found].name}", f"use --format {found}{without}"
+    if is_console_output(first):
+        return "a dump of Kafka's console consumer", "use --format console-consumer"
+    if _VERBOSE_OUTPUT.match(first):
+        return "the output of `chronik consume --verbose`", "dump the topic with `chronik consume --json`"
+    if dumps.looks_like_record(fields):
+        return "a dump", "keep only the fields key, value, headers and timestamp and use --format records"
+    return None
 
 
 def _has_replacement_character(record: NewRecord) -> bool:
@@ -176,8 +205,8 @@ def _detect_format(path: str, first: str, options: InputOptions) -> str:
         if getattr(options, option):
             return _FORMATS_BY_OPTION[option][0]
     with contextlib.suppress(ValueError):
-        if isinstance(fields := _parse_json(first), dict):
-            return "records" if fields.keys() >= SIGNATURE_FIELDS else "jsonl"
+        if isinstance(_parse_json(first), dict):
+            return "jsonl"
     if format := _FORMAT_BY_SUFFIX.get(os.path.splitext(path)[1].lower()):
         return format
     if re.match(r"\s*([\[{]\s*$|\[\s*\{)", first):
@@ -197,13 +226,15 @@ def _is_json(text: str) -> bool:
     return True
 
 
+def _inapplicable_option(format: str, options: InputOptions) -> str | None:
+    given = (option for option in _FORMATS_BY_OPTION if getattr(options, option))
+    return next((option for option in given if format not in _FORMATS_BY_OPTION[option]), None)
+
+
 def _check_options(format: str, options: InputOptions) -> None:
-    for option, formats in _FORMATS_BY_OPTION.items():
-        if getattr(options, option) and format not in formats:
-            flag = option.replace("_", "-")
-            raise InputOptionError(
-                f"--{flag} does not apply to the format {format}; use --format {' or '.join(formats)}"
-            )
+    if option := _inapplicable_option(format, options):
+        flag, formats = option.replace("_", "-"), " or ".join(_FORMATS_BY_OPTION[option])
+        raise InputOptionError(f"--{flag} does not apply to the format {format}; remove it, or use --format {formats}")
 
 
 def _read_all(chunks: Iterable[bytes]) -> bytes:
@@ -244,41 +275,15 @@ def _record_from_row(line_number: int, row: Any, options: InputOptions) -> NewRe
     return record
 
 
-def _record_from_json_text(line_number: int, text: str, options: InputOptions) -> NewRecord:
-    fields = _parse_exactly(text)
-    try:
-        return _record_from_fields(line_number, fields, options)
-    except ValueError:
-        _reject_other_dump(fields, "records")
-        raise
-
-
-def _record_from_dump(line_number: int, fields: Any, options: InputOptions) -> NewRecord:
-    format = options.format or ""
-    if not isinstance(fields, dict):
-        raise ValueError(f"expected a JSON object for each record, as {dumps.TOOLS[format].name} writes it")
-    _reject_other_dump(fields, format)
-    return _record_from_fields(line_number, dumps.TOOLS[format].read(fields), options)
-
-
-def _reject_other_dump(fields: Any, format: str) -> None:
-    if (found := dumps.recognize(fields)) and found != format:
-        raise ValueError(f"this looks like a dump of {dumps.TOOLS[found].name}; use --format {found}")
-
-
 def _record_from_fields(line_number: int, fields: Any, options: InputOptions) -> NewRecord:
     defaults = _new_record(line_number, None, options)
     record = from_json(fields, defaults, keep_partition=options.keep_partitions, decoded_parts=options.decoded_parts)
     return record if options.timestamp is None else record._replace(timestamp_ms=options.timestamp)
 
 
-def _parse_exactly(text: str) -> Any:
-    return _parse_json(text, ExactFloat)
-
-
-def _parse_json(text: str, parse_float: Callable[[str], float] | None = None) -> Any:
+def _parse_json(text: str) -> Any:
     try:
-        return json.loads(text, parse_float=parse_float)
+        return json.loads(text)
     except json.JSONDecodeError as error:
         cause = f"{error.msg.removesuffix(' at')} at column {error.colno}"
     except RecursionError:

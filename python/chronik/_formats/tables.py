@@ -11,6 +11,8 @@ from . import limits
 from .lines import Line, LineError
 
 _DELIMITERS = ",;\t|"
+# Excel declares the delimiter in a first line such as `sep=;`.
+_DECLARED_DELIMITER = re.compile(r'"?sep=(.)"?\s*')
 _HEADER_REMEDY = "use --skip-lines to skip lines above the header row, or --columns if there is no header row"
 
 
@@ -19,8 +21,7 @@ def read_rows(
 ) -> Iterator[tuple[int, dict[str, str]]]:
     """Yields the first line number of each row, and its cells by column name. Cells are not converted from text."""
     line_number, first = next(lines)
-    if declared := re.fullmatch(r'"?sep=(.)"?\s*', first):
-        # Excel declares the delimiter in a first line such as `sep=;`.
+    if declared := _DECLARED_DELIMITER.fullmatch(first):
         line_number, delimiter = line_number + 1, delimiter or declared[1]
     else:
         lines = itertools.chain([(line_number, first)], lines)
@@ -48,6 +49,14 @@ def read_rows(
                 line_number, f"the row has a delimiter, but the header has none; use --delimiter, or {_HEADER_REMEDY}"
             )
         yield line_number, dict(zip(names, cells, strict=False))
+
+
+def header_names(lines: Iterator[Line]) -> list[str]:
+    """Returns the column names if the input begins with a header row, and otherwise an empty list."""
+    header = next((line for _, line in itertools.islice(lines, 2) if not _DECLARED_DELIMITER.fullmatch(line)), "")
+    cells = re.split(f"[{_DELIMITERS}]", header[: limits.HEADER_ROW_BYTES_MAX])
+    names = [name for cell in cells if (name := cell.strip(' "\r\n'))]
+    return names if all(re.fullmatch(r"[\w .()-]+", name) for name in names) else []
 
 
 def _detect_delimiter(line_number: int, header: str) -> str:
