@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Literal
 
 from . import _chronik
 from ._chronik import Snapshot
-from ._cluster import faults, initial_schemas, initial_topics, options
+from ._cluster import faults, initial_schemas, initial_topics, options, settings
 from ._cluster.applications import Applications
 from ._cluster.base import runtime_of
 from ._cluster.client_faults import ClientFaults
@@ -159,8 +159,9 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
             http=http,
             schema_registry=True if schemas is not None and schema_registry is False else schema_registry,
         )
+        topics_of_variables = initial_topics.take_from_variables(checked.config, checked.nodes)
         self._runtime = Runtime(checked)
-        self._initial_topics = initial_topics.validate(topics)
+        self._initial_topics = initial_topics.validate(topics) + topics_of_variables
         self._initial_schemas = initial_schemas.read(schemas)
 
     @classmethod
@@ -231,12 +232,12 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
         self._writers, self._is_entered, self._scopes.latest = {}, False, Checkpoint()
         engine, ignored = self._runtime.start(self._initial_snapshot, owner=self)
         initial_topics.create(self._initial_topics, self.create_topic)
-        ignored += initial_schemas.seed(self._initial_schemas, self._registry())
+        schema_warnings = initial_schemas.seed(self._initial_schemas, self._registry())
         self._runtime.begin_timeline()
         hooks.started.add(self)
         for callback in hooks.on_start:
             callback(self)
-        for text in (*ignored, *engine.warnings()):
+        for text in (*settings.join_warnings([*ignored, *engine.warnings()]), *schema_warnings):
             warnings.warn(text, ChronikWarning, stacklevel=3)
         if not self._runtime.options.read_gate:
             text = f"{options.READ_GATE_SETTING}=off: reads may be stale or falsely empty; use it only to verify a test"

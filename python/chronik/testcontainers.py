@@ -1,7 +1,7 @@
 """Replacements for the ``KafkaContainer`` and ``RedpandaContainer`` of testcontainers-python that need no Docker.
 
 Example:
-    Replace ``from testcontainers.kafka import KafkaContainer`` with::
+    Replace the import from ``testcontainers.community.kafka``, or from the older ``testcontainers.kafka``, with::
 
         from chronik.testcontainers import KafkaContainer
 
@@ -25,8 +25,11 @@ from typing import TYPE_CHECKING, Any, NoReturn
 from urllib.parse import urlsplit
 
 from ._chronik import listener_protocol, setting_name, translate_settings
-from ._cluster import options
+from ._cluster import initial_topics, options
+from ._cluster.base import runtime_of
 from ._cluster.listeners import LISTENER_SETTINGS, PROTOCOL_MAP, fits_security_option
+from ._formats import env_file as env_files
+from ._formats.lines import LineError
 from ._kafka.protocol.security import PROTOCOLS
 from .cluster import Cluster
 from .errors import AddressError, ChronikWarning, ClusterStateError, InvalidValueError, NotFoundError
@@ -53,7 +56,7 @@ _NEEDS_DOCKER = (
 
 @dataclass
 class _KafkaConfig:
-    """The options of ``testcontainers.kafka``. ``limit_broker_to_first_host`` concerns Docker, and has no effect."""
+    """The options of the original module. ``limit_broker_to_first_host`` concerns Docker, and has no effect."""
 
     limit_broker_to_first_host: bool = False
 
@@ -84,7 +87,7 @@ class _WrappedContainer:
 
 
 class KafkaContainer:
-    """A one-node chronik cluster with the interface of ``testcontainers.kafka.KafkaContainer``.
+    """A one-node chronik cluster with the interface of ``testcontainers.community.kafka.KafkaContainer``.
 
     As in the original, the broker has id 1, listens on a free port, and creates topics automatically with one
     partition. Methods that configure Docker are accepted, so that existing call chains keep working.
@@ -149,10 +152,25 @@ class KafkaContainer:
         return self
 
     def with_env_file(self, env_file: str | os.PathLike[str]) -> Self:
-        """Sets the variables in a file of ``NAME=VALUE`` lines. References such as ``${NAME}`` are not expanded."""
-        for line in Path(env_file).read_text(encoding="utf-8").splitlines():
-            if match := re.fullmatch(r"""\s*(?:export\s+)?([\w.-]+)\s*=\s*(["']?)(.*?)\2(?:\s+#.*|\s*)""", line):
-                self.with_env(match[1], match[3])
+        """Sets the variables in a file of ``NAME=VALUE`` lines, in the syntax of python-dotenv.
+
+        Values may be quoted and span lines. ``${NAME}`` and ``${NAME:-default}`` refer to an earlier line or to the
+        environment. A :class:`chronik.ChronikWarning` lists the lines that cannot be parsed.
+
+        Raises:
+            InvalidValueError: The file is not text.
+        """
+        try:
+            variables, invalid_lines = env_files.parse(Path(env_file).read_bytes(), os.environ)
+        except LineError as error:
+            raise InvalidValueError(f"cannot read {env_file}: {error}") from None
+        if invalid_lines:
+            # The lines are not quoted, because they may contain passwords.
+            lines = f"line{'s' if invalid_lines[1:] else ''} {', '.join(map(str, invalid_lines))}"
+            text = f"with_env_file(): ignoring {lines} of {env_file}; write NAME=VALUE, and close every quote"
+            warnings.warn(text, ChronikWarning, stacklevel=2)
+        for key, value in variables.items():
+            self.with_env(key, value)
         return self
 
     def with_bind_ports(self, container: int | str, host: int | str | None = None) -> Self:
@@ -238,8 +256,11 @@ class KafkaContainer:
             raise ClusterStateError("the container is already running; call stop() first")
         port = self.ports.get(self.port) or 0
         try:
-            given: dict[str, Any] = {"ports": [port], "name": self._name, **self._security_and_config()}
-            self._cluster = Cluster(1, **given, schema_registry=self._schema_registry_option()).start()
+            texts: list[str] = []
+            given: dict[str, Any] = {"ports": [port], "name": self._name, **self._security_and_config(texts)}
+            cluster = Cluster(1, **given, schema_registry=self._schema_registry_option())
+            runtime_of(cluster).earlier_warnings = texts
+            self._cluster = cluster.start()
         except BaseException as error:
             self._copies.close()
             bound = " or ".join(str(host_port) for host_port in self.ports.values() if host_port)
@@ -334,15 +355,18 @@ class KafkaContainer:
             return str(copy)
         return str(source)
 
-    def _security_and_config(self) -> dict[str, object]:
+    def _security_and_config(self, texts: list[str]) -> dict[str, object]:
+        """Returns options of the cluster, and appends a warning to ``texts`` for each variable without an effect."""
         env = options.config("env", self.env)
+        config = {name: env.pop(name) for name in initial_topics.VARIABLES if name in env}
         # Defaults get dotted names, which any later variable overrides without a warning.
         given = [(setting_name(key) if _DEFAULT_ENV.get(key) == value else key, value) for key, value in env.items()]
         volumes = {f"/{path.lstrip('/')}": self._host_path(path) for path in self._files}
         # Users are defined for a listener, so the settings are translated again when the listener is known.
         listener, protocol, protocol_map = self._listener(translate_settings(given, "PLAINTEXT", volumes)[0])
-        settings, _, spellings, texts = translate_settings([*given, (PROTOCOL_MAP, protocol_map)], listener, volumes)
-        config, prefix = {}, f"listener.name.{listener.lower()}."
+        settings, _, spellings, found = translate_settings([*given, (PROTOCOL_MAP, protocol_map)], listener, volumes)
+        texts += found
+        prefix = f"listener.name.{listener.lower()}."
         for name, value in settings.items():
             variable = spellings.get(name, name)
             if name in LISTENER_SETTINGS:
@@ -356,8 +380,6 @@ class KafkaContainer:
                 texts.append(f"{variable} has no effect; the broker has no listener for other brokers or controllers")
             elif name != PROTOCOL_MAP:
                 config[variable] = value
-        for text in texts:
-            warnings.warn(text, ChronikWarning, stacklevel=3)
         if protocol == "PLAINTEXT":
             return {"config": config}
         config["KAFKA_ADVERTISED_LISTENERS"] = f"{protocol}://{'localhost' if protocol.endswith('SSL') else ''}:0"
@@ -382,7 +404,7 @@ class KafkaContainer:
 
 
 class RedpandaContainer(KafkaContainer):
-    """A one-node chronik cluster with the interface of ``testcontainers.kafka.RedpandaContainer``.
+    """A one-node chronik cluster with the interface of ``testcontainers.community.kafka.RedpandaContainer``.
 
     It is a :class:`KafkaContainer` that also serves the Schema Registry. As in the original, the container ports are
     9092 and 8081. Redpanda's admin API and HTTP proxy are not available.

@@ -150,7 +150,36 @@ def test_an_option_or_a_snapshot_overrides_the_node_id_and_the_rack_with_a_warni
         with chronik.Cluster.open(tmp_path / "saved", config=config) as opened:
             assert [(node.id, node.rack) for node in opened.nodes] == [(5, "west")]
     causes = ["first_node_id=", "racks=", "the snapshot", "the snapshot"]
-    assert all(cause in str(warning.message) for cause, warning in zip(causes, caught, strict=True))
+    lines = [line for warning in caught for line in str(warning.message).splitlines()]
+    assert all(cause in line for cause, line in zip(causes, lines, strict=True))
+
+
+def test_all_settings_without_an_effect_share_one_warning():
+    names = ["KAFKA_HEAP_OPTS", "KAFKA_ZOOKEEPER_CONNECT", "KAFKA_NUM_IO_THREADS", "KAFKA_LOG_DIRS"]
+    with pytest.warns(chronik.ChronikWarning) as caught:
+        chronik.Cluster(1, config=dict.fromkeys(names, "1")).start().stop()
+    (warning,) = caught
+    assert sorted(line.split()[0] for line in str(warning.message).splitlines()) == sorted(names)
+
+
+@pytest.mark.filterwarnings("error")
+@pytest.mark.parametrize(
+    ("topics", "separator", "policy"),
+    [
+        ("orders:3:1, prices:1:3:compact", None, "compact"),
+        ("orders:3:1\nprices:1:3:compact,delete\n", r"$$'\n'", "compact,delete"),
+    ],
+)
+def test_the_topics_of_a_compose_file_are_created(topics, separator, policy):
+    config = {"KAFKA_CREATE_TOPICS": topics} | ({"KAFKA_CREATE_TOPICS_SEPARATOR": separator} if separator else {})
+    with chronik.Cluster(2, config=config) as cluster:
+        cluster.reset()
+        with Connection(cluster.bootstrap_servers) as connection:
+            resource = {"resource_type": 2, "resource_name": "prices", "configuration_keys": ["cleanup.policy"]}
+            [result] = connection.ask("DescribeConfigs", 4, resources=[resource])["results"]
+            found = connection.ask("Metadata", 4, topics=None, allow_auto_topic_creation=False)["topics"]
+    replicas = {topic["name"]: [len(one["replica_nodes"]) for one in topic["partitions"]] for topic in found}
+    assert (replicas["orders"], replicas["prices"], result["configs"][0]["value"]) == ([1, 1, 1], [2], policy)
 
 
 @pytest.mark.parametrize(
@@ -158,6 +187,8 @@ def test_an_option_or_a_snapshot_overrides_the_node_id_and_the_rack_with_a_warni
     [
         ({"KAFKA_BROKER_ID": "one"}, "KAFKA_BROKER_ID='one' is not a node id"),
         ({"KAFKA_ADVERTISED_LISTENERS": "localhost"}, "expected NAME://HOST:PORT"),
+        ({"KAFKA_CREATE_TOPICS": "a:1:1;b:1:1"}, "invalid entry 'a:1:1;b:1:1'.*KAFKA_CREATE_TOPICS_SEPARATOR"),
+        ({"KAFKA_CREATE_TOPICS": "a:0:1"}, "KAFKA_CREATE_TOPICS: the partitions of 'a'"),
         ({"KAFKA_NUM_PARTITIONS": "many"}, "num.partitions"),
     ],
 )

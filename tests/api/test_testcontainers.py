@@ -48,6 +48,43 @@ def test_variables_and_the_bound_port_take_effect(tmp_path):
     assert not is_listening(port)
 
 
+ENV_FILE = r"""A=1
+  export B = two words # comment
+C='it\'s #1\n'
+D="first
+second\t\"x\"" # comment
+E=${A}-${FROM_SHELL}-${UNSET:-default}-${env:KEPT}
+F= # comment
+G=a#b
+"""
+
+
+@pytest.mark.filterwarnings("error")
+@pytest.mark.parametrize(("encoding", "newline"), [("utf-8", "\n"), ("utf-8-sig", "\r\n"), ("utf-16", "\r\n")])
+def test_an_env_file_has_the_syntax_of_dotenv(tmp_path, monkeypatch, encoding, newline):
+    monkeypatch.setenv("FROM_SHELL", "shell")
+    (tmp_path / ".env").write_text(ENV_FILE, encoding=encoding, newline=newline)
+    env = KafkaContainer().with_env_file(tmp_path / ".env").env
+    expected = ["1", "two words", "it's #1\\n", 'first\nsecond\t"x"', "1-shell-default-${env:KEPT}", "", "a#b"]
+    assert [env[name] for name in "ABCDEFG"] == expected
+
+
+def test_invalid_lines_of_an_env_file_cause_a_warning_without_their_text(tmp_path):
+    (tmp_path / ".env").write_text('A: secret\nB="x\ny"\nC\nD="secret\nE=5')
+    with pytest.warns(chronik.ChronikWarning, match="ignoring lines 1, 4, 5 of") as caught:
+        assert KafkaContainer().with_env_file(tmp_path / ".env").env["E"] == "5"
+    assert "secret" not in str(caught[0].message)
+
+
+def test_a_compose_section_creates_its_topics_and_gives_one_warning():
+    ignored = {"KAFKA_HEAP_OPTS": "-Xmx1g", "KAFKA_LISTENERS": "A://kafka:1", "KAFKA_LOG_DIRS": "/data"}
+    container = KafkaContainer().with_envs(KAFKA_CREATE_TOPICS="orders:3:1", **ignored)
+    with pytest.warns(chronik.ChronikWarning) as caught, container:
+        assert partitions(container.get_bootstrap_server())["orders"] == 3
+    (warning,) = caught
+    assert all(name in str(warning.message) for name in ignored)
+
+
 def test_users_of_a_named_listener_can_authenticate():
     container = KafkaContainer(listener_name="CLIENTS", security_protocol="SASL_PLAINTEXT")
     jaas = 'org.apache.kafka.common.security.plain.PlainLoginModule required user_alice="secret";'

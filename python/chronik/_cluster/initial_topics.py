@@ -1,7 +1,8 @@
-"""The ``topics=`` option: topics that a cluster has when it starts and after every reset."""
+"""``topics=`` and ``KAFKA_CREATE_TOPICS``: topics that a cluster has when it starts and after every reset."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterable, Mapping
 from typing import Final, NamedTuple, TypedDict
 
@@ -11,6 +12,10 @@ from . import options
 
 PARTITIONS_MAX: Final = 100_000
 REPLICATION_FACTOR_MAX: Final = 64
+_TOPICS_VARIABLE: Final = "KAFKA_CREATE_TOPICS"
+_SEPARATOR_VARIABLE: Final = "KAFKA_CREATE_TOPICS_SEPARATOR"
+VARIABLES: Final[tuple[str, ...]] = (_TOPICS_VARIABLE, _SEPARATOR_VARIABLE)
+_VARIABLE_ENTRY: Final = re.compile(r"([\w.-]+)(?::(\d{1,9})(?::(\d{1,9})(?::([a-z,]*))?)?)?")
 _TOPIC_ALREADY_EXISTS: Final = 36
 _EXAMPLE: Final = 'for example {"orders": 3} or ["orders"]'
 
@@ -59,6 +64,32 @@ def _validate_entry(name: str, value: object) -> InitialTopic:
     if factor is not None:
         factor = options.integer(f"{argument}['replication_factor']", factor, 1, REPLICATION_FACTOR_MAX)
     return InitialTopic(name, partitions, factor, options.config(f"{argument}['config']", value.get("config")))
+
+
+def take_from_variables(config: dict[str, str], nodes: int) -> list[InitialTopic]:
+    """Removes the variables with which the wurstmeister/kafka image creates topics, and returns these topics."""
+    text = config.pop(_TOPICS_VARIABLE, "").strip().strip("\"'")
+    # The image uses the separator as the shell's IFS, so each of its characters separates. Compose files spell a line
+    # break as `$$'\n'`.
+    separators = config.pop(_SEPARATOR_VARIABLE, ",").replace("\\n", "\n")
+    entries = re.split(f"[{re.escape(separators)}]", text) if separators else [text]
+    return [_parse_variable_entry(entry.strip(), nodes) for entry in entries if entry.strip()]
+
+
+def _parse_variable_entry(entry: str, nodes: int) -> InitialTopic:
+    if not (parts := _VARIABLE_ENTRY.fullmatch(entry)):
+        raise InvalidValueError(
+            f"{_TOPICS_VARIABLE} has the invalid entry {entry!r}; expected NAME:PARTITIONS:REPLICAS[:CLEANUP_POLICY], "
+            f"with commas or {_SEPARATOR_VARIABLE} between entries"
+        )
+    name, partitions, replicas, policy = parts.groups()
+    argument = f"{_TOPICS_VARIABLE}: the {{}} of {name!r}"
+    count = options.integer(argument.format("partitions"), int(partitions or 1), 1, PARTITIONS_MAX)
+    factor = None
+    if replicas:
+        # A compose file with three brokers is often replaced with a cluster of one node.
+        factor = options.integer(argument.format("replicas"), min(int(replicas), nodes), 1, REPLICATION_FACTOR_MAX)
+    return InitialTopic(name, count, factor, {"cleanup.policy": policy} if policy else {})
 
 
 def create(topics: Iterable[InitialTopic], create_topic: Callable[..., object]) -> None:

@@ -76,6 +76,8 @@ class Runtime:
     def __init__(self, options: Options) -> None:
         """Creates the state of a cluster that has not been started."""
         self.options = options
+        self.earlier_warnings: list[str] = []
+        """Warnings about settings that were removed before the cluster was created. They join those of the start."""
         # Reentrant, because a signal handler may stop the cluster that its thread is starting or stopping.
         self.lock = threading.RLock()
         self.engine: _chronik.Cluster | None = None
@@ -125,6 +127,7 @@ class Runtime:
         The caller holds :attr:`lock`, and calls :meth:`release_engine` after a failure.
         """
         self.options, ignored = settings.translate(self.options, has_snapshot=snapshot is not None)
+        ignored = self.earlier_warnings + ignored
         lifetime.install_hooks()
         logs.acquire(self)
         self.owner = owner

@@ -38,6 +38,14 @@ def translate(options: Options, *, has_snapshot: bool) -> tuple[Options, list[st
     return options._replace(config=config), warnings
 
 
+def join_warnings(warnings: list[str]) -> list[str]:
+    """Returns at most one warning, with a line for each setting, because a pasted compose file causes a dozen.
+
+    It has no heading, so that a warning filter for the first setting matches.
+    """
+    return ["\n  ".join(warnings)] if warnings else []
+
+
 def _apply_node_id(
     options: Options, config: dict[str, str], spellings: Mapping[str, str], warnings: list[str]
 ) -> Options:

@@ -8,6 +8,7 @@
 - ``dumps``: recognizes and reads the dumps of other tools;
 - ``consoles``: the exports of web consoles;
 - ``console_consumer``: the output of Kafka's console consumer;
+- ``env_file``: a file of environment variables;
 - ``times``: parses human-readable timestamps and log positions.
 
 This package may import ``_kafka`` and ``chronik.errors``. It opens no files and does not print.
