@@ -1,14 +1,16 @@
 """``python -m chronik demo``: demonstrates linearizable reads from followers.
 
-The demo starts three nodes in this process, produces to the leader with kafka-python, and consumes from a follower
-through ``client_rack``. The nodes' counters show which node served the reads. It then makes that follower lag, and
-reads there once after each write, without polling. The exit status is 1 if a check fails.
+The demo starts three nodes in this process and makes one follower lag. It produces to the leader with kafka-python, and
+after each write consumes to the end of the log at that follower, without sleeping or polling. The nodes' counters show
+which node served the reads. The exit status is 1 if a check fails.
 """
 
 from __future__ import annotations
 
 import sys
 import time
+from contextlib import closing
+from itertools import islice
 from typing import Any
 
 from .cluster import Cluster
@@ -16,9 +18,8 @@ from .node import Node
 
 TOPIC = "orders"
 RECORDS = [f"order-{number}".encode() for number in range(1, 6)]
-LAGGING_WRITES = 5
-LAG_MS = 50
-CONSUME_SECONDS = 15.0
+LAG_MS = 100
+TIMEOUT_SECONDS = 15
 
 
 def demo() -> int:
@@ -32,13 +33,6 @@ def demo() -> int:
             file=sys.stderr,
         )
         return 2
-    if not hasattr(kafka, "__version__") or int(kafka.__version__.split(".")[0]) < 3:
-        print(
-            f"chronik demo: kafka-python {kafka.__version__} cannot read from followers (KIP-392); install 3.0.12 or "
-            "newer",
-            file=sys.stderr,
-        )
-        return 2
     start = time.perf_counter()
     with Cluster(3, name="demo") as cluster:
         started = time.perf_counter()
@@ -46,12 +40,8 @@ def demo() -> int:
         cluster.create_topic(TOPIC, partitions=1, replication_factor=3)
         leader, follower = cluster.leader(TOPIC), cluster.followers(TOPIC)[0]
         print(f"created topic {TOPIC!r}, replication factor 3, in {_format_ms(time.perf_counter() - started)}")
-        print(f"  leader node {leader.id}; the consumer will read from node {follower.id} ({follower.rack})")
-        results = [
-            _produce(kafka, cluster),
-            _consume(kafka, cluster, leader, follower),
-            _read_own_writes(kafka, cluster, leader, follower),
-        ]
+        print(f"  node {leader.id} is the leader; the consumer connects to the pinned address of node {follower.id}")
+        results = [_read_own_writes(kafka, cluster, leader, follower), _check_counters(leader, follower)]
     print("all nodes stopped")
     if not all(results):
         print("a check FAILED; see the lines marked with !! above", file=sys.stderr)
@@ -60,77 +50,39 @@ def demo() -> int:
     return 0
 
 
-def _produce(kafka: Any, cluster: Cluster) -> bool:
-    start = time.perf_counter()
-    producer = kafka.KafkaProducer(bootstrap_servers=cluster.bootstrap_servers)
-    try:
-        offsets = [producer.send(TOPIC, value).get(timeout=10).offset for value in RECORDS]
-    finally:
-        producer.close()
-    print(f"kafka-python {kafka.__version__} produced {len(RECORDS)} records, acks=all, in {_format_elapsed(start)}")
-    return _report_check(offsets == list(range(len(RECORDS))), f"acknowledged offsets are {offsets}")
-
-
-def _consume(kafka: Any, cluster: Cluster, leader: Node, follower: Node) -> bool:
-    before = {node.id: node.stats() for node in (leader, follower)}
-    start = time.perf_counter()
+def _read_own_writes(kafka: Any, cluster: Cluster, leader: Node, follower: Node) -> bool:
+    partition = kafka.TopicPartition(TOPIC, 0)
+    producer = kafka.KafkaProducer(bootstrap_servers=cluster.bootstrap_servers, acks="all")
     consumer = kafka.KafkaConsumer(
-        bootstrap_servers=cluster.bootstrap_servers,
-        client_rack=follower.rack,
-        auto_offset_reset="earliest",
-        group_id=None,
+        bootstrap_servers=follower.pinned_bootstrap_servers, consumer_timeout_ms=TIMEOUT_SECONDS * 1000
     )
-    values: list[bytes] = []
-    try:
-        consumer.assign([kafka.TopicPartition(TOPIC, 0)])
-        consumer.seek_to_beginning()
-        while len(values) < len(RECORDS) and time.perf_counter() - start < CONSUME_SECONDS:
-            for records in consumer.poll(timeout_ms=500).values():
-                values += [record.value for record in records]
-    finally:
-        consumer.close()
-    print(f"kafka-python consumed {len(values)} records with client_rack={follower.rack!r} in {_format_elapsed(start)}")
-    increases = {
-        node.id: {name: count - before[node.id].get(name, 0) for name, count in node.stats().items()}
-        for node in (leader, follower)
-    }
-    served = increases[follower.id]["fetches_served_as_follower"]
-    served_by_leader = increases[leader.id]["fetches_served_as_leader"]
+    consumer.assign([partition])
+    consumer.seek(partition, 0)
+    missed = 0
+    with closing(producer), closing(consumer), cluster.delay(leader, follower, ms=LAG_MS):
+        print(f"delayed the link between nodes {leader.id} and {follower.id} by {LAG_MS} ms, so that the follower lags")
+        for value in RECORDS:
+            producer.send(TOPIC, value).get(timeout=TIMEOUT_SECONDS)
+            unread = consumer.end_offsets([partition])[partition] - consumer.position(partition)
+            missed += [record.value for record in islice(consumer, unread)] != [value]
+    print(f"kafka-python {kafka.__version__} produced {len(RECORDS)} records, and consumed to the end after each")
+    return _report_check(missed == 0, f"{missed} of {len(RECORDS)} follower reads missed the preceding write")
+
+
+def _check_counters(leader: Node, follower: Node) -> bool:
+    served = follower.stats()["fetches_served_as_follower"]
+    served_by_leader = leader.stats()["fetches_served_as_leader"]
     return all(
         [
-            _report_check(values == RECORDS, "the consumed records equal the produced records, in order"),
             _report_check(served > 0, f"node {follower.id} served {served} fetches as a follower"),
             _report_check(served_by_leader == 0, f"node {leader.id}, the leader, served {served_by_leader} fetches"),
         ]
     )
 
 
-def _read_own_writes(kafka: Any, cluster: Cluster, leader: Node, follower: Node) -> bool:
-    cluster.delay(leader, follower, ms=LAG_MS)
-    print(f"delayed the messages between nodes {leader.id} and {follower.id} by {LAG_MS} ms, so that the follower lags")
-    before = follower.stats()["read_gate_rounds"]
-    missed = 0
-    producer = kafka.KafkaProducer(bootstrap_servers=cluster.bootstrap_servers)
-    try:
-        for number in range(LAGGING_WRITES):
-            value = b"late-order-%d" % number
-            producer.send(TOPIC, value).get(timeout=10)
-            missed += value not in [record.value for record in cluster.records(TOPIC, node=follower)]
-    finally:
-        producer.close()
-    rounds = follower.stats()["read_gate_rounds"] - before
-    print(f"kafka-python produced {LAGGING_WRITES} records; each was followed by one read at node {follower.id}")
-    print(f"  node {follower.id} confirmed the end of the log with the leader {rounds} times")
-    return _report_check(missed == 0, f"{missed} of {LAGGING_WRITES} follower reads missed the preceding write")
-
-
 def _report_check(passed: bool, claim: str) -> bool:
     print(f"  {'ok' if passed else '!!'} {claim}")
     return passed
-
-
-def _format_elapsed(start: float) -> str:
-    return _format_ms(time.perf_counter() - start)
 
 
 def _format_ms(seconds: float) -> str:
