@@ -33,13 +33,14 @@ def patch_clusters(settings: Mapping[str, str]) -> None:
 
     # The examples delay the link between the leader and the first follower. Neither may be the controller, or the
     # producer's requests for metadata and for a producer ID could wait for that link too.
-    def followers_with_controller_last(cluster: chronik.Cluster, topic: str) -> list[chronik.Node]:
-        return sorted(followers(cluster, topic), key=lambda node: node == cluster.controller())
+    def leader_other_than_controller(cluster: chronik.Cluster, topic: str, partition: int = 0) -> chronik.Node:
+        if leader(cluster, topic, partition) == cluster.controller():
+            cluster.transfer_leader(topic, partition, followers(cluster, topic, partition)[0])
+        return leader(cluster, topic, partition)
 
-    def leader_other_than_controller(cluster: chronik.Cluster, topic: str) -> chronik.Node:
-        if leader(cluster, topic) == cluster.controller():
-            cluster.transfer_leader(topic, 0, followers(cluster, topic)[0])
-        return leader(cluster, topic)
+    def followers_with_controller_last(cluster: chronik.Cluster, topic: str, partition: int = 0) -> list[chronik.Node]:
+        leader_other_than_controller(cluster, topic, partition)
+        return sorted(followers(cluster, topic, partition), key=lambda node: node == cluster.controller())
 
     def delay_indefinitely(cluster: chronik.Cluster, a: chronik.Node, b: chronik.Node, ms: int) -> Any:
         assert ms > 0
