@@ -42,7 +42,7 @@ def test_a_lagging_follower_serves_each_write(chronik_cluster, producer):
             assert read_to_end(consumer) == [value]
 
     assert follower.stats()["fetches_served_as_follower"] > 0
-    assert leader.stats()["fetches_served_as_leader"] == 0
+    assert chronik_cluster.stats()["fetches_served_as_leader"] == 0
 
 
 def test_a_write_survives_a_leader_crash(chronik_cluster, producer):
