@@ -1,4 +1,4 @@
-"""asyncio: AsyncCluster and aiokafka, reading from the follower in the client's own rack."""
+"""asyncio: AsyncCluster and aiokafka, reading from a follower at its pinned address."""
 
 import asyncio
 
@@ -11,14 +11,13 @@ RECORDS = 20
 
 
 async def main() -> None:
-    async with chronik.AsyncCluster(3, racks=["eu-1", "eu-2", "eu-3"]) as cluster:
+    async with chronik.AsyncCluster(3) as cluster:
         await cluster.create_topic(TOPIC, partitions=1, replication_factor=3)
         follower = (await cluster.followers(TOPIC))[0]
         producer = AIOKafkaProducer(bootstrap_servers=cluster.bootstrap_servers, enable_idempotence=True)
         consumer = AIOKafkaConsumer(
             TOPIC,
-            bootstrap_servers=cluster.bootstrap_servers,
-            client_rack=follower.rack,
+            bootstrap_servers=follower.pinned_bootstrap_servers,
             auto_offset_reset="earliest",
         )
         await producer.start()
@@ -31,7 +30,7 @@ async def main() -> None:
             await consumer.stop()
             await producer.stop()
         stats = await follower.stats()
-        print(f"node {follower.id} in {follower.rack} served {stats['fetches_served_as_follower']} fetches")
+        print(f"node {follower.id} served {stats['fetches_served_as_follower']} fetches")
         print(f"with {stats['read_gate_rounds']} confirmations with the leader")
 
 

@@ -1,4 +1,4 @@
-"""A pytest module to copy: injected errors, the broker clock and snapshots.
+"""A pytest module to copy: injected errors and the broker clock.
 
 Run it with ``pytest examples/test_control.py``; the fixtures come with the package.
 """
@@ -6,25 +6,14 @@ Run it with ``pytest examples/test_control.py``; the fixtures come with the pack
 import pytest
 from confluent_kafka import Consumer, KafkaException, Producer
 
-import chronik
-
 SESSION_SECONDS = 30
 
 
-@pytest.fixture(scope="module")
-def state():
-    """A cluster that is filled once, and the state that every test begins with."""
-    with chronik.Cluster(3) as cluster:
-        cluster.create_topic("orders", partitions=1, replication_factor=3)
-        produce(cluster, b"first")
-        yield cluster, cluster.snapshot()
-
-
 @pytest.fixture
-def cluster(state):
-    cluster, snapshot = state
-    yield cluster
-    cluster.restore(snapshot)
+def cluster(chronik_cluster):
+    """A cluster that already has one record."""
+    chronik_cluster.produce("orders", b"first")
+    return chronik_cluster
 
 
 def produce(cluster, value):

@@ -437,6 +437,10 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
         does not go back. A running consumer keeps its position and would skip records, which a :class:`ChronikWarning`
         reports; use :meth:`scope` for an application that keeps running.
 
+        Alternative:
+            Prefer a new cluster for each test, as the fixture ``chronik_cluster`` provides. Use this method if the data
+            takes long to write.
+
         Args:
             snapshot: A result of :meth:`snapshot` on this cluster.
 
@@ -463,6 +467,10 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
         loss stay active, the counters of :meth:`stats` keep their values, and the broker clock does not go back.
         As with :meth:`restore`, a :class:`ChronikWarning` reports running consumers.
 
+        Alternative:
+            Prefer a new cluster for each test, as the fixture ``chronik_cluster`` provides. Use this method to keep the
+            addresses of a cluster.
+
         Raises:
             ClusterStateError: The cluster has a ``data_dir``, or nodes were added or removed after the start.
 
@@ -483,6 +491,10 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
     def recover(self) -> None:
         """Ends every :class:`Fault`. Stopped nodes run again, and interceptions that only count continue.
 
+        Alternative:
+            Prefer the ``with`` block of the :class:`Fault`. Use this method to end faults whose objects you do not
+            have.
+
         Example:
             cluster.node(1).kill()
             cluster.isolate(2)
@@ -501,6 +513,9 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
         """Ends the faults of disks and links, thaws frozen nodes, and restarts stopped nodes.
 
         Unlike :meth:`recover`, it readmits no node, and interceptions, quotas and certificates stay in effect.
+
+        Alternative:
+            Prefer the ``with`` block of the :class:`Fault`. To end all faults, use :meth:`recover`.
 
         Example:
             cluster.node(1).kill()

@@ -43,6 +43,9 @@ class Fault:
     def remove(self) -> None:
         """Ends the fault, so that a stopped node, for example, runs again. Calling it again has no effect.
 
+        Alternative:
+            Prefer the ``with`` block of the :class:`Fault`. Use this method if faults overlap without being nested.
+
         Example:
             stall = cluster.node(1).stall_disk()
             ...

@@ -66,7 +66,11 @@ class Node(RuntimeHandle):
 
     @property
     def rack(self) -> str:
-        """The node's rack. Pass it as a consumer's ``client.rack`` to read from this node."""
+        """The node's rack. The leader redirects a consumer with this ``client.rack`` to the node while it keeps up.
+
+        Alternative:
+            To read at this node, prefer :attr:`pinned_bootstrap_servers`. Use the rack to test the redirection.
+        """
         return self._rack
 
     @property
@@ -121,6 +125,9 @@ class Node(RuntimeHandle):
         check_revocation: bool = False,
     ) -> dict[str, Any]:
         """Builds the settings with which a client connects to :attr:`pinned_bootstrap_servers`.
+
+        Alternative:
+            Prefer :attr:`pinned_bootstrap_servers`. Use this method if the cluster requires TLS or authentication.
 
         Args:
             user: The user to authenticate as. All arguments are those of :meth:`Cluster.client_config`.
@@ -230,6 +237,10 @@ class Node(RuntimeHandle):
         offline until an unclean election (``chronik cluster elect --unclean``) recovers it, with the records of its
         other replica if it has one.
 
+        Alternative:
+            Prefer the ``with`` block of the :class:`Fault`. Use this method to test the time between the restart and
+            the readmission.
+
         Raises:
             ClusterStateError: The node is not running.
             ClusterTimeoutError: The node could not catch up, for example because a partition has no majority.
@@ -243,6 +254,10 @@ class Node(RuntimeHandle):
 
     def restart(self) -> None:
         """Starts a stopped node with the same addresses and the data on its disk.
+
+        Alternative:
+            Prefer the ``with`` block of the :class:`Fault`. Use this method for a node that was stopped in a snapshot,
+            or to run a wiped node before :meth:`readmit`.
 
         Raises:
             ClusterStateError: The node is already running, unless :meth:`Cluster.recover` has started it.
@@ -275,6 +290,9 @@ class Node(RuntimeHandle):
 
     def thaw(self) -> None:
         """Resumes a frozen node. Does nothing if the node is running and not frozen.
+
+        Alternative:
+            Prefer the ``with`` block of the :class:`Fault`.
 
         Raises:
             ClusterStateError: The node is not running.

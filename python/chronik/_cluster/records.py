@@ -75,6 +75,10 @@ class Records:
         At the end of the block, every :class:`Fault` that the view or its nodes have returned ends. Other faults stay
         active. Changes to topics, groups, users, ACLs, the set of nodes and the clock remain.
 
+        Alternative:
+            Prefer a new cluster for each test, as the fixture ``chronik_cluster`` provides. Use this method if the
+            application keeps its clients between tests.
+
         Returns:
             A context manager that yields the view.
 
@@ -305,6 +309,10 @@ class Records:
         records of its partition, including acknowledged writes of other producers. A :class:`ChronikWarning` reports
         committed records that are hidden in this way.
 
+        Alternative:
+            Instead of ``node``, prefer a consumer at :attr:`Node.pinned_bootstrap_servers`. Use ``node`` to inspect a
+            replica without a client library.
+
         Args:
             topic: The topic. It is never created.
             partition: The only partition to read. The default is all.
@@ -357,6 +365,9 @@ class Records:
     ) -> list[Record]:
         """Waits until a topic holds at least ``count`` matching records, and returns as soon as they are committed.
 
+        Alternative:
+            Instead of ``node``, prefer a consumer at :attr:`Node.pinned_bootstrap_servers`.
+
         Args:
             topic: The topic. It need not exist yet, and is never created.
             count: How many records to wait for, including those written before the call.
@@ -400,6 +411,9 @@ class Records:
         self, topic: str, *, partition: int | None = None, node: Node | int | None = None
     ) -> dict[int, int]:
         """Returns the high watermark of each partition: the offset after its last committed record.
+
+        Alternative:
+            Instead of ``node``, prefer a consumer at :attr:`Node.pinned_bootstrap_servers`.
 
         Args:
             topic: The topic.

@@ -72,6 +72,10 @@ def fetch_at(
 
     The request has version 11, or an older one if the cluster's ``kafka_version`` requires it.
 
+    Alternative:
+        Prefer a consumer at :attr:`Node.pinned_bootstrap_servers`. Use this function to see a response that a client
+        would hide by retrying.
+
     Args:
         node: The node, or its address as ``host:port``.
         topic: The topic name.
@@ -120,6 +124,10 @@ def list_offsets_at(
     """Sends one ListOffsets request to a node, whether or not it is the leader.
 
     The request has version 5, or an older one if the cluster's ``kafka_version`` requires it.
+
+    Alternative:
+        Prefer a consumer at :attr:`Node.pinned_bootstrap_servers`. Use this function to see a response that a client
+        would hide by retrying.
 
     Args:
         node: The node, or its address as ``host:port``.

@@ -12,7 +12,7 @@ from tests.support.markdown import anchor
 from tests.support.paths import DOCS
 
 from .docstrings import docstring_to_markdown, signature
-from .reference_layout import CONSTRUCTED_BY_USERS, HIDDEN, PAGES, TASKS, Page
+from .reference_layout import CHOICES, CONSTRUCTED_BY_USERS, ESSENTIALS, HIDDEN, PAGES, TASKS, Page
 
 FOLDER = DOCS / "reference" / "python"
 LITERAL_VALUES_MAX = 12
@@ -43,6 +43,8 @@ def members(owner: type) -> dict[str, Any]:
 
 def render_page(page: Page) -> Iterator[str]:
     yield from (f"# {page.title}", page.introduction)
+    if page == PAGES[0]:
+        yield from render_overview()
     aliases = []
     for name, value in entries(page).items():
         if inspect.isfunction(value):
@@ -55,6 +57,40 @@ def render_page(page: Page) -> Iterator[str]:
             aliases.append(f"- `{name}`: {describe_alias(value)}")
     if aliases:
         yield from ("## Type aliases", "\n".join(aliases))
+
+
+def render_overview() -> Iterator[str]:
+    """Yields the names that most tests need, and the preferred solution of each task that has several."""
+    rows = [f"| {link_to_entry(name)} | {purpose} |" for name, purpose in ESSENTIALS.items()]
+    yield from ("## What most tests need", "\n".join(["| Name | Purpose |", "|---|---|", *rows]))
+    yield (
+        "Three tasks have several solutions. The guides use the preferred one. The alternatives are fully supported, "
+        "and are marked in their entries."
+    )
+    rows = [
+        f"| {choice.task} | {choice.preferred} | {', '.join(map(link_to_entry, choice.alternatives.split()))} |"
+        for choice in CHOICES
+    ]
+    yield "\n".join(["| Task | Preferred | Alternatives |", "|---|---|---|", *rows])
+
+
+def find_entry(name: str) -> tuple[Page, Any]:
+    """Returns the page and the object for a heading such as `chronik.Cluster` or `Node.kill`."""
+    owner, _, member = name.rpartition(".")
+    for page in PAGES:
+        shown = entries(page)
+        if name in shown:
+            return page, shown[name]
+        if f"{page.module}.{owner}" in shown:
+            return page, members(shown[f"{page.module}.{owner}"])[member]
+    raise KeyError(name)
+
+
+def link_to_entry(name: str) -> str:
+    """Returns a link to the entry of a name, which may be followed by an argument in parentheses."""
+    heading = name.partition("(")[0]
+    page, _ = find_entry(heading)
+    return f"[`{name}`]({page.file}#{anchor(heading)})"
 
 
 def render_class(owner: type, page: Page) -> Iterator[str]:

@@ -10,7 +10,9 @@ from typing import Any
 
 LINE_LENGTH = 100
 LIST_SECTIONS = {"Args": "Arguments", "Attributes": "Attributes", "Raises": "Raises"}
-SECTION = re.compile(r"^(Args|Attributes|Returns|Yields|Raises|Examples?):\n((?:(?: {4}.*)?(?:\n|\Z))+)", re.MULTILINE)
+SECTION = re.compile(
+    r"^(Alternative|Args|Attributes|Returns|Yields|Raises|Examples?):\n((?:(?: {4}.*)?(?:\n|\Z))+)", re.MULTILINE
+)
 
 
 class Source(str):

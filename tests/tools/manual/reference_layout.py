@@ -17,6 +17,55 @@ class Page(NamedTuple):
     names: str
 
 
+class Choice(NamedTuple):
+    """A task with several solutions: the one that the guides teach, and the alternatives.
+
+    The docstring of each alternative has a section "Alternative", which contains the text `keyword`.
+    """
+
+    task: str
+    preferred: str
+    keyword: str
+    alternatives: str
+
+
+# The names that a test of a lagging follower needs, with which the reference begins.
+ESSENTIALS = {
+    "chronik.Cluster": "Start a cluster in a `with` block. In pytest, use the fixture `chronik_cluster`",
+    "Cluster.bootstrap_servers": "Connect a client",
+    "Cluster.create_topic": "Create a topic",
+    "Cluster.leader": "Find the leader of a partition",
+    "Cluster.followers": "Find its followers",
+    "Node.pinned_bootstrap_servers": "Connect a consumer that reads from one node",
+    "Node.stats": "Check which node served the reads",
+    "Cluster.delay": "Make a follower lag",
+    "Node.kill": "Make a node fail",
+    "Cluster.produce": "Write a test's input without a client",
+    "Cluster.records": "Read a test's output without a client",
+}
+
+CHOICES = [
+    Choice(
+        "Read at one node",
+        "A consumer at `node.pinned_bootstrap_servers`",
+        "pinned_bootstrap_servers",
+        "Node.client_config Node.rack Cluster.records(node=) Cluster.wait_for_records(node=) "
+        "Cluster.end_offsets(node=) chronik.testing.fetch_at chronik.testing.list_offsets_at",
+    ),
+    Choice(
+        "End a fault",
+        "A `with` block, as in `with node.kill():`",
+        "``with`` block",
+        "Fault.remove Cluster.recover Cluster.heal Node.restart Node.thaw Node.readmit",
+    ),
+    Choice(
+        "Get a clean state",
+        "A new cluster, as `chronik_cluster` provides",
+        "chronik_cluster",
+        "Cluster.reset Cluster.restore Cluster.scope",
+    ),
+]
+
 PAGES = [
     Page(
         "cluster.md",
