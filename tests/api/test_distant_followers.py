@@ -33,9 +33,8 @@ def with_end_offsets(cluster, node, _count):
     return sum(cluster.end_offsets(TOPIC, node=node).values())
 
 
-def with_the_command(_cluster, node, count):
-    address = node.pinned_bootstrap_servers
-    command = [sys.executable, "-m", "chronik", "consume", TOPIC, "-b", address, "--from", "earliest", "-n", str(count)]
+def with_the_command(cluster, node, _count):
+    command = [sys.executable, "-m", "chronik", "consume", TOPIC, "-b", cluster.bootstrap_servers, "--at", str(node.id)]
     return len(subprocess.run(command, capture_output=True, check=True, timeout=SECONDS).stdout.splitlines())
 
 
@@ -62,8 +61,8 @@ def with_aiokafka(_cluster, node, count):
     return asyncio.run(consume())
 
 
-METHODS = [with_records, with_wait_for_records, with_end_offsets]
-CLIENTS = [with_the_command, with_kafka_python, with_a_confluent_group, with_aiokafka]
+METHODS = [with_records, with_wait_for_records, with_end_offsets, with_the_command]
+CLIENTS = [with_kafka_python, with_a_confluent_group, with_aiokafka]
 
 
 def read_with_lag(read, lag_ms, nodes, partitions):
