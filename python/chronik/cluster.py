@@ -596,8 +596,8 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
 
         It then waits until the members have looked up where to start in partitions without a committed offset, so that
         a consumer with ``auto.offset.reset=latest`` receives the next record. A member that is paused or does not poll
-        never does that, so this step ends after two seconds, without an error. With ``timeline=False`` the lookups are
-        not visible, and the step takes the full two seconds.
+        never does that, so this step ends after two seconds with a :class:`ChronikWarning`. With ``timeline=False`` the
+        lookups are not visible: the step takes the full two seconds, checks nothing and does not warn.
 
         Args:
             group: The group id. The group need not exist yet.

@@ -15,6 +15,9 @@ from chronik._cluster import group_waits
 from tests.support.applications import GROUP_CLIENTS, SECONDS, member
 
 HOUR = 3600
+NO_POSITION = "client 'rdkafka' has not looked up where to start in orders/0; .*poll it until assignment"
+
+pytestmark = pytest.mark.filterwarnings("error::chronik.ChronikWarning")
 
 
 @pytest.fixture
@@ -74,13 +77,23 @@ def test_the_positions_of_every_library_are_seen(chronik_cluster, unlimited, lib
 
 
 @pytest.mark.parametrize(("timeout", "seconds_max"), [(HOUR, 0.05), (0.5, HOUR)])
-def test_a_member_that_never_reads_causes_no_timeout(chronik_cluster, monkeypatch, timeout, seconds_max):
+def test_a_member_that_never_reads_causes_a_warning_until_it_is_polled(
+    chronik_cluster, monkeypatch, timeout, seconds_max
+):
     monkeypatch.setattr(group_waits, "POSITIONS_SECONDS_MAX", 0)
     chronik_cluster.create_topic("orders")
     with closing(Consumer(chronik_cluster.client_config() | {"group.id": "billing"})) as consumer:
         # librdkafka joins in the background, but takes its assignment only in `poll`.
         consumer.subscribe(["orders"], on_assign=lambda *_: None)
-        chronik_cluster.wait_for_members("billing", timeout=SECONDS)
+        with pytest.warns(chronik.ChronikWarning, match=NO_POSITION):
+            chronik_cluster.wait_for_members("billing", timeout=SECONDS)
         monkeypatch.setattr(group_waits, "POSITIONS_SECONDS_MAX", seconds_max)
-        chronik_cluster.wait_for_members("billing", timeout=timeout)
+        with pytest.warns(chronik.ChronikWarning, match=NO_POSITION) as caught:
+            chronik_cluster.wait_for_members("billing", timeout=timeout)
+        assert [warning.filename for warning in caught] == [__file__]
         assert consumer.assignment() == []
+        chronik_cluster.wait_for(lambda: consumer.poll(0.02) or consumer.assignment(), SECONDS)
+        monkeypatch.setattr(group_waits, "POSITIONS_SECONDS_MAX", HOUR)
+        chronik_cluster.wait_for_members("billing", timeout=HOUR)
+        chronik_cluster.produce("orders", "first")
+        assert consumer.poll(SECONDS).value() == b"first"

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import contextlib
 import threading
 from collections.abc import Callable
 from typing import Final
 
 from .._common import clock
 from .._common.durations import Duration, duration
+from .._common.false_passes import warn_of_false_pass
 from .._common.suggestions import did_you_mean
 from .._kafka.client.brokers import Brokers
 from .._kafka.client.coordinator import coordinator_of, read_group_at
@@ -18,7 +18,7 @@ from .._waiting.blocking import poll_intervals
 from .._waiting.event_loops import describe_blocked_loop
 from ..errors import ChronikError, ClusterTimeoutError
 from . import options, summaries
-from .base import RuntimeHandle
+from .base import RuntimeHandle, runtime_of
 from .internal_client import WAIT_RESPONSE_SECONDS
 from .misleading_results import warn_of_unread_records
 from .positions import Positions
@@ -27,6 +27,13 @@ _REASONS_SHOWN_MAX: Final = 10
 _MEMBERS_MAX: Final = 10_000
 # How long `wait_for_members` waits for positions. A member that is paused or does not poll never looks them up.
 POSITIONS_SECONDS_MAX: Final = 2.0
+# Without a timeline, the wait allows that fixed time. A warning would also reach every correct test.
+_NOT_OBSERVABLE: Final = "the cluster has no timeline"
+_POSITIONS_REMEDY: Final = (
+    "with auto.offset.reset=latest, such a member skips the records that are produced now; keep the consumer polling "
+    "on another thread, or first poll it until assignment() is not empty and, with kafka-python, call position() for "
+    "each partition"
+)
 
 Connect = Callable[[float], Brokers]
 """A function that returns a client with the given timeout in seconds."""
@@ -42,17 +49,21 @@ class GroupWait:
         missing: Callable[[Brokers], list[str]],
         timeout: float,
         failure: str,
-        is_settled: Callable[[Brokers], bool] = lambda _: True,
+        unsettled: Callable[[Brokers], list[str]] = lambda _: [],
+        remedy: str = "",
     ) -> None:
         """Starts the timeout.
 
         ``missing`` returns the reasons why the condition does not hold yet, or an empty list once it holds.
         ``failure`` is the beginning of the timeout's error message. Once the condition holds, the wait continues
-        until ``is_settled`` is true too, but only briefly, and it can no longer time out.
+        until ``unsettled`` returns no reasons either, but only briefly. From then on, it ends with a warning that
+        includes ``remedy`` instead of a timeout.
         """
         self._group = group
         self._missing = missing
-        self._is_settled = is_settled
+        self._unsettled = unsettled
+        self._remedy = remedy
+        self._settle_deadline: float | None = None
         self._has_held = False
         self._timeout = timeout
         self._failure = failure
@@ -63,27 +74,39 @@ class GroupWait:
     def is_satisfied(self) -> bool:
         """Checks the condition once. Raises ClusterTimeoutError if it does not hold and the timeout has expired."""
         with self._lock:
+            unsettled: list[str] = []
             try:
                 missing, has_response = self._missing(self._brokers), True
+                if not missing:
+                    self._has_held = True
+                    unsettled = self._unsettled(self._brokers)
             except ChronikError as error:
                 # Treated as transient, because a leader or the coordinator may be changing.
                 missing, has_response = [str(error)], False
-            if not missing and not self._has_held:
-                self._has_held = True
-                self._deadline = min(self._deadline, clock.wait_time() + POSITIONS_SECONDS_MAX)
-            if clock.wait_time() >= self._deadline:
-                if self._has_held:
-                    return True
-                more = [f"and {len(missing) - _REASONS_SHOWN_MAX} more"] if len(missing) > _REASONS_SHOWN_MAX else []
-                shown = "; ".join(missing[:_REASONS_SHOWN_MAX] + more)
-                groups = summaries.group_names(self._brokers) if has_response else []
-                suggestion = "" if self._group in groups else did_you_mean(self._group, groups)
-                raise ClusterTimeoutError(
-                    f"{self._failure} after {self._timeout:g} s: {shown}{suggestion}{describe_blocked_loop()}"
+            if not missing and not unsettled:
+                return True
+            now = clock.wait_time()
+            if missing:
+                # After another rebalance, the members need the full time again.
+                self._settle_deadline = None
+            elif self._settle_deadline is None:
+                self._settle_deadline = now + POSITIONS_SECONDS_MAX
+            if now < min(self._deadline, self._settle_deadline or self._deadline):
+                return False
+            if unsettled == [_NOT_OBSERVABLE]:
+                return True
+            if self._has_held:
+                remedy = self._remedy if unsettled else "check that its members keep running, or raise timeout="
+                warn_of_false_pass(
+                    f"{self._failure}, but the wait has ended: {_join(missing or unsettled)}; {remedy}"
+                    f"{describe_blocked_loop()}"
                 )
-            with contextlib.suppress(ChronikError):
-                return not missing and self._is_settled(self._brokers)
-            return False
+                return True
+            groups = summaries.group_names(self._brokers) if has_response else []
+            suggestion = "" if self._group in groups else did_you_mean(self._group, groups)
+            raise ClusterTimeoutError(
+                f"{self._failure} after {self._timeout:g} s: {_join(missing)}{suggestion}{describe_blocked_loop()}"
+            )
 
     def close(self) -> None:
         """Closes the connections. A check that is running on another thread fails."""
@@ -157,17 +180,23 @@ def create_members_wait(
         ]
         return _describe_missing_topics(topics - {name for name, _ in partitions}) + unassigned
 
-    positions = Positions(cluster) if isinstance(cluster, RuntimeHandle) else None
+    has_timeline = isinstance(cluster, RuntimeHandle) and runtime_of(cluster).options.timeline
+    positions = Positions(cluster) if isinstance(cluster, RuntimeHandle) and has_timeline else None
 
-    def has_positions(brokers: Brokers) -> bool:
+    def describe_unknown_positions(brokers: Brokers) -> list[str]:
         with coordinator_of(brokers, group) as coordinator:
             state = read_group_at(coordinator, group)
         leaders = brokers.leaders(state.group.topics if topic is None else {topic})
         # A member continues at the committed offset, however late it starts to read.
         uncommitted = {key: leader for key, leader in leaders.items() if key not in state.offsets}
-        return not uncommitted or (positions is not None and positions.are_known(state.group, uncommitted))
+        if not uncommitted:
+            return []
+        return [_NOT_OBSERVABLE] if positions is None else positions.describe_unknown(state.group, uncommitted)
 
-    return GroupWait(connect, group, describe_unmet_conditions, seconds, f"group {group!r} is not ready", has_positions)
+    failure = f"group {group!r} is not ready"
+    return GroupWait(
+        connect, group, describe_unmet_conditions, seconds, failure, describe_unknown_positions, _POSITIONS_REMEDY
+    )
 
 
 def _validate_arguments(group: str, topic: str | None, timeout: Duration) -> float:
@@ -175,6 +204,11 @@ def _validate_arguments(group: str, topic: str | None, timeout: Duration) -> flo
     if topic is not None:
         options.text("topic", topic)
     return duration("timeout", timeout, 0.0, options.TIMEOUT_SECONDS_MAX)
+
+
+def _join(reasons: list[str]) -> str:
+    more = [f"and {len(reasons) - _REASONS_SHOWN_MAX} more"] if len(reasons) > _REASONS_SHOWN_MAX else []
+    return "; ".join(reasons[:_REASONS_SHOWN_MAX] + more)
 
 
 def _describe_missing_topics(topics: set[str]) -> list[str]:

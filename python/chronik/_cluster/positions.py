@@ -25,17 +25,17 @@ class Positions:
     """Checks the positions of members during one wait."""
 
     def __init__(self, cluster: RuntimeHandle) -> None:
-        """Without a timeline, the positions are never known."""
+        """The cluster must record a timeline."""
         self._cluster = cluster
 
-    def are_known(self, group: Group, leaders: dict[TopicPartition, int]) -> bool:
-        """Whether the members have looked up or fetched each of these partitions since the latest assignment."""
+    def describe_unknown(self, group: Group, leaders: dict[TopicPartition, int]) -> list[str]:
+        """Describes each of these partitions that its member has not looked up or fetched since its assignment."""
         requests = client_requests(self._cluster)
         since_us = _latest_assignment_us(group, requests)
         reads = [request for request in requests if request["at_us"] >= since_us and _is_read(request)]
-        return all(self._has_positions(member, leaders, reads) for member in group.members)
+        return [reason for member in group.members for reason in self._describe_member(member, leaders, reads)]
 
-    def _has_positions(self, member: Member, leaders: dict[TopicPartition, int], reads: list[Request]) -> bool:
+    def _describe_member(self, member: Member, leaders: dict[TopicPartition, int], reads: list[Request]) -> list[str]:
         connections: dict[TopicPartition, set[tuple[int, int]]] = {
             key: set() for key in member.partitions & leaders.keys()
         }
@@ -43,7 +43,17 @@ class Positions:
             if request.get("client", "") == member.client_id:
                 for key in _partitions_of(request, leaders) & connections.keys():
                     connections[key].add((request["node"], request["connection"]))
-        return all(len(found) >= max(1, self._readers[member.client_id, key]) for key, found in connections.items())
+        reasons = []
+        for key, found in sorted(connections.items()):
+            lookup = f"has not looked up where to start in {key[0]}/{key[1]}"
+            if not found:
+                reasons.append(f"client {member.client_id!r} {lookup}")
+            elif len(found) < self._readers[member.client_id, key]:
+                reasons.append(
+                    f"in this group or another, a client {member.client_id!r} {lookup} (set distinct client ids to "
+                    "tell them apart)"
+                )
+        return reasons
 
     @functools.cached_property
     def _readers(self) -> Counter[tuple[str, TopicPartition]]:
