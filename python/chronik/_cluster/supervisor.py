@@ -11,6 +11,7 @@ from typing import IO, Final
 
 from .. import _chronik
 from .._common import clock
+from .._common.false_passes import warn_of_false_pass
 from .._platform import processes
 from .._waiting.blocking import poll_intervals
 from ..errors import ClusterStateError, SystemRefusedError
@@ -95,7 +96,10 @@ class Supervisor:
                 self._group.kill()
         deadline = clock.monotonic() + _EXIT_SECONDS_MAX
         for pause in poll_intervals():
-            if self.restarts > restarts or self.status is not None or clock.monotonic() >= deadline:
+            if self.restarts > restarts or self.status is not None:
+                return
+            if clock.monotonic() >= deadline:
+                self._warn_of_survival("kill")
                 return
             clock.sleep(pause)
 
@@ -114,6 +118,14 @@ class Supervisor:
                 if self._group is not None:
                     self._group.kill()
         self._thread.join(_EXIT_SECONDS_MAX)
+        if self._thread.is_alive():
+            self._warn_of_survival("stop")
+
+    def _warn_of_survival(self, call: str) -> None:
+        warn_of_false_pass(
+            f"{call}() of {self.name} has not completed after {_EXIT_SECONDS_MAX:g} s; check whether process "
+            f"{self.pid} is blocked in the kernel, and that the coordinators of its groups are running"
+        )
 
     def _spawn(self) -> subprocess.Popen[bytes]:
         with self._lock:
