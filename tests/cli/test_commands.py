@@ -63,6 +63,10 @@ def test_group_resumes_at_its_committed_offset_and_can_be_reset(chronik_cluster)
     with Connection(cluster.node(1).pinned_bootstrap_servers) as connection:
         beyond_the_end = {"name": "orders", "partitions": [{"partition_index": 0, "committed_offset": 100}]}
         connection.ask("OffsetCommit", 8, group_id="billing", topics=[beyond_the_end])
+    described = run(cluster, "groups describe billing")
+    assert "orders 0 100 4 -96 -" in described.lines
+    assert described.lines[0].endswith("lag unknown")
+    assert "beyond the end" in described.errors
     assert "which ends at 4" in run(cluster, "consume orders -g billing", code=1).errors
     run(cluster, "groups delete billing")
     assert "group 'billing' does not exist" in run(cluster, "groups describe billing", code=1).errors

@@ -79,6 +79,8 @@ def describe(brokers: Brokers, options: Namespace) -> None:
     if members:
         lines += ["", *format_table(members, "client", "host", "partitions", "member")]
     print_result(options.json, summary | {"members": members, "offsets": offsets}, lines)
+    if any(partition_lag < 0 for partition_lag in lags.values()):
+        print_notice("a negative lag is a committed offset beyond the end; correct it with `chronik groups reset`")
 
 
 def reset(brokers: Brokers, options: Namespace) -> None:
@@ -115,11 +117,14 @@ def delete(brokers: Brokers, options: Namespace) -> None:
 
 
 def _compute_lags(state: GroupState, ends: Offsets) -> Offsets:
-    return {key: max(0, ends[key] - offset) for key, offset in state.offsets.items() if key in ends} | state.lags
+    """As in ``kafka-consumer-groups``, the lag of an offset beyond the end is negative."""
+    return {key: ends[key] - offset for key, offset in state.offsets.items() if key in ends} | state.lags
 
 
 def _summary_row(state: GroupState, ends: Offsets) -> FieldDict:
     group, lags = state.group, _compute_lags(state, ends)
     # The total lag is unknown if the lag of any partition is, because a partial sum would understate it.
-    lag = sum(lags.values()) if lags and len(lags) == len(state.offsets) else None
+    # So would a negative lag.
+    is_known = lags and len(lags) == len(state.offsets) and min(lags.values()) >= 0
+    lag = sum(lags.values()) if is_known else None
     return {"name": group.name, "type": group.type, "state": group.state, "members": len(group.members), "lag": lag}

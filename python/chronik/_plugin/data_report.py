@@ -166,12 +166,14 @@ def _describe_group(brokers: Brokers, name: str, scope: Checkpoint | None) -> li
     progress = read_progress(brokers, state, topics := read_topics(brokers, state))
     # The partitions with lag come first, because those are the ones that explain a failure.
     lines = [
-        f"{topic}/{number}: committed {'nothing' if committed is None else committed}, end {end}, lag {lag}"
+        f"{topic}/{number}: committed {'nothing' if committed is None else committed}, end {end}, "
+        + ("beyond the end" if (committed or 0) > end else f"lag {lag}")
         for (topic, number), (committed, end, lag) in sorted(progress.items(), key=lambda item: item[1].lag == 0)
     ]
     absent = sorted(topics - {topic for topic, _ in progress})
     lines = [*(f"topic {topic!r} does not exist" for topic in absent), *lines]
-    total = f"{sum(partition.lag for partition in progress.values()):,}" if progress else "unknown"
+    is_known = progress and all((committed or 0) <= end for committed, end, _ in progress.values())
+    total = f"{sum(partition.lag for partition in progress.values()):,}" if is_known else "unknown"
     title = f"{printable(name)}: {state.group.state}, {format_count(len(state.group.members), 'member')}, lag {total}"
     lines = _truncate_lines(lines, PARTITIONS_MAX, "other partition")
     if scope is not None and progress:
