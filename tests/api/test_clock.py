@@ -7,8 +7,10 @@ import sys
 import time
 from datetime import datetime
 
+import pytest
+
 from chronik._cluster.serialization import to_timestamp_ms
-from chronik._common import clock
+from chronik._common import clock, stacks
 from chronik._formats.times import parse_timestamp
 
 MOCKED_BEFORE_THE_IMPORT = """
@@ -73,6 +75,7 @@ except TimeoutError:
 """
 
 
+@pytest.mark.skipif(not stacks.are_safe_to_read(), reason="needs the GIL")
 def test_a_wait_pauses_at_a_breakpoint_unless_it_is_typed_there():
     output = subprocess.check_output([sys.executable, "-c", AT_A_BREAKPOINT], text=True, timeout=120)
     assert output == "the clock runs again\n"

@@ -5,6 +5,8 @@ from __future__ import annotations
 import subprocess
 import sys
 
+from chronik._common import clock
+
 PROGRAM = """
 import gc, threading, time
 from chronik._common import clock
@@ -40,3 +42,10 @@ assert gc.get_threshold()[0] == 20
 
 def test_a_thread_may_end_during_a_garbage_collection():
     subprocess.run([sys.executable, "-c", PROGRAM], check=True)
+
+
+def test_the_clock_reads_no_frames_without_the_gil(monkeypatch):
+    monkeypatch.setattr(sys, "_is_gil_enabled", lambda: False, raising=False)
+    monkeypatch.setattr(clock, "_SAMPLE_SECONDS", 0)
+    monkeypatch.delattr(sys, "_current_frames")
+    clock.wait_time()

@@ -71,7 +71,7 @@ def watch_debugger() -> float:
     if now - sampled_at >= _SAMPLE_SECONDS:
         # The debuggers of VS Code and PyCharm suspend all threads, so a breakpoint shows as a gap between samples.
         was_suspended = "pydevd" in sys.modules and now - sampled_at > _SUSPENDED_SECONDS
-        if was_suspended or any(map(_is_at_prompt, stacks.of_all_threads().values())):
+        if was_suspended or (stacks.are_safe_to_read() and any(map(_is_at_prompt, stacks.of_all_threads().values()))):
             total += now - sampled_at
         _debugged = total, now
     return total

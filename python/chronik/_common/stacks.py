@@ -28,6 +28,11 @@ class Call(NamedTuple):
     module: str | None
 
 
+def are_safe_to_read() -> bool:
+    """Whether the GIL is enabled. Without it, a running thread frees frames while they are read (CPython gh-152355)."""
+    return bool(getattr(sys, "_is_gil_enabled", lambda: True)())
+
+
 def of_all_threads() -> dict[int, list[Call]]:
     """Returns the calls of each thread by its ID, the innermost first."""
     with _lock:
