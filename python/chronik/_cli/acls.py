@@ -8,12 +8,13 @@ import sys
 from argparse import Namespace
 
 from .._chronik import format_size
+from .._common.counts import format_count
 from .._kafka.client.acls import NAMES, AclEntry, create_acls, read_acls
 from .._kafka.client.brokers import Brokers
 from ..errors import ChronikError, KafkaError
 from . import limits
 from .failures import format_error
-from .terminal import format_count, format_table, print_result
+from .terminal import format_table, print_result
 
 _EXPECTED = "expected the output of `chronik acls --json`"
 

@@ -9,6 +9,7 @@ import time
 from argparse import Namespace
 
 from .. import _chronik
+from .._common.counts import format_count
 from .._kafka.client.brokers import Brokers
 from .._kafka.protocol.messages import FieldDict
 from ..errors import ChronikError
@@ -16,7 +17,7 @@ from . import limits
 from .admin_host import Host
 from .background_tasks import fetch_tasks_over_http
 from .failures import USAGE_ERRORS, format_error
-from .terminal import can_redraw, format_count, print_result
+from .terminal import can_redraw, print_result
 
 _CLEAR_SCREEN = "\x1b[H\x1b[J"
 

@@ -7,6 +7,7 @@ import sys
 from argparse import Namespace
 from collections.abc import Iterator, Sequence
 
+from .._common.counts import format_count
 from .._compare.differences import EXISTS, Difference, find_differences
 from .._compare.inventory import PARTS
 from .._compare.reading import ClusterReader
@@ -17,7 +18,7 @@ from ..errors import ChronikError, NotFoundError
 from . import limits
 from .failures import UsageError, format_error
 from .properties import load_target_settings
-from .terminal import format_count, print_result
+from .terminal import print_result
 
 
 def compare(brokers: Brokers, options: Namespace) -> None:

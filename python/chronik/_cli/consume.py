@@ -10,6 +10,7 @@ from collections import Counter
 from collections.abc import Iterator
 
 from .._chronik import format_size
+from .._common.counts import format_count
 from .._formats.record_json import to_json
 from .._formats.times import format_local_time
 from .._kafka.client.brokers import Brokers, require_partitions
@@ -24,7 +25,7 @@ from ..errors import ChronikError
 from ..record import Record
 from . import limits
 from .registry_connection import configured_url, open_registry
-from .terminal import Progress, format_count, is_file, json_line, print_lines, print_notice
+from .terminal import Progress, is_file, json_line, print_lines, print_notice
 
 # The index of each name is its isolation level in the Kafka protocol.
 ISOLATION_LEVELS = ("read_uncommitted", "read_committed")

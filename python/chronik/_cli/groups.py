@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from argparse import Namespace
 
+from .._common.counts import format_count
 from .._kafka.client.brokers import Brokers, require_partitions
 from .._kafka.client.coordinator import GroupState, commit, delete_group, group_names, read_group
 from .._kafka.client.offsets import Offsets, list_available_offsets, resolve_position
 from .._kafka.protocol.messages import LATEST, FieldDict
 from ..errors import ChronikError, KafkaError, NotFoundError
 from .failures import format_error
-from .terminal import Progress, confirm, format_count, format_table, print_notice, print_result
+from .terminal import Progress, confirm, format_table, print_notice, print_result
 
 
 def list_group_names(brokers: Brokers) -> list[str]:

@@ -11,6 +11,7 @@ from argparse import Namespace
 from collections.abc import Callable, Iterator
 
 from .. import _chronik
+from .._common.counts import format_count
 from .._common.suggestions import did_you_mean
 from .._formats import limits
 from .._formats.lines import LineError
@@ -19,7 +20,7 @@ from .._kafka.client.brokers import Brokers
 from .._kafka.client.producer import NewRecord, Producer
 from .._platform import system
 from ..errors import ChronikError
-from .terminal import Progress, format_count, print_notice, print_result
+from .terminal import Progress, print_notice, print_result
 
 _STANDARD_INPUT = "-"
 _Warn = Callable[[str], None]

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import BinaryIO
 
 from .._common import clock
+from .._common.counts import format_count
 from .._platform import system
 from .._schemas import export_file, exporting, importing
 from .._schemas.import_plan import Plan, count_versions, move_to_context, plan_import
@@ -20,7 +21,7 @@ from .._schemas.registry import AccessDeniedError, Registry
 from .._schemas.workers import Workers
 from ..errors import ChronikError, InvalidValueError, SystemRefusedError
 from . import limits
-from .terminal import Progress, can_redraw, format_count, print_notice, print_result
+from .terminal import Progress, can_redraw, print_notice, print_result
 
 
 def export(registry: Registry, options: Namespace) -> None:

@@ -15,6 +15,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TextIO
 
 from .._common import clock
+from .._common.counts import format_count
 from .._platform import system
 from . import limits
 
@@ -92,11 +93,6 @@ def is_file(stream: TextIO) -> bool:
 
 def _terminal_width(stream: TextIO) -> int:
     return (os.get_terminal_size(stream.fileno()).columns or 80) if system.is_terminal(stream) else sys.maxsize
-
-
-def format_count(count: int, noun: str) -> str:
-    """Formats a count with its noun in the singular or plural, such as ``1 record`` or ``2,000 records``."""
-    return f"{count:,} {noun}{'' if count == 1 else 's'}"
 
 
 def format_table(rows: Sequence[Mapping[str, object]], *names: str) -> list[str]:

@@ -5,12 +5,13 @@ from __future__ import annotations
 import contextlib
 from argparse import Namespace
 
+from .._common.counts import format_count
 from .._kafka.client.brokers import Brokers
 from .._kafka.client.offsets import list_available_offsets
 from .._kafka.exceptions import kafka_error_name, raise_for_error
 from .._kafka.protocol.messages import EARLIEST, LATEST, FieldDict
 from ..errors import ChronikError, KafkaError, NotFoundError
-from .terminal import confirm, format_count, format_table, print_result
+from .terminal import confirm, format_table, print_result
 
 
 def partition_row(partition: FieldDict) -> FieldDict:

@@ -8,13 +8,14 @@ from __future__ import annotations
 import contextlib
 from typing import TYPE_CHECKING, Final
 
+from .._common.counts import format_count
 from .._common.false_passes import warn_of_false_pass
 from .._kafka.client.brokers import Brokers
 from .._kafka.client.offsets import TopicPartition, try_list_offsets
 from .._kafka.client.reader import TopicReader
 from .._kafka.protocol.messages import EARLIEST
 from ..errors import ChronikError
-from .summaries import format_count, offset_ranges
+from .summaries import offset_ranges
 
 if TYPE_CHECKING:
     from .._kafka.client.coordinator import GroupState

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
 from .._common import clock
+from .._common.counts import format_count
 from .._common.suggestions import nearest
 from .._kafka import limits
 from .._kafka.client.brokers import Brokers
@@ -124,7 +125,7 @@ class RecordWait:
         _, partition, where, node, _ = self._selection
         source = f"topic {self._topic!r}" if partition is None else f"partition {partition} of topic {self._topic!r}"
         source += "" if node is None else f" at node {node}"
-        expected = summaries.format_count(self._count, "record" if where is None else "matching record")
+        expected = format_count(self._count, "record" if where is None else "matching record")
         found = f"{len(records):,} arrived" + ("" if where is None else f", {len(self._matches()):,} matched")
         found += "" if self._checkpoint is None else " since the scope began"
         lines = [f"timed out after {self._timeout:g} s waiting for {expected} in {source}; {found}"]
@@ -146,7 +147,7 @@ class RecordWait:
         elif self._reader.has_open_transaction and self._selection.isolation == READ_COMMITTED:
             lines.append("an open transaction hides the records after its first one until it commits or aborts")
         if deleted := self._reader.deleted_count:
-            count = summaries.format_count(deleted, "earlier record")
+            count = format_count(deleted, "earlier record")
             lines.append(f"retention or an admin client has deleted {count}; {RETENTION_REMEDY}")
         sizes = {name: sum(map(len, ranges.values())) for name, ranges in topics.items() if name != self._topic}
         others = [f"{name} ({size:,})" for name, size in sizes.items() if size]

@@ -23,11 +23,6 @@ _FIELD_BYTES_SHOWN_MAX: Final = 200
 _DECODED_CHARACTERS_SHOWN_MAX: Final = 400
 
 
-def format_count(count: int, noun: str) -> str:
-    """Returns, for example, ``1 record`` or ``2 records``."""
-    return f"{count:,} {noun}{'' if count == 1 else 's'}"
-
-
 def printable(text: str) -> str:
     """Escapes control characters, which could otherwise forge lines or send commands to a terminal."""
     return "".join(character if character.isprintable() else ascii(character)[1:-1] for character in text)

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from typing import Literal, NamedTuple, TypeAlias
 
-from .._cluster.summaries import format_count
+from .._common.counts import format_count
 from .roles import COMMITS
 from .trace import Failure, Outcome, StableNames, Trace
 

@@ -7,7 +7,8 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final, NamedTuple
 
-from .._cluster.summaries import format_count, printable
+from .._cluster.summaries import printable
+from .._common.counts import format_count
 from .catalogue import KINDS
 from .roles import COMMITS, ERRORS, TRAIT_TEXTS
 from .search import Finding, Phase, Result, Verdict

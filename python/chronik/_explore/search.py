@@ -7,8 +7,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Final, Literal, Protocol, TypeAlias
 
-from .._cluster.summaries import format_count
 from .._common import clock
+from .._common.counts import format_count
 from . import candidates, diagnosis, limits
 from .catalogue import KINDS
 from .defects import Defect, find_defect

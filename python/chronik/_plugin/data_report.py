@@ -13,9 +13,10 @@ from .._cluster import summaries
 from .._cluster.base import runtime_of
 from .._cluster.internal_client import WAIT_RESPONSE_SECONDS
 from .._cluster.records import scopes_of
-from .._cluster.summaries import format_count, printable
+from .._cluster.summaries import printable
 from .._cluster.timeline import events_of
 from .._common import clock
+from .._common.counts import format_count
 from .._kafka.client.brokers import Brokers
 from .._kafka.client.checkpoint import Checkpoint
 from .._kafka.client.coordinator import coordinator_of, read_group_at

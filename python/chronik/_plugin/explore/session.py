@@ -9,8 +9,8 @@ from typing import Final
 
 import pytest
 
-from ..._cluster.summaries import format_count
 from ..._common import clock
+from ..._common.counts import format_count
 from ..._explore import report
 from ..._explore.search import NO_REQUESTS, Phase, Result, Search, Verdict, obstacle_of
 from ..._explore.tokens import Schedule, format_token, parse_token
