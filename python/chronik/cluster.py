@@ -29,6 +29,7 @@ from ._cluster.security import Security
 from ._cluster.topic_admin import TopicAdmin
 from ._cluster.unknown_names import suggests_options
 from ._common import hooks
+from ._common.counts import format_count
 from ._common.durations import Duration
 from ._common.false_passes import warn_of_false_pass
 from ._kafka.client.brokers import Brokers
@@ -712,7 +713,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
         name = f" {self._runtime.options.name!r}" if self._runtime.options.name else ""
         engine = self._runtime.engine
         if engine is None or not self._runtime.is_in_own_process:
-            return f"<chronik.Cluster{name} of {self._runtime.options.nodes} nodes, not running>"
+            return f"<chronik.Cluster{name} of {format_count(self._runtime.options.nodes, 'node')}, not running>"
         # Internal topics are omitted, because they are not relevant to a test.
         leaders = [partition for partition in engine.leaders() if not partition.topic.startswith("__")]
         shown = [
@@ -722,7 +723,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
         more = [f"and {len(leaders) - len(shown)} more"] if len(leaders) > len(shown) else []
         leading = f", leaders {', '.join(shown + more)}" if shown else ""
         nodes = ", ".join(f"{node.id}={node.bootstrap_servers}" for node in self._all_nodes())
-        return f"<chronik.Cluster{name} of {len(self._runtime.nodes)} nodes at {nodes}{leading}>"
+        return f"<chronik.Cluster{name} of {format_count(len(self._runtime.nodes), 'node')} at {nodes}{leading}>"
 
     # Internals.
 

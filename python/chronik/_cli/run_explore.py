@@ -17,6 +17,7 @@ from typing import Final, NamedTuple
 from .._cluster import timeline
 from .._cluster.summaries import output_lines
 from .._common import clock
+from .._common.counts import format_count
 from .._explore import limits, report
 from .._explore.conductor import Conductor
 from .._explore.search import Result, Search, Settings
@@ -163,7 +164,7 @@ def explore_command(options: Namespace, setup: Setup) -> int:
     except _NotStartedError as error:
         return int(error.args[0])
     except KeyboardInterrupt:
-        print_notice(f"chronik: interrupted after {len(result.verdicts):,} schedules")
+        print_notice(f"chronik: interrupted after {format_count(len(result.verdicts), 'schedule')}")
         for suspect in result.suspects:
             print_notice(
                 f"  {suspect.diagnosis.cause}, not confirmed yet: {wording.replay(format_token(suspect.schedule))}"

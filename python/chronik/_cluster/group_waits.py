@@ -7,6 +7,7 @@ from collections.abc import Callable
 from typing import Final
 
 from .._common import clock
+from .._common.counts import format_count
 from .._common.durations import Duration, duration
 from .._common.false_passes import warn_of_false_pass
 from .._common.suggestions import did_you_mean
@@ -165,7 +166,7 @@ def create_members_wait(
             return ["no consumer has joined it; check that the consumer is polling and uses this group id"]
         missing = []
         if len(description.members) < count:
-            missing.append(f"it has {len(description.members)} of {count} members")
+            missing.append(f"it has {len(description.members)} of {format_count(count, 'member')}")
         if description.state != "Stable":
             missing.append(f"its state is {description.state}")
         if missing:

@@ -9,6 +9,7 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import Any, Final, Protocol
 
+from .._common.counts import format_count
 from .._common.suggestions import did_you_mean
 from ..errors import InvalidTypeError, InvalidValueError
 
@@ -59,7 +60,8 @@ def parse_listen(origin: str, text: str, nodes: int | None = None) -> dict[str, 
         ports = [ports[0] and ports[0] + index for index in range(nodes)]
     elif nodes is not None and len(ports) != nodes:
         raise InvalidValueError(
-            f"{origin}: {text!r} has {len(ports)} ports for {nodes} nodes; give one port per node, or only the first"
+            f"{origin}: {text!r} has {len(ports)} ports for {format_count(nodes, 'node')}; "
+            "give one port per node, or only the first"
         )
     return {"nodes": len(ports), "ports": ports, **({"host": hosts.pop()} if hosts else {})}
 

@@ -6,6 +6,7 @@ import contextlib
 import json
 from typing import Any, Final
 
+from .._common.counts import format_count
 from .._kafka.connection.groups import Group, describe_group, list_groups
 from ..errors import ChronikError
 from .base import RuntimeHandle, runtime_of
@@ -61,4 +62,6 @@ def describe_members(groups: list[Group]) -> list[str]:
         for group in groups
         for member in group.members
     ]
-    return lines[:MEMBERS_MAX] + ([f"and {len(lines) - MEMBERS_MAX} more members"] if len(lines) > MEMBERS_MAX else [])
+    return lines[:MEMBERS_MAX] + (
+        [f"and {format_count(len(lines) - MEMBERS_MAX, 'more member')}"] if len(lines) > MEMBERS_MAX else []
+    )

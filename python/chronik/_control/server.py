@@ -15,6 +15,7 @@ from http.server import BaseHTTPRequestHandler
 from typing import Any, Final, NoReturn
 
 from .._common import clock
+from .._common.counts import format_count
 from .._common.exact_json import ExactFloat
 from ..errors import (
     ChronikError,
@@ -214,7 +215,9 @@ class _Handler(BaseHTTPRequestHandler):
     def _read(self, size: int) -> bytes:
         data = self.rfile.read(size)
         if len(data) < size:
-            raise RequestError(HTTPStatus.BAD_REQUEST, f"the body ends {size - len(data):,} bytes before its length")
+            raise RequestError(
+                HTTPStatus.BAD_REQUEST, f"the body ends {format_count(size - len(data), 'byte')} before its length"
+            )
         return data
 
     def _drain(self) -> None:

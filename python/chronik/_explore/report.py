@@ -86,7 +86,7 @@ def describe_finding(finding: Finding, title: str, wording: Wording) -> list[str
     """Returns a headline and the indented lines that explain a confirmed finding."""
     faults = format_count(len(finding.schedule), "fault")
     them = "it" if len(finding.schedule) == 1 else "them"
-    counts = f"run {finding.run}; failed {finding.failures} of {finding.attempts} times"
+    counts = f"run {finding.run}; failed {finding.failures} of {format_count(finding.attempts, 'time')}"
     kind, evidence, cause = finding.diagnosis
     lines = [
         *describe_faults(finding.outcome.trace),

@@ -7,6 +7,7 @@ import itertools
 import re
 from collections.abc import Iterator
 
+from .._common.counts import format_count
 from . import limits
 from .lines import Line, LineError
 
@@ -40,7 +41,8 @@ def read_rows(
         if len(cells) < len(names) or any(cells[len(names) :]):
             raise LineError(
                 line_number,
-                f"the row has {len(cells)} fields, but the header has {len(names)}; fix it, or {_HEADER_REMEDY}",
+                f"the row has {format_count(len(cells), 'field')}, but the header has {len(names)}; "
+                f"fix it, or {_HEADER_REMEDY}",
             )
         if len(names) > 1 and [cell.strip() for cell in cells[: len(names)]] == names:
             raise LineError(line_number, "the header row is repeated; remove it, or pass the files separately")

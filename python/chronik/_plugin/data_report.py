@@ -153,7 +153,7 @@ def _describe_topic(
     reader = TopicReader(brokers, name, starts=starts, checkpoint=scope)
     reader.read()
     records = enable_decoding(reader.all_records(), None if registry is None else Decoder(registry, name).decode)
-    count = format_count(len(records), "record") if is_complete else f"about {size:,} records"
+    count = format_count(len(records), "record") if is_complete else f"about {format_count(size, 'record')}"
     where = f" in {len(ranges)} partitions" if len(ranges) > 1 else ""
     hidden = ", not counting those behind an open transaction" if reader.has_open_transaction else ""
     shown = summaries.format_last_records(records)

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 from .._cluster.base import runtime_of
 from .._common import clock
+from .._common.counts import format_count
 from ..cluster import Cluster
 from ..node import LogLine
 
@@ -159,7 +160,7 @@ def _compile_patterns(patterns: Sequence[str]) -> list[re.Pattern[str]]:
 
 def _log_lines(lines: Sequence[LogLine]) -> list[str]:
     shown = lines[-LINES_PER_NODE_MAX:]
-    omitted = [f"({len(lines) - len(shown)} earlier lines left out)"] if len(lines) > len(shown) else []
+    omitted = [f"({format_count(len(lines) - len(shown), 'earlier line')} left out)"] if len(lines) > len(shown) else []
     return [*omitted, *map(_format_with_time, shown)]
 
 

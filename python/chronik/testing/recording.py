@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 from .._cluster import lifetime
 from .._common import clock
+from .._common.counts import format_count
 from .._common.durations import Duration
 from .._common.false_passes import warn_of_false_pass
 from .._waiting.blocking import Condition, wait_for
@@ -210,7 +211,7 @@ class Conditions:
     def writes(self, more: int, timeout: Duration) -> Condition:
         """Returns the condition that more writes have been acknowledged."""
         goal = self._recording.writes() + more
-        message = f"{more} more acknowledged writes"
+        message = f"{format_count(more, 'more acknowledged write')}"
         return lambda: self._check_alive() and self._recording.writes() >= goal, timeout, message
 
     def reads(self, more: int, nodes: Iterable[Node | int] | None, timeout: Duration) -> Condition:
@@ -223,12 +224,12 @@ class Conditions:
         def are_served() -> bool:
             return self._check_alive() and all(self._recording.reads(node) >= goal for node, goal in goals.items())
 
-        return are_served, timeout, f"{more} more reads at each of the nodes {ids}"
+        return are_served, timeout, f"{format_count(more, 'more read')} at each of the nodes {ids}"
 
     def refusals(self, more: int, node: Node | int, timeout: Duration) -> Condition:
         """Returns the condition that a node has rejected more reads."""
         goal = self._recording.refusals(node) + more
-        message = f"{more} more rejected reads at node {_node_id(node)}"
+        message = f"{format_count(more, 'more rejected read')} at node {_node_id(node)}"
         return lambda: self._check_alive() and self._recording.refusals(node) >= goal, timeout, message
 
 

@@ -6,6 +6,7 @@ import struct
 from collections.abc import Callable
 from typing import TypeVar
 
+from ..._common.counts import format_count
 from ...errors import DecodeError
 
 T = TypeVar("T")
@@ -29,7 +30,7 @@ class Reader:
 
     def take(self, length: int) -> bytes:
         if length < 0 or length > self.remaining:
-            raise DecodeError(f"length {length} exceeds the remaining {self.remaining} bytes")
+            raise DecodeError(f"length {length} exceeds the remaining {format_count(self.remaining, 'byte')}")
         taken = self._body[self._position : self._position + length]
         self._position += length
         return taken
@@ -68,7 +69,7 @@ class Reader:
         """Reads an array. A null array is returned as an empty list."""
         length = self.int32()
         if length > self.remaining:
-            raise DecodeError(f"array length {length} exceeds the remaining {self.remaining} bytes")
+            raise DecodeError(f"array length {length} exceeds the remaining {format_count(self.remaining, 'byte')}")
         return [read(self) for _ in range(max(length, 0))]
 
     def compact_string(self) -> str | None:
@@ -80,7 +81,7 @@ class Reader:
         """Reads a compact array, as used in flexible versions. A null array is returned as an empty list."""
         length = self.unsigned_varint() - 1
         if length > self.remaining:
-            raise DecodeError(f"array length {length} exceeds the remaining {self.remaining} bytes")
+            raise DecodeError(f"array length {length} exceeds the remaining {format_count(self.remaining, 'byte')}")
         return [read(self) for _ in range(max(length, 0))]
 
     def tags(self) -> None:
