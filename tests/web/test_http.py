@@ -158,7 +158,10 @@ def test_groups_have_members_and_lag(cluster, web, protocol):
     wait_for(lambda: consumer.poll(0.05) or consumer.assignment(), 30)
     consumer.commit(offsets=[TopicPartition("orders", 0, 3)], asynchronous=False)
     group, [listed] = web.api("group", name="a b/ü"), web.api("groups", search="B/Ü")["groups"]
+    consumer.commit(offsets=[TopicPartition("orders", 0, 12)], asynchronous=False)
+    beyond_the_end = web.api("group", name="a b/ü")
     consumer.close()
+    assert (beyond_the_end["lag"], beyond_the_end["offsets"][0]["lag"]) == (None, -2)
     assert (listed["type"], listed["members"], listed["lag"]) == (protocol, 1, 7)
     assert group["members"][0]["assignment"] == [{"topic": "orders", "partitions": [0]}]
     assert group["offsets"] == [{"topic": "orders", "partition": 0, "committed": 3, "end_offset": 10, "lag": 7}]

@@ -42,7 +42,8 @@ impl Group {
 }
 
 /// Returns the sum of all lags, or `None` if there are no offsets or any lag is unknown. A partial sum would
-/// understate the lag.
+/// understate the lag, and so would the negative lag of an offset beyond the end of its partition.
 pub(crate) fn total_lag(offsets: &[CommittedOffset]) -> Option<i64> {
-    if offsets.is_empty() { None } else { offsets.iter().map(|committed| committed.lag).sum() }
+    let lags = offsets.iter().map(|committed| committed.lag.filter(|lag| *lag >= 0));
+    if offsets.is_empty() { None } else { lags.sum() }
 }

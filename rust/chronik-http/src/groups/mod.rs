@@ -58,6 +58,6 @@ pub(crate) async fn fill_in_details(context: &RequestContext<'_>, groups: &mut [
         partitions::describe_replicas(context, with_leader.iter().map(|(leader, _)| *leader).collect()).await;
     for (leader, committed) in with_leader {
         committed.end = leaders.get(&leader).map(|leader| leader.high_watermark).filter(|end| *end >= 0);
-        committed.lag = committed.lag.or(committed.end.map(|end| (end - committed.offset).max(0)));
+        committed.lag = committed.lag.or(committed.end.map(|end| end - committed.offset));
     }
 }
