@@ -464,8 +464,11 @@ class Cluster:
     def reset(self) -> None:
         """Restores the state right after the start."""
 
-    def advance(self, by_ms: int) -> None:
-        """Advances the broker clock and waits until the cluster reflects the new time."""
+    def await_acknowledged_writes(self) -> bool:
+        """Waits for the commit of the writes that were acknowledged with ``acks=1``. Returns False after a timeout."""
+
+    def advance(self, by_ms: int) -> str | None:
+        """Advances the broker clock and waits until the cluster reflects the new time. Returns any unfinished step."""
 
     def coordinator(self, group: str) -> int:
         """Returns the ID of the node that coordinates a group."""

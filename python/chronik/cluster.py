@@ -429,6 +429,8 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
         Example:
             cluster.snapshot().save("orders.chronik")
         """
+        # The leader that a restored cluster elects may lack an uncommitted write.
+        self._await_acknowledged_writes("snapshot()")
         return self._runtime.running_engine().snapshot()
 
     def restore(self, snapshot: Snapshot) -> None:

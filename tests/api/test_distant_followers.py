@@ -47,7 +47,8 @@ def with_kafka_python(_cluster, node, count):
 
 def with_a_confluent_group(_cluster, node, count):
     config = {"bootstrap.servers": node.pinned_bootstrap_servers, "group.id": "g", "auto.offset.reset": "earliest"}
-    with closing(Consumer(config)) as consumer:
+    # On a busy machine, the detour around the silent link can lose a JoinGroup request. These bound its retry.
+    with closing(Consumer(config | {"max.poll.interval.ms": 25_000, "session.timeout.ms": 25_000})) as consumer:
         consumer.subscribe([TOPIC])
         return sum(message.error() is None for message in consumer.consume(count, SECONDS))
 

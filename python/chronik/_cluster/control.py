@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, TypedDict
 
 from .._common.durations import Duration, duration
+from .._common.false_passes import warn_of_false_pass
 from .._common.suggestions import did_you_mean
 from ..errors import InvalidTypeError, InvalidValueError
 from ..fault import Fault
@@ -13,6 +14,7 @@ from . import options
 from .fault_table import Kind
 from .listeners import default_protocol
 from .mixin import ClusterBase
+from .summaries import printable
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -124,6 +126,7 @@ class Control(ClusterBase):
             self._runtime.inject_fault(f"compaction of topic {topic}", prepares=True) as engine,
             self._suggesting_topic(topic),
         ):
+            self._await_acknowledged_writes("compact()")
             engine.compact(topic)
 
     def set_quota(self, *, client_id: str | None = None, user: str | None = None, **rates: Unpack[QuotaRates]) -> Fault:
@@ -172,9 +175,9 @@ class Control(ClusterBase):
 
         By then, expired group sessions have ended, timed-out transactions are aborted and have their markers, expired
         offsets are deleted, and retention and compaction have run on every replica. Frozen nodes, stalled disks and
-        partitions without a quorum are skipped, and while a link or a disk has a fault the call may return before this
-        work has finished. Elections, request timeouts and the clocks of clients are not affected. The clock never goes
-        back.
+        partitions without a quorum are skipped. While a link or a disk has a fault, the call waits for 5 seconds, and
+        then returns with a :class:`ChronikWarning`. Elections, request timeouts and the clocks of clients are not
+        affected. The clock never goes back.
 
         Args:
             seconds: A number of seconds or a ``timedelta``, up to ten years.
@@ -189,8 +192,20 @@ class Control(ClusterBase):
         """
         checked = duration("seconds", seconds, 0.0, ADVANCE_SECONDS_MAX)
         with self._runtime.inject_fault(f"broker clock advanced by {checked:.10g} s", prepares=True) as engine:
+            self._await_acknowledged_writes("advance()")
             self._runtime.advanced_ms += round(checked * 1000)
-            engine.advance(round(checked * 1000))
+            if unfinished := engine.advance(round(checked * 1000)):
+                self._warn_of_unfinished_wait("advance()", unfinished)
+
+    def _await_acknowledged_writes(self, call: str) -> None:
+        """Makes ``call`` apply to the writes with ``acks=1`` that are not committed yet."""
+        if not self._runtime.running_engine().await_acknowledged_writes():
+            self._warn_of_unfinished_wait(call, "the commit of a write with acks=1")
+
+    def _warn_of_unfinished_wait(self, call: str, step: str) -> None:
+        faults = "; ".join(map(printable, self._runtime.faults.texts()))
+        remedy = f"end the faults before the call (in effect: {faults})" if faults else "check cluster.logs()"
+        warn_of_false_pass(f"{call} timed out waiting for {step}, and continued without it; {remedy}")
 
 
 def _validate_rate(name: str, rate: object) -> float | None:

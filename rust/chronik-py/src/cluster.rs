@@ -510,8 +510,13 @@ impl Cluster {
         self.call_on_worker(py, move |cluster| cluster.stop_node(NodeId(node)))
     }
 
-    /// Advances the broker clock and waits until the cluster reflects the new time.
-    fn advance(&self, py: Python<'_>, by_ms: i64) -> PyResult<()> {
+    /// Waits for the commit of the writes that were acknowledged with `acks=1`. Returns false after a timeout.
+    fn await_acknowledged_writes(&self, py: Python<'_>) -> PyResult<bool> {
+        self.call_on_worker(py, chronik_node::Cluster::await_acknowledged_writes)
+    }
+
+    /// Advances the broker clock and waits until the cluster reflects the new time. Returns any unfinished step.
+    fn advance(&self, py: Python<'_>, by_ms: i64) -> PyResult<Option<&'static str>> {
         self.call_on_worker(py, move |cluster| cluster.advance_clock(by_ms))
     }
 

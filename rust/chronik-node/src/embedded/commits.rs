@@ -1,4 +1,5 @@
 //! Waiting for the commit of writes with `acks=1`, so that a test's next step applies to them too.
+//! The caller waits before a snapshot, a compaction or an advance of the clock.
 //!
 //! Tests: tests/api/test_leader_acks.py.
 
@@ -10,30 +11,38 @@ use chronik_replica::LogPosition;
 use chronik_sorted::SortedMap;
 use chronik_wire::types::{NodeId, PartitionKey};
 
+use super::Cluster;
 use super::error::ClusterError;
 use super::quorums::poll_until;
-use super::runner::NodeRunner;
 use crate::shard::Shard;
 use crate::{launch, limits};
 
 type Acknowledgements = SortedMap<(PartitionKey, NodeId), LogPosition>;
 
-/// Waits until the leaders have applied what they have acknowledged so far, or are deposed. It does not wait for
-/// partitions without a quorum or for frozen nodes, and gives up after [`limits::DUE_WORK_WITH_FAULTS_TIMEOUT`].
-pub(super) fn await_acknowledged_writes(runner: &NodeRunner) -> Result<(), ClusterError> {
-    let mut awaited: Option<Acknowledgements> = None;
-    let result = poll_until(runner, Instant::now() + limits::DUE_WORK_WITH_FAULTS_TIMEOUT, |quorums| {
-        let keys = quorums.image.topics().flat_map(|topic| topic.keyed_partitions()).map(|(key, _)| key);
-        let (keys, known) = (Arc::<[_]>::from_iter(keys), awaited.take().map(Arc::new));
-        let find =
-            move |shard: Rc<Shard>| launch::ready_future(find_unapplied(&shard, &keys, known.as_deref()));
-        let found = runner.shards.call_all("a check for uncommitted writes", find)?.into_iter().flatten();
-        let awaited = awaited.insert(found.filter(|((key, _), _)| quorums.has_quorum(*key)).collect());
-        Ok(awaited.is_empty().then_some(()))
-    });
-    match result {
-        Ok(_) | Err(ClusterError::NoLiveNode) => Ok(()),
-        Err(error) => Err(error),
+impl Cluster {
+    /// Waits until the leaders have applied what they have acknowledged so far, or are deposed. It does not wait
+    /// for partitions without a quorum or for frozen nodes. Returns false if it gives up, after
+    /// [`limits::DUE_WORK_WITH_FAULTS_TIMEOUT`].
+    ///
+    /// # Errors
+    /// A shard did not respond.
+    pub fn await_acknowledged_writes(&self) -> Result<bool, ClusterError> {
+        let runner = &self.runner;
+        let mut awaited: Option<Acknowledgements> = None;
+        let result = poll_until(runner, Instant::now() + limits::DUE_WORK_WITH_FAULTS_TIMEOUT, |quorums| {
+            let keys = quorums.image.topics().flat_map(|topic| topic.keyed_partitions()).map(|(key, _)| key);
+            let (keys, known) = (Arc::<[_]>::from_iter(keys), awaited.take().map(Arc::new));
+            let find =
+                move |shard: Rc<Shard>| launch::ready_future(find_unapplied(&shard, &keys, known.as_deref()));
+            let found = runner.shards.call_all("a check for uncommitted writes", find)?.into_iter().flatten();
+            let awaited = awaited.insert(found.filter(|((key, _), _)| quorums.has_quorum(*key)).collect());
+            Ok(awaited.is_empty().then_some(()))
+        });
+        match result {
+            Ok(applied) => Ok(applied.is_some()),
+            Err(ClusterError::NoLiveNode) => Ok(true),
+            Err(error) => Err(error),
+        }
     }
 }
 

@@ -10,10 +10,10 @@ use chronik_replica::{Cleanup, Index, Term};
 use chronik_sorted::SortedMap;
 use chronik_wire::types::{NodeId, Offset, PartitionKey};
 
+use super::Cluster;
 use super::error::{ClusterError, timeout_error};
 use super::quorums::{Quorums, poll_until};
 use super::runner::NodeRunner;
-use super::{Cluster, commits};
 use crate::shard::Shard;
 use crate::{launch, limits};
 
@@ -76,7 +76,6 @@ impl Cluster {
                 what: format!("partition {} of topic {topic:?}", key.partition.0),
             });
         }
-        commits::await_acknowledged_writes(&self.runner)?;
         let pending =
             keys.into_iter().map(|key| (key, CleanupPhase::FindingEnd { is_forced: true })).collect();
         let deadline = Instant::now() + limits::DUE_WORK_TIMEOUT;

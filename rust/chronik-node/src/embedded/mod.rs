@@ -293,8 +293,6 @@ impl Cluster {
     /// # Errors
     /// The cluster has a data directory.
     pub fn snapshot(&self) -> Result<Arc<Snapshot>, ClusterError> {
-        // The leader that a restored cluster elects may lack an uncommitted write.
-        commits::await_acknowledged_writes(&self.runner)?;
         Snapshot::take(&self.options, &self.context, &self.nodes, &self.shards).map(Arc::new)
     }
 

@@ -10,28 +10,28 @@ use chronik_wire::types::PartitionKey;
 use super::error::{ClusterError, timeout_error};
 use super::quorums::{Quorums, await_coordinator_call, poll_until};
 use super::runner::NodeRunner;
-use super::{Cluster, commits, log_cleanup};
+use super::{Cluster, log_cleanup};
 use crate::limits;
 
 impl Cluster {
     /// Advances the broker clock of all nodes by `by_ms`. Returns when expired sessions have ended, timed-out
     /// transactions have their abort markers, expired offsets are deleted, and retention and compaction have
     /// run. It does not wait for partitions without a quorum or for frozen nodes. Raft timers and request
-    /// timeouts are not affected.
+    /// timeouts are not affected. Returns the step that has not finished in time, if any.
     ///
     /// # Errors
     /// The work did not finish within [`limits::DUE_WORK_TIMEOUT`] although no link or disk has a fault. The clock
     /// has advanced.
-    pub fn advance_clock(&self, by_ms: i64) -> Result<(), ClusterError> {
+    pub fn advance_clock(&self, by_ms: i64) -> Result<Option<&'static str>, ClusterError> {
         let has_faults = self.runner.has_lasting_faults();
         let limit = if has_faults { limits::DUE_WORK_WITH_FAULTS_TIMEOUT } else { limits::DUE_WORK_TIMEOUT };
         // Wait for the coordinators before moving the clock. A coordinator restarts all timeouts when it
         // becomes active, so one that became active after the clock moved would expire nothing.
-        match await_coordinators(&self.runner, Instant::now() + limit) {
-            Ok(_) | Err(ClusterError::NoLiveNode) => {}
+        let late_start = match await_coordinators(&self.runner, Instant::now() + limit) {
+            Ok(None) => Some("the start of the coordinators"),
+            Ok(Some(())) | Err(ClusterError::NoLiveNode) => None,
             Err(error) => return Err(error),
-        }
-        commits::await_acknowledged_writes(&self.runner)?;
+        };
         self.context.clock.advance(by_ms);
         let wall_ms = self.context.clock.wall_ms();
         // Run retention on leaders without a quorum too, which `run_due_work` skips. Their proposals take
@@ -48,7 +48,8 @@ impl Cluster {
             Ok(Some(unfinished)) if !has_faults => {
                 Err(timeout_error(unfinished, limit, "the clock has advanced; check the node logs"))
             }
-            Ok(_) | Err(ClusterError::NoLiveNode) => Ok(()),
+            Ok(unfinished) => Ok(late_start.or(unfinished)),
+            Err(ClusterError::NoLiveNode) => Ok(None),
             Err(error) => Err(error),
         }
     }
