@@ -5,6 +5,7 @@ It uses the installed version, or the one in the directory that the environment 
 
 from __future__ import annotations
 
+import itertools
 import os
 import sys
 from typing import Any
@@ -51,8 +52,12 @@ def read(
         bootstrap_servers=bootstrap, auto_offset_reset="earliest", isolation_level=isolation, **options, **security
     )
     consumer.assign([TopicPartition(topic, 0)])
-    for _ in range(int(count)):
-        report_record(next(consumer))
+    # In `next(consumer)`, kafka-python 2 would wait for minutes before it retried a failed offset lookup.
+    remaining = int(count)
+    while remaining > 0:
+        for record in itertools.chain(*consumer.poll(timeout_ms=1_000, max_records=remaining).values()):
+            report_record(record)
+            remaining -= 1
     consumer.close()
 
 
