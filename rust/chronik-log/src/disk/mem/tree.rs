@@ -44,10 +44,13 @@ impl Directory {
 
     /// Makes the first `survivors` unsynced operations durable and discards the rest.
     fn persist_first_operations(&mut self, survivors: usize) {
+        let has_lost_operations = survivors < self.unsynced.len();
         for operation in self.unsynced.drain(..).take(survivors) {
             apply_operation(&mut self.durable, &operation);
         }
-        self.live.clone_from(&self.durable);
+        if has_lost_operations {
+            self.live.clone_from(&self.durable);
+        }
     }
 
     fn find(&self, name: &str) -> Option<&Arc<Inode>> {
