@@ -70,6 +70,7 @@ pub use state::internal_rpc::node_rpc::NodeRpc;
 pub use state::metadata::MetadataState;
 pub use state::node_state::NodeState;
 pub use state::producer_id_base::ProducerIdBase;
+pub use state::profile::{Profile, ProfileError};
 pub use state::runtime::{LocalFuture, Runtime};
 pub use state::scrub_status::{ScrubStatus, SharedScrubStatus};
 pub use state::set_aside::SetAsideData;

@@ -60,7 +60,6 @@ pub use self::server::{
     AdminClient, AutoReadmit, BackupClient, LevelClient, NodeOptions, NodeRelease, NodeServer, RemovalClient,
     default_shard_count,
 };
-pub use self::shard::profile::{Profile, ProfileError};
 pub use self::shard::sync_delay::SyncDelay;
 pub use self::system::data_dir::Durability;
 pub use self::system::directory_contents::{DirectoryContents, mark_if_new};
@@ -71,6 +70,7 @@ pub use self::telemetry::logs::{
     LogLine, LogRateLayer, NodeLogLayer, log_lines_dropped, subscribe_logs, unsubscribe_logs,
 };
 pub use self::tls::redacted_path;
+pub use chronik_broker::{Profile, ProfileError};
 
 /// Every released artifact depends on this crate, so this assertion keeps mutants (injected bugs) out of all
 /// of them.

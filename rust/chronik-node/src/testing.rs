@@ -8,11 +8,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use chronik_broker::{CloseReason, RequestClass};
 use chronik_sorted::SortedMap;
+use chronik_transport::connection::{ClientMemory, PerConnectionLimits, Service};
 use chronik_wire::frame::FrameLimits;
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use crate::limits;
-use crate::network::connection::{ClientMemory, PerConnectionLimits, Service, serve};
+use crate::network::connection::serve;
 use crate::peers::tcp::admin::AdminRequest;
 use crate::peers::tcp::{ANY_NODE, Handshake, HandshakeError};
 use crate::telemetry::stats::{IoCounters, NodeCounters};
@@ -50,7 +50,7 @@ where
     let budget = ClientMemory::new(chronik_replica::MemoryBudget::new(usize::MAX)).for_shard(1);
     let service = ClosureService { class, execute };
     let connection_limits = PerConnectionLimits {
-        idle_timeout: limits::IDLE_TIMEOUT_UNLIMITED,
+        idle_timeout: chronik_transport::limits::IDLE_TIMEOUT_UNLIMITED,
         frame_limits: FrameLimits::DEFAULT,
     };
     serve(stream, service, Arc::new(IoCounters::default()), budget, connection_limits).await.to_string()

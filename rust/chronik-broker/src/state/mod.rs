@@ -22,6 +22,7 @@ pub(crate) mod local_replicas;
 pub(crate) mod metadata;
 pub(crate) mod node_state;
 pub(crate) mod producer_id_base;
+pub(crate) mod profile;
 pub(crate) mod quotas;
 pub(crate) mod rejected_batches;
 pub(crate) mod release;

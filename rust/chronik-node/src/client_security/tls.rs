@@ -13,7 +13,6 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
 use super::principals::{PrincipalError, PrincipalMapper};
-use crate::limits;
 use crate::tls::{ClientAuth, Password, PortRole, Store, TlsContext, TlsSettings, explain_handshake_error};
 
 /// Why a TLS connection from a client was not accepted.
@@ -25,7 +24,7 @@ pub(crate) enum TlsError {
     /// The client closed or reset the connection, as a port probe does.
     #[error("the client disconnected during the TLS handshake")]
     Disconnected,
-    #[error("the TLS handshake timed out after {} s", limits::HANDSHAKE_TIMEOUT.as_secs())]
+    #[error("the TLS handshake timed out after {} s", chronik_transport::limits::HANDSHAKE_TIMEOUT.as_secs())]
     TimedOut,
     /// The client's certificate is trusted, but maps to no principal.
     #[error(transparent)]
@@ -75,7 +74,8 @@ impl ListenerTls {
         stream: TcpStream,
     ) -> Result<(TlsStream<TcpStream>, Option<String>), TlsError> {
         let acceptor = TlsAcceptor::from(self.context.server_config());
-        let handshake = tokio::time::timeout(limits::HANDSHAKE_TIMEOUT, acceptor.accept(stream));
+        let handshake =
+            tokio::time::timeout(chronik_transport::limits::HANDSHAKE_TIMEOUT, acceptor.accept(stream));
         let stream =
             handshake.await.map_err(|_| TlsError::TimedOut)?.map_err(|error| match error.kind() {
                 ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset => TlsError::Disconnected,

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use chronik_sorted::SortedMap;
+use chronik_transport::peers::Bandwidth;
 use chronik_wire::types::NodeId;
 
 use super::access;
@@ -17,7 +18,6 @@ use super::runner::StopMode;
 use super::{Cluster, membership, topics};
 use crate::client_security::CertificateFlaw;
 use crate::limits;
-use crate::peers::limited::Bandwidth;
 use crate::peers::links::Links;
 use crate::shard::shutdown;
 use crate::shard::sync_delay::SyncDelay;

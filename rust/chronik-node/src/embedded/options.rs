@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use chronik_broker::Profile;
 use chronik_broker::security::{Secret, SecurityProtocol};
 use chronik_replica::GateMode;
 use chronik_sorted::SortedMap;
@@ -11,7 +12,6 @@ use super::error::ClusterError;
 use super::saved_state::Snapshot;
 use crate::limits;
 use crate::network::kafka_listeners::kafka_listeners;
-use crate::shard::profile::Profile;
 use crate::system::data_dir::Durability;
 
 /// How the nodes of an embedded cluster exchange messages.

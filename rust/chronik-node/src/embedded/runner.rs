@@ -21,6 +21,7 @@ use crate::launch::{self, BoundListeners, PeerSetup};
 use crate::limits;
 use crate::network::admission::ConnectionLimiter;
 use crate::peers::tcp::backup_endpoint::BackupEndpoint;
+use crate::peers::tcp::inactivity::peer_inactivity_timeout;
 use crate::peers::tcp::{PeerSecurity, PeersConfig};
 use crate::shard::hosted::NodePlan;
 use crate::shard::sync_delay::SyncDelay;
@@ -281,7 +282,7 @@ impl NodeRunner {
             addresses: addresses.collect(),
             contacts: SortedMap::new(),
             join_addresses: Vec::new(),
-            inactivity_timeout: record.setup.profile.peer_inactivity_timeout(),
+            inactivity_timeout: peer_inactivity_timeout(&record.setup.profile),
             // Nothing watches this signal, because `Cluster::remove_node` stops a removed node itself.
             removed: tokio::sync::watch::Sender::new(false),
             foreign_peers: None,

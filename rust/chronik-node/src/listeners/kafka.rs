@@ -8,8 +8,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
-use chronik_broker::{Broker, Connection, RequestClass};
+use chronik_broker::Connection;
 use chronik_metadata::ConnectionSettings;
+use chronik_transport::connection::{BrokerService, DisconnectReason, PerConnectionLimits};
 use chronik_wire::types::NodeId;
 use socket2::SockRef;
 use tokio::io::AsyncWriteExt;
@@ -17,7 +18,7 @@ use tokio::net::TcpStream;
 
 use crate::client_security::{ListenerSecurity, TlsError};
 use crate::network::admission::{ConnectionLimiter, ConnectionPermit};
-use crate::network::connection::{self, DisconnectReason, PerConnectionLimits, RequestFuture, Service};
+use crate::network::connection;
 use crate::network::kafka_listeners::ListenerKind;
 use crate::network::open_connections::Registration;
 use crate::network::ports::ListeningPort;
@@ -94,7 +95,7 @@ fn dispatch_connection(
     let Some(hosted) = shard.hosted_node(node) else { return Ok(()) };
     // A container's limit includes socket buffers, which otherwise grow to megabytes for a client that does not read.
     let unsent_bytes = hosted.state.config.memory.limit_bytes() / limits::SOCKET_MEMORY_DIVISOR;
-    let unsent_bytes = unsent_bytes.clamp(limits::RESPONSE_BYTES_MAX, i32::MAX as usize);
+    let unsent_bytes = unsent_bytes.clamp(chronik_transport::limits::RESPONSE_BYTES_MAX, i32::MAX as usize);
     // The connection also works on a system without this option.
     let _ = platform::set_unsent_bytes_limit(&SockRef::from(&stream), unsent_bytes as u32);
     let security = hosted.security.for_listener(kind);
@@ -150,10 +151,11 @@ fn spawn_connection(
     let (id, reached_limits) = (connection.id, Arc::clone(&hosted.state.config.reached_limits));
     let serve = move |registration: Registration| async move {
         let _guards = (open, permit);
-        let service = |certificate_principal: Option<&str>| BrokerService {
-            broker,
-            connection: Rc::new(security.configure_connection(connection, certificate_principal)),
-            registration: &registration,
+        let service = |certificate_principal: Option<&str>| {
+            let connection = security.configure_connection(connection, certificate_principal);
+            let record_client =
+                |connection: &Rc<Connection>, frame: &Bytes| registration.record_client(connection, frame);
+            BrokerService::new(broker, connection, record_client)
         };
         let mut stream = stream;
         let end_reason = match &security.tls {
@@ -202,39 +204,6 @@ impl OpenConnectionGuard {
 impl Drop for OpenConnectionGuard {
     fn drop(&mut self) {
         self.0.connections_open.subtract(1);
-    }
-}
-
-/// Passes the requests of one connection to the node's broker.
-struct BrokerService<'a> {
-    broker: Rc<Broker>,
-    connection: Rc<Connection>,
-    registration: &'a Registration,
-}
-
-impl Drop for BrokerService<'_> {
-    fn drop(&mut self) {
-        self.broker.on_connection_closed(&self.connection);
-    }
-}
-
-impl Service for BrokerService<'_> {
-    fn request_class(&self, frame: &Bytes) -> RequestClass {
-        Broker::request_class(frame)
-    }
-
-    fn is_authenticated(&self) -> bool {
-        self.connection.is_authenticated()
-    }
-
-    fn execute(&self, frame: Bytes) -> RequestFuture {
-        self.registration.record_client(&self.connection, &frame);
-        let (broker, connection) = (Rc::clone(&self.broker), Rc::clone(&self.connection));
-        Box::pin(async move { broker.handle(&connection, frame).await })
-    }
-
-    fn on_disconnect(&self) {
-        self.connection.on_disconnect();
     }
 }
 

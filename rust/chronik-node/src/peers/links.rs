@@ -3,9 +3,8 @@
 
 use chronik_sorted::SortedMap;
 use chronik_splitmix::SplitMix;
+use chronik_transport::peers::LimitedLinks;
 use chronik_wire::types::NodeId;
-
-use super::limited::LimitedLinks;
 
 /// The faults of one direction of a link.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use chronik_broker::Profile;
 use chronik_log::{ReadOnlyDisk, read_owner};
 use chronik_metadata::config_catalogue;
 use chronik_sorted::SortedMap;
@@ -15,7 +16,6 @@ use crate::network::address::HostPort;
 use crate::network::kafka_listeners::{KafkaListener, kafka_listeners};
 use crate::peers::tcp::PeerSecurity;
 use crate::security_review::review_security;
-use crate::shard::profile::Profile;
 use crate::system::data_dir::check_data_dir;
 
 /// What the checks have parsed and loaded.

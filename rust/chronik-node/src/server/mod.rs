@@ -49,6 +49,7 @@ use crate::network::admission::{ClientLocation, ConnectionLimiter};
 use crate::network::kafka_listeners::KafkaListener;
 use crate::network::ports::BoundPort;
 use crate::peers::tcp::backup_endpoint::BackupEndpoint;
+use crate::peers::tcp::inactivity::peer_inactivity_timeout;
 use crate::peers::tcp::{PeersConfig, hash_identifier};
 use crate::shard::port::{ShardPort, ShardReply};
 use crate::shard::{PeerTransport, Shard, ShardConfig, ShardThread, shutdown};
@@ -193,7 +194,7 @@ impl NodeServer {
             addresses: addresses_of(&options.peers),
             contacts: membership.contacts,
             join_addresses: options.join.iter().map(HostPort::to_string).collect(),
-            inactivity_timeout: profile.peer_inactivity_timeout(),
+            inactivity_timeout: peer_inactivity_timeout(&profile),
             removed: removed.clone(),
             foreign_peers: Some(Arc::clone(&second_cluster) as _),
         };

@@ -2,13 +2,13 @@
 
 use std::path::PathBuf;
 
+use chronik_broker::Profile;
 use chronik_sorted::SortedMap;
 use chronik_wire::types::NodeId;
 
 use crate::error::NodeError;
 use crate::limits;
 use crate::network::address::HostPort;
-use crate::shard::profile::Profile;
 use crate::system::data_dir::Durability;
 
 /// When a node that has lost its disk requests that its new disk replace the lost one.

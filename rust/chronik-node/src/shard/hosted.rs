@@ -13,6 +13,8 @@ use chronik_replica::{
 };
 use chronik_sorted::SortedMap;
 use chronik_sorted::map::Entry;
+use chronik_transport::connection::{ClientMemory, RequestBudget};
+use chronik_transport::peers::SendMode;
 use chronik_wire::types::NodeId;
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -23,9 +25,7 @@ use super::log_thread::LogThread;
 use super::port::{HostSender, ShardPort};
 use super::sync_delay::{self, SyncDelay};
 use crate::client_security::ClientSecurity;
-use crate::network::connection::{ClientMemory, RequestBudget};
 use crate::network::open_connections::OpenConnections;
-use crate::peers::SendMode;
 use crate::peers::backlog::Backlog;
 use crate::peers::tcp::Peers;
 use crate::peers::tcp::lanes::Lanes;

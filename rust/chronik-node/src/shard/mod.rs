@@ -11,7 +11,6 @@ mod heap;
 pub(crate) mod hosted;
 mod log_thread;
 pub(crate) mod port;
-pub(crate) mod profile;
 pub(crate) mod shutdown;
 pub(crate) mod sync_delay;
 mod sync_pool;
@@ -24,18 +23,18 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use chronik_broker::Profile;
 use chronik_broker::{Hosts, PeerMessage};
+use chronik_transport::peers::SendMode;
 use chronik_wire::types::NodeId;
 use tokio::sync::oneshot;
 
 use self::hosted::HostedNode;
 use self::port::{ShardEvent, ShardPort};
 pub(crate) use self::thread::ShardThread;
-use crate::peers::SendMode;
 use crate::peers::delayed::{DelayQueue, DelayedMessage};
 use crate::peers::links::{LinkDecision, Links};
 use crate::peers::tcp::lanes::LaneOutcome;
-use crate::shard::profile::Profile;
 use crate::system::clock::Clock;
 
 /// How messages travel between nodes.

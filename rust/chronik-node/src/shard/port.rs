@@ -10,13 +10,13 @@ use std::time::Duration;
 
 use chronik_broker::{HostTask, LocalFuture, PeerMessage, ShardSender};
 use chronik_replica::{LogTaskReport, SyncReport};
+use chronik_transport::peers::SendMode;
 use chronik_wire::types::NodeId;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::Shard;
 use crate::limits;
-use crate::peers::SendMode;
 use crate::telemetry::turns::LongestTurn;
 
 /// A closure to run on a shard's thread.

@@ -14,14 +14,14 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use chronik_broker::PeerMessage;
+use chronik_broker::Profile;
+use chronik_transport::peers::SendMode;
 use tokio::time::{Instant, Sleep};
 
 use super::Shard;
 use super::hosted::HostedNode;
 use super::port::ShardEvent;
-use super::profile::Profile;
 use crate::limits;
-use crate::peers::SendMode;
 use crate::telemetry::turns;
 
 /// The sleep duration when no timer is due. It is long enough to cost nothing, and short enough not to

@@ -3,6 +3,11 @@
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
+use bytes::Bytes;
+use chronik_broker::{CloseReason, RequestClass};
+use chronik_transport::connection::{ClientMemory, RequestFuture};
+use chronik_transport::limits;
+use chronik_wire::frame::FrameLimits;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 use tokio::sync::{Notify, oneshot};
 

@@ -128,9 +128,10 @@ pub(super) fn set_dead_peer_timeout(stream: &TcpStream, limit: Duration) {
 /// Limits the unsent bytes in the kernel's send buffer (`TCP_NOTSENT_LOWAT`), because urgent messages cannot
 /// overtake bytes that are already there.
 pub(super) fn limit_unsent_bytes(stream: &TcpStream) {
-    if let Err(error) =
-        platform::set_unsent_bytes_limit(&SockRef::from(stream), limits::PEER_WRITE_BYTES as u32)
-    {
+    if let Err(error) = platform::set_unsent_bytes_limit(
+        &SockRef::from(stream),
+        chronik_transport::limits::PEER_WRITE_BYTES as u32,
+    ) {
         tracing::debug!(%error, "cannot set TCP_NOTSENT_LOWAT on a peer connection");
     }
 }

@@ -3,7 +3,14 @@
 
 use std::time::Duration;
 
+use chronik_broker::Profile;
+
 use crate::limits;
+
+/// Returns how long a connected peer may send nothing, or read nothing, before this node reconnects.
+pub(crate) fn peer_inactivity_timeout(profile: &Profile) -> Duration {
+    Duration::from_millis(profile.peer_timeout_ms.saturating_mul(limits::PEER_INACTIVITY_TIMEOUT_FACTOR))
+}
 
 /// Completes when `activity_count` has not changed for `limit`.
 ///

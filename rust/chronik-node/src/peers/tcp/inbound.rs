@@ -7,6 +7,7 @@ use std::net::SocketAddr;
 use std::rc::{Rc, Weak};
 
 use chronik_broker::PeerMessage;
+use chronik_transport::frames::FrameReader;
 use chronik_wire::frame::FrameLimits;
 use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
@@ -19,7 +20,6 @@ use super::secret::DialerAuthentication;
 use super::stream::PeerStream;
 use super::{ANY_NODE, Admission, Handshake, HandshakeError, Peers, dial};
 use crate::limits;
-use crate::network::connection::input::FrameReader;
 use crate::network::ports::ListeningPort;
 use crate::shard::Shard;
 use crate::shard::task_scope::TaskScope;
@@ -237,7 +237,9 @@ pub(super) async fn receive_messages(
     counters: &IoCounters,
     on_bytes: impl Fn() -> Result<(), HandshakeError>,
 ) -> Result<(), HandshakeError> {
-    let mut input = FrameReader::for_peer(FrameLimits { max_frame_bytes: limits::PEER_FRAME_BYTES_MAX });
+    let mut input = FrameReader::for_peer(FrameLimits {
+        max_frame_bytes: chronik_transport::limits::PEER_FRAME_BYTES_MAX,
+    });
     let mut bytes_since_yield = 0;
     loop {
         if bytes_since_yield >= limits::PEER_READ_BYTES {

@@ -15,6 +15,8 @@ use std::sync::Arc;
 
 use chronik_broker::{LocalFuture, PeerMessage};
 use chronik_sorted::SortedMap;
+use chronik_transport::peers::SendMode;
+use chronik_transport::peers::SendQueue;
 use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 use parking_lot::Mutex;
@@ -27,8 +29,6 @@ use super::sender::Sender;
 use super::stream::PeerStream;
 use super::{Handshake, Peers, dial, inbound};
 use crate::limits;
-use crate::peers::SendMode;
-use crate::peers::queue::SendQueue;
 use crate::shard::Shard;
 use crate::shard::hosted::HostedNode;
 use crate::shard::port::ShardEvent;
@@ -232,7 +232,10 @@ mod tests {
         let lane = OpenLane::register(&lanes, PEER, SendQueue::default());
         assert!(uses_main(PeerMessage::Node(NodeMessage::LeadershipRequest)));
         assert!(!uses_main(raft_message(MessageType::MsgHeartbeat, 0)));
-        assert!(!uses_main(raft_message(MessageType::MsgAppend, limits::PEER_WRITE_BYTES)));
+        assert!(!uses_main(raft_message(
+            MessageType::MsgAppend,
+            chronik_transport::limits::PEER_WRITE_BYTES
+        )));
         assert!(uses_main(raft_message(MessageType::MsgHeartbeat, 0)));
         assert!(!uses_main(raft_message(MessageType::MsgAppendResponse, 0)));
         assert_eq!(lane.sender.drop_queued_messages(), 3);

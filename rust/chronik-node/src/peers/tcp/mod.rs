@@ -18,7 +18,7 @@ mod dial;
 mod dialer;
 pub(crate) mod directory;
 mod handshake;
-mod inactivity;
+pub(crate) mod inactivity;
 mod inbound;
 mod inbound_handlers;
 pub(crate) mod kafka;
@@ -32,9 +32,6 @@ mod stream;
 #[cfg(test)]
 mod testing;
 
-pub(crate) use handshake::{ANY_NODE, Admission, Handshake, HandshakeError, hash_identifier};
-pub(crate) use security::PeerSecurity;
-
 use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
@@ -44,6 +41,8 @@ use chronik_broker::BrokerConfig;
 use chronik_broker::PeerMessage;
 use chronik_log::{InitialMembers, StoredLevels};
 use chronik_sorted::{SortedMap, SortedSet};
+use chronik_transport::peers::SendMode;
+use chronik_transport::peers::SendQueue;
 use chronik_wire::level::LevelSupport;
 use chronik_wire::types::{DirectoryId, NodeId};
 use tokio::sync::watch;
@@ -51,13 +50,13 @@ use tokio::time::Instant;
 
 use self::addresses::AddressSource;
 use self::outbound::Outbound;
-use super::SendMode;
 use crate::limits;
 use crate::network::ports::ListeningPort;
-use crate::peers::queue::SendQueue;
 use crate::shard::Shard;
 use crate::shard::task_scope::TaskScope;
 use crate::telemetry::stats::IoCounters;
+pub(crate) use handshake::{ANY_NODE, Admission, Handshake, HandshakeError, hash_identifier};
+pub(crate) use security::PeerSecurity;
 
 /// A node's own identity on peer connections, and the addresses of its initial peers.
 #[derive(Clone)]

@@ -6,6 +6,7 @@ use std::rc::Rc;
 
 use chronik_broker::PeerProcess;
 use chronik_sorted::SortedMap;
+use chronik_transport::peers::SendQueue;
 use chronik_wire::types::NodeId;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
@@ -13,7 +14,6 @@ use tokio::time::Instant;
 use super::addresses::{AddressSource, PeerAddresses};
 use super::sender::Sender;
 use crate::limits;
-use crate::peers::queue::SendQueue;
 
 /// The kinds of log lines about a node ID that two processes use. Each is rate-limited separately.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

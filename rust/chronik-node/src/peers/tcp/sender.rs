@@ -8,14 +8,14 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use chronik_broker::PeerMessage;
+use chronik_transport::frames::FrameWriter;
+use chronik_transport::peers::SendMode;
+use chronik_transport::peers::SendQueue;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep, sleep, timeout};
 
 use super::stream::PeerStream;
 use crate::limits;
-use crate::network::connection::output::FrameWriter;
-use crate::peers::SendMode;
-use crate::peers::queue::SendQueue;
 use crate::telemetry::stats::IoCounters;
 
 /// The state that a shard shares with the task that writes to one connection.

@@ -20,15 +20,15 @@ use chronik_sorted::map::Entry;
 use chronik_wire::types::PartitionKey;
 
 use super::SendMode;
+use crate::frames::FrameWriter;
 use crate::limits;
-use crate::network::connection::output::FrameWriter;
 
 /// A partition, or `None` for the node.
 type FlowKey = Option<PartitionKey>;
 
 /// The urgent messages and the flows.
 #[derive(Default)]
-pub(super) struct SendQueue {
+pub struct SendQueue {
     urgent: VecDeque<PeerMessage>,
     /// The flows that have messages. Each is listed once, in `light` or in `heavy`.
     flows: SortedMap<FlowKey, Flow>,
@@ -76,13 +76,13 @@ impl Flow {
 }
 
 impl SendQueue {
-    pub(super) fn charged_to(node: &Arc<BrokerConfig>) -> SendQueue {
+    pub fn charged_to(node: &Arc<BrokerConfig>) -> SendQueue {
         let charge = node.memory.charge(MemoryUse::PeerQueues, 0);
         SendQueue { owner: Some((Arc::clone(node), charge)), ..SendQueue::default() }
     }
 
     /// Drops all messages and returns their number.
-    pub(super) fn clear(&mut self) -> usize {
+    pub fn clear(&mut self) -> usize {
         self.set_data_bytes(0);
         let empty = SendQueue { owner: self.owner.take(), ..SendQueue::default() };
         std::mem::replace(self, empty).len()
@@ -101,7 +101,7 @@ impl SendQueue {
     }
 
     /// Queues a message. Drops it and returns false if its queue is full or it exceeds the frame limit.
-    pub(super) fn push(&mut self, message: PeerMessage, send_mode: SendMode) -> bool {
+    pub fn push(&mut self, message: PeerMessage, send_mode: SendMode) -> bool {
         if message.is_urgent() {
             let full = self.urgent.len() >= limits::PEER_QUEUE_MESSAGES_MAX;
             if !full {
@@ -158,30 +158,30 @@ impl SendQueue {
     }
 
     /// Returns the number of queued messages.
-    pub(super) fn len(&self) -> usize {
+    pub fn len(&self) -> usize {
         self.urgent.len() + self.data_messages
     }
 
     /// Whether the queued messages fill at least one write.
-    pub(super) fn fills_a_write(&self) -> bool {
+    pub fn fills_a_write(&self) -> bool {
         self.data_bytes >= limits::PEER_WRITE_BYTES
     }
 
     /// Whether so much is queued that leaders should hold further appends back.
-    pub(super) fn is_congested(&self) -> bool {
+    pub fn is_congested(&self) -> bool {
         self.fills_a_write()
             && self.data_bytes >= limits::PEER_CONGESTED_BYTES.min(self.available_bytes() / 8)
     }
 
     /// Whether the write can be deferred: every queued message may linger, and together they are smaller than
     /// one write.
-    pub(super) fn can_linger(&self) -> bool {
+    pub fn can_linger(&self) -> bool {
         self.urgent.is_empty() && !self.has_immediate && !self.fills_a_write()
     }
 
     /// Moves messages to `output`, urgent ones first, until it holds enough for one write. An urgent message
     /// that arrives later waits for at most that amount plus the rest of the last message.
-    pub(super) fn dequeue_into(&mut self, output: &mut FrameWriter) {
+    pub fn dequeue_into(&mut self, output: &mut FrameWriter) {
         while output.pending_bytes() < limits::PEER_WRITE_BYTES {
             let Some(message) = self.urgent.pop_front().or_else(|| Some(self.pop_data()?.0)) else { return };
             output.push(message.encode());
@@ -189,7 +189,7 @@ impl SendQueue {
     }
 
     /// Removes the next message of the flow whose turn it is, and returns it with its size.
-    pub(super) fn pop_data(&mut self) -> Option<(PeerMessage, usize)> {
+    pub fn pop_data(&mut self) -> Option<(PeerMessage, usize)> {
         // Many light flows could fill the link by themselves, so they yield after each write.
         let is_light = !self.light.is_empty()
             && (self.light_bytes_sent < limits::PEER_WRITE_BYTES || self.heavy.is_empty());

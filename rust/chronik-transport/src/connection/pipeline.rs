@@ -16,10 +16,10 @@ use crate::limits;
 
 /// The result of a request: the chunks of its response, `None` if it has no response (`acks=0`), or a reason
 /// to close the connection.
-pub(crate) type RequestOutcome = Result<Option<Vec<Bytes>>, CloseReason>;
+pub(super) type RequestOutcome = Result<Option<Vec<Bytes>>, CloseReason>;
 
 /// The future that executes a request.
-pub(crate) type RequestFuture = Pin<Box<dyn Future<Output = RequestOutcome>>>;
+pub type RequestFuture = Pin<Box<dyn Future<Output = RequestOutcome>>>;
 
 /// The outstanding requests of one connection, both waiting and started.
 #[derive(Default)]

@@ -19,7 +19,7 @@ use crate::limits;
 
 /// The part of the budget that the shards of a node share.
 #[derive(Clone, Debug)]
-pub(crate) struct ClientMemory {
+pub struct ClientMemory {
     memory: Arc<MemoryBudget>,
     /// For the first large frame of a connection, so that clients which never complete one delay no running producer.
     first_frames: Arc<Mutex<FramePool>>,
@@ -30,7 +30,7 @@ pub(crate) struct ClientMemory {
 }
 
 impl ClientMemory {
-    pub(crate) fn new(memory: Arc<MemoryBudget>) -> ClientMemory {
+    pub fn new(memory: Arc<MemoryBudget>) -> ClientMemory {
         let pool_bytes = memory.share(Requests) / 4;
         ClientMemory {
             memory,
@@ -42,7 +42,7 @@ impl ClientMemory {
     }
 
     /// Returns the budget of one of `shards` shards.
-    pub(crate) fn for_shard(&self, shards: usize) -> Rc<RequestBudget> {
+    pub fn for_shard(&self, shards: usize) -> Rc<RequestBudget> {
         Rc::new(RequestBudget {
             node: self.clone(),
             max: self.memory.share(Requests) / 2 / shards,
@@ -56,7 +56,7 @@ impl ClientMemory {
 
 /// The memory budget, in bytes, that all client connections of one node on one shard share.
 #[derive(Debug)]
-pub(crate) struct RequestBudget {
+pub struct RequestBudget {
     node: ClientMemory,
     max: usize,
     /// The size of the complete requests, which `max` limits.
@@ -70,7 +70,7 @@ pub(crate) struct RequestBudget {
 
 /// The part of the budget that one connection uses. It is released on drop.
 #[derive(Debug)]
-pub(crate) struct BudgetShare {
+pub(super) struct BudgetShare {
     budget: Rc<RequestBudget>,
     request_bytes: usize,
     arriving_bytes: usize,
@@ -83,7 +83,7 @@ pub(crate) struct BudgetShare {
 }
 
 impl BudgetShare {
-    pub(crate) fn new(budget: Rc<RequestBudget>) -> BudgetShare {
+    pub(super) fn new(budget: Rc<RequestBudget>) -> BudgetShare {
         let responses = budget.node.memory.charge(Responses, 0);
         BudgetShare {
             budget,
@@ -97,11 +97,11 @@ impl BudgetShare {
     }
 
     /// Returns the size of the largest request that the memory limit allows.
-    pub(crate) fn frame_bytes_max(&self) -> usize {
+    pub(super) fn frame_bytes_max(&self) -> usize {
         self.budget.node.memory.limit_bytes() / limits::REQUEST_MEMORY_DIVISOR
     }
 
-    pub(crate) fn on_frame_received(&mut self, bytes: usize) {
+    pub(super) fn on_frame_received(&mut self, bytes: usize) {
         if let Some(ticket) = self.ticket.take() {
             self.has_completed_frame = true;
             if bytes > self.budget.node.oversized_bytes {
@@ -112,7 +112,7 @@ impl BudgetShare {
 
     /// Records that the connection now holds `requests` bytes of complete requests, a buffer of `arriving` bytes for an
     /// incomplete large frame, and `unsent` bytes of responses.
-    pub(crate) fn set_usage(&mut self, requests: usize, arriving: usize, unsent: usize) {
+    pub(super) fn set_usage(&mut self, requests: usize, arriving: usize, unsent: usize) {
         let budget = &*self.budget;
         self.responses.set(unsent * RESPONSE_MEMORY_FACTOR);
         self.oversized.take_if(|_| requests <= budget.node.oversized_bytes);
@@ -127,7 +127,7 @@ impl BudgetShare {
 
     /// Whether the connection may read more. `frame_bytes` is the length of the large frame that is arriving, or 0.
     /// If the result is false, the task is woken when it should check again.
-    pub(crate) fn may_read(&mut self, frame_bytes: usize, context: &Context<'_>) -> bool {
+    pub(super) fn may_read(&mut self, frame_bytes: usize, context: &Context<'_>) -> bool {
         let RequestBudget { node, max, used, waiting, .. } = &*self.budget;
         // A connection leaves as much memory as it holds. The completion of its own requests wakes it.
         if self.ticket.is_none() && self.request_bytes > max.saturating_sub(used.get()) {
@@ -151,19 +151,19 @@ impl BudgetShare {
     }
 
     /// Whether other clients lack the memory of this connection's requests.
-    pub(crate) fn holds_contended_requests(&self) -> bool {
+    pub(super) fn holds_contended_requests(&self) -> bool {
         self.ticket.iter().chain(&self.oversized).any(FrameTicket::is_contended)
             || (self.request_bytes > 0 && self.budget.used.get() >= self.budget.max)
             || (self.arriving_bytes > 0 && self.budget.node.memory.available(Requests) == 0)
     }
 
-    pub(crate) fn is_response_memory_short(&self) -> bool {
+    pub(super) fn is_response_memory_short(&self) -> bool {
         self.budget.node.memory.is_short(Responses)
     }
 
     /// Whether this connection has a large unsent response although the others alone far exceed the share. Only
     /// responses that cannot shrink, such as Metadata, accumulate that far.
-    pub(crate) fn is_response_overdrawn(&self) -> bool {
+    pub(super) fn is_response_overdrawn(&self) -> bool {
         let (memory, own) = (&self.budget.node.memory, self.responses.bytes());
         own > RESPONSE_MEMORY_FACTOR * FETCH_RESPONSE_BYTES_MIN
             && memory.used(Responses).saturating_sub(own) > RESPONSE_MEMORY_FACTOR * memory.share(Responses)

@@ -17,7 +17,7 @@ use crate::limits;
 
 /// Buffers outgoing frames until the socket accepts them.
 #[derive(Debug, Default)]
-pub(crate) struct FrameWriter {
+pub struct FrameWriter {
     chunks: VecDeque<Bytes>,
     /// The coalesced small chunks that follow the last element of `chunks`.
     tail: BytesMut,
@@ -29,7 +29,7 @@ pub(crate) struct FrameWriter {
 
 impl FrameWriter {
     /// Queues a frame, given as a list of chunks, and prepends its length prefix.
-    pub(crate) fn push(&mut self, frame: Vec<Bytes>) {
+    pub fn push(&mut self, frame: Vec<Bytes>) {
         let length: usize = frame.iter().map(Bytes::len).sum();
         // Frames are far smaller than 2 GiB: the broker bounds fetch responses, and other responses are
         // bounded by their request.
@@ -49,13 +49,13 @@ impl FrameWriter {
     }
 
     /// Returns the number of bytes that have not been written to the socket yet.
-    pub(crate) fn pending_bytes(&self) -> usize {
+    pub fn pending_bytes(&self) -> usize {
         self.bytes
     }
 
     /// Writes to `stream` once and returns the number of bytes written, which is 0 only if nothing is
     /// pending.
-    pub(crate) fn poll_write(
+    pub fn poll_write(
         &mut self,
         context: &mut Context<'_>,
         stream: &mut (impl AsyncWrite + Unpin),

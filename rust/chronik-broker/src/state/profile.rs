@@ -1,12 +1,8 @@
 //! Timer profiles: named sets of tick, election and heartbeat intervals. The intervals depend on each other,
 //! so a profile is validated as a whole.
 
-use std::time::Duration;
-
 use chronik_replica::limits::DISK_STALL_TIMEOUT_MS;
 use chronik_sorted::SortedMap;
-
-use crate::limits;
 
 /// Kafka's default for `log.retention.check.interval.ms`. The test profile uses it too, because tests write
 /// records with old timestamps that must not be deleted sooner than in Kafka.
@@ -83,11 +79,6 @@ impl Profile {
             retention_check_ms: setting("log.retention.check.interval.ms", self.retention_check_ms),
         };
         profile.validate().map(|()| profile)
-    }
-
-    /// Returns how long a connected peer may send nothing, or read nothing, before this node reconnects.
-    pub(crate) fn peer_inactivity_timeout(&self) -> Duration {
-        Duration::from_millis(self.peer_timeout_ms.saturating_mul(limits::PEER_INACTIVITY_TIMEOUT_FACTOR))
     }
 
     /// Validates the timers. Timeouts are checked in milliseconds, because a plausible number of ticks

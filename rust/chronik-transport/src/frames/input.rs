@@ -20,7 +20,7 @@ const PREFIX_BYTES: usize = 4;
 
 /// Buffers the bytes read from a connection and returns them as frames.
 #[derive(Debug)]
-pub(crate) struct FrameReader {
+pub struct FrameReader {
     shared: BytesMut,
     large: Option<LargeFrame>,
     /// The maximum size of the next read into the shared buffer. It adapts to how much the sender sends.
@@ -38,13 +38,13 @@ struct LargeFrame {
 
 impl FrameReader {
     /// Creates a reader for a client connection. No buffer is allocated until the first read.
-    pub(crate) fn new(frame_limits: FrameLimits) -> FrameReader {
+    pub fn new(frame_limits: FrameLimits) -> FrameReader {
         FrameReader::with_read_size(limits::READ_BUFFER_BYTES, frame_limits)
     }
 
     /// Creates a reader for a peer connection, which always uses the maximum read size because peers send a
     /// lot of data.
-    pub(crate) fn for_peer(frame_limits: FrameLimits) -> FrameReader {
+    pub fn for_peer(frame_limits: FrameLimits) -> FrameReader {
         FrameReader::with_read_size(limits::READ_BUFFER_BYTES_MAX, frame_limits)
     }
 
@@ -59,27 +59,27 @@ impl FrameReader {
     }
 
     /// Sets the size limit for subsequent frames.
-    pub(crate) fn set_frame_limits(&mut self, frame_limits: FrameLimits) {
+    pub fn set_frame_limits(&mut self, frame_limits: FrameLimits) {
         self.frame_limits = frame_limits;
     }
 
     /// Whether the buffers hold bytes that have not been returned as a frame yet.
-    pub(crate) fn has_partial_frame(&self) -> bool {
+    pub fn has_partial_frame(&self) -> bool {
         self.large.is_some() || !self.shared.is_empty()
     }
 
     /// Returns the buffer capacity of the large frame that is being received, or 0 if there is none.
-    pub(crate) fn large_frame_bytes(&self) -> usize {
+    pub fn large_frame_bytes(&self) -> usize {
         self.large.as_ref().map_or(0, |large| large.buffer.capacity())
     }
 
     /// Returns the declared length of that frame, or 0.
-    pub(crate) fn large_frame_length(&self) -> usize {
+    pub fn large_frame_length(&self) -> usize {
         self.large.as_ref().map_or(0, |large| large.length)
     }
 
     /// Reads from `stream` once. Returns the number of bytes read, which is 0 at the end of the stream.
-    pub(crate) fn poll_read(
+    pub fn poll_read(
         &mut self,
         context: &mut Context<'_>,
         stream: &mut (impl AsyncRead + Unpin),
@@ -104,7 +104,7 @@ impl FrameReader {
     }
 
     /// Returns the next complete frame without its length prefix, or `None` if more bytes are needed.
-    pub(crate) fn next_frame(&mut self) -> Result<Option<Bytes>, FrameError> {
+    pub fn next_frame(&mut self) -> Result<Option<Bytes>, FrameError> {
         if let Some(large) = self.large.take_if(|large| large.buffer.len() == large.length) {
             return Ok(Some(large.buffer.freeze()));
         }
@@ -131,7 +131,7 @@ impl FrameReader {
     }
 
     /// Frees the shared buffer if it is empty and has grown large. Called while the connection is idle.
-    pub(crate) fn release_idle_buffer(&mut self) {
+    pub fn release_idle_buffer(&mut self) {
         if self.shared.is_empty() && self.shared.capacity() > limits::READ_BUFFER_BYTES_KEPT {
             self.shared = BytesMut::new();
             self.read_bytes = self.read_bytes_min;

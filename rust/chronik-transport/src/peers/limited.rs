@@ -21,14 +21,14 @@ const CATCH_UP_US: u64 = 5_000;
 
 /// The bandwidth of one direction of a link. Its clones, one per shard, share that bandwidth.
 #[derive(Clone, Debug)]
-pub(crate) struct Bandwidth {
+pub struct Bandwidth {
     bytes_per_second: NonZeroU64,
     /// The time until which the link is reserved, in monotonic microseconds.
     reserved_until_us: Arc<Mutex<u64>>,
 }
 
 impl Bandwidth {
-    pub(crate) fn new(bytes_per_second: NonZeroU64) -> Bandwidth {
+    pub fn new(bytes_per_second: NonZeroU64) -> Bandwidth {
         Bandwidth { bytes_per_second, reserved_until_us: Arc::default() }
     }
 
@@ -60,11 +60,11 @@ impl LimitedLink {
 
 /// The limited links of one shard, by sender and receiver.
 #[derive(Default)]
-pub(crate) struct LimitedLinks(SortedMap<(NodeId, NodeId), LimitedLink>);
+pub struct LimitedLinks(SortedMap<(NodeId, NodeId), LimitedLink>);
 
 impl LimitedLinks {
     /// Sets or removes the limit from `from` to `to`. The message that is being carried arrives immediately.
-    pub(crate) fn set(&mut self, from: NodeId, to: NodeId, bandwidth: Option<Bandwidth>) {
+    pub fn set(&mut self, from: NodeId, to: NodeId, bandwidth: Option<Bandwidth>) {
         let link = self.0.entry((from, to)).or_default();
         link.bandwidth = bandwidth;
         link.carried.iter_mut().for_each(|(_, done_us)| *done_us = 0);
@@ -72,23 +72,23 @@ impl LimitedLinks {
     }
 
     /// Removes all limits.
-    pub(crate) fn clear(&mut self) {
+    pub fn clear(&mut self) {
         for (from, to) in self.0.keys().copied().collect::<Vec<_>>() {
             self.set(from, to, None);
         }
     }
 
-    pub(crate) fn has_limits(&self) -> bool {
+    pub fn has_limits(&self) -> bool {
         self.0.values().any(|link| link.bandwidth.is_some())
     }
 
     /// Whether a message must wait on its link.
-    pub(crate) fn applies_to(&self, from: NodeId, to: NodeId, message: &PeerMessage) -> bool {
+    pub fn applies_to(&self, from: NodeId, to: NodeId, message: &PeerMessage) -> bool {
         !self.0.is_empty() && self.0.contains_key(&(from, to)) && !message.is_urgent()
     }
 
     /// Queues a message to which a limit applies. Drops it and returns false if the queue is full.
-    pub(crate) fn push(&mut self, from: NodeId, to: NodeId, message: PeerMessage, now_us: u64) -> bool {
+    pub fn push(&mut self, from: NodeId, to: NodeId, message: PeerMessage, now_us: u64) -> bool {
         let link = self.0.entry((from, to)).or_default();
         let is_queued = link.queue.push(message, SendMode::Immediate);
         if link.carried.is_none() {
@@ -98,12 +98,12 @@ impl LimitedLinks {
     }
 
     /// Returns when the next message will have been carried, in monotonic milliseconds.
-    pub(crate) fn next_due_ms(&self) -> Option<u64> {
+    pub fn next_due_ms(&self) -> Option<u64> {
         self.0.values().filter_map(|link| Some(link.carried.as_ref()?.1.div_ceil(1_000))).min()
     }
 
     /// Removes a message that has been carried, and returns it with its sender and receiver.
-    pub(crate) fn pop_due(&mut self, now_us: u64) -> Option<(NodeId, NodeId, PeerMessage)> {
+    pub fn pop_due(&mut self, now_us: u64) -> Option<(NodeId, NodeId, PeerMessage)> {
         let due = self.0.iter_mut().find_map(|((from, to), link)| {
             let (message, _) = link.carried.take_if(|(_, done_us)| *done_us <= now_us)?;
             link.start_next(now_us.saturating_sub(CATCH_UP_US));
@@ -114,7 +114,7 @@ impl LimitedLinks {
     }
 
     /// Returns the nodes for which `from` has a long queue.
-    pub(crate) fn congested_peers(&self, from: NodeId) -> impl Iterator<Item = NodeId> + '_ {
+    pub fn congested_peers(&self, from: NodeId) -> impl Iterator<Item = NodeId> + '_ {
         self.0
             .iter()
             .filter(move |(ends, link)| ends.0 == from && link.queue.is_congested())
@@ -122,7 +122,7 @@ impl LimitedLinks {
     }
 
     /// Discards the messages from and to a node that has stopped, as its closed connections would.
-    pub(crate) fn discard_messages_of(&mut self, node: NodeId) {
+    pub fn discard_messages_of(&mut self, node: NodeId) {
         for (_, link) in self.0.iter_mut().filter(|((from, to), _)| [*from, *to].contains(&node)) {
             (link.queue, link.carried) = (SendQueue::default(), None);
         }

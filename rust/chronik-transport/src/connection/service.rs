@@ -1,0 +1,67 @@
+//! What executes the requests of a connection.
+
+use std::rc::Rc;
+
+use bytes::Bytes;
+use chronik_broker::{Broker, Connection, RequestClass};
+
+use super::RequestFuture;
+
+/// Executes the requests of a connection. The broker implements it in production, and an echo service in
+/// tests.
+pub trait Service {
+    /// Returns the request's class, which determines whether it may overlap with other requests.
+    fn request_class(&self, frame: &Bytes) -> RequestClass;
+    /// Whether the client has authenticated, or does not need to. Until then, its frames are limited to the
+    /// SASL frame size and the authentication timeout applies.
+    fn is_authenticated(&self) -> bool {
+        true
+    }
+    /// Returns a future that executes one request.
+    fn execute(&self, frame: Bytes) -> RequestFuture;
+    /// Reports that the client has disconnected, so that its requests stop waiting.
+    fn on_disconnect(&self) {}
+}
+
+/// Passes the requests of one connection to the node's broker.
+pub struct BrokerService<F> {
+    broker: Rc<Broker>,
+    connection: Rc<Connection>,
+    observe: F,
+}
+
+impl<F: Fn(&Rc<Connection>, &Bytes) -> G, G: 'static> BrokerService<F> {
+    /// `observe` is called when a request starts. Its result is dropped when the request ends or is cancelled.
+    pub fn new(broker: Rc<Broker>, connection: Connection, observe: F) -> BrokerService<F> {
+        BrokerService { broker, connection: Rc::new(connection), observe }
+    }
+}
+
+impl<F> Drop for BrokerService<F> {
+    fn drop(&mut self) {
+        self.broker.on_connection_closed(&self.connection);
+    }
+}
+
+impl<F: Fn(&Rc<Connection>, &Bytes) -> G, G: 'static> Service for BrokerService<F> {
+    fn request_class(&self, frame: &Bytes) -> RequestClass {
+        Broker::request_class(frame)
+    }
+
+    fn is_authenticated(&self) -> bool {
+        self.connection.is_authenticated()
+    }
+
+    fn execute(&self, frame: Bytes) -> RequestFuture {
+        let observation = (self.observe)(&self.connection, &frame);
+        let (broker, connection) = (Rc::clone(&self.broker), Rc::clone(&self.connection));
+        Box::pin(async move {
+            let _observation = observation;
+            broker.handle(&connection, frame).await
+        })
+    }
+
+    fn on_disconnect(&self) {
+        self.connection.on_disconnect();
+    }
+}
