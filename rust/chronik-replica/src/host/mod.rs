@@ -248,6 +248,11 @@ impl Host {
         self.replicas.keys()
     }
 
+    /// Returns the open replicas, in key order.
+    pub fn replicas(&self) -> impl Iterator<Item = &Replica> + Clone {
+        self.replicas.iter()
+    }
+
     pub fn config(&self) -> &HostConfig {
         &self.replicas.shared.env.config
     }

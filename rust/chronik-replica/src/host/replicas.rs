@@ -33,6 +33,11 @@ impl Replicas {
         self.by_key.keys().copied()
     }
 
+    /// Returns the replicas, in key order.
+    pub(super) fn iter(&self) -> impl Iterator<Item = &Replica> + Clone {
+        self.by_key.values().map(Box::as_ref)
+    }
+
     /// Returns the log directories of all replicas.
     pub(super) fn dirs(&self) -> impl Iterator<Item = &str> {
         self.by_key.values().map(|replica| replica.dir())

@@ -14,6 +14,7 @@
 //!
 //! An unclean election may lose entries, so the groups before and after it are checked separately.
 
+mod changes;
 mod durability;
 mod expiry;
 mod last_copies;
@@ -25,6 +26,7 @@ use chronik_sorted::{SortedMap, SortedSet};
 use chronik_splitmix::mix;
 use chronik_wire::types::{NodeId, PartitionKey};
 
+use changes::LastSeen;
 use durability::{DurabilityChecker, RemovedReplica};
 use last_copies::LastCopies;
 
@@ -62,6 +64,7 @@ struct GroupHistory {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Auditor {
     groups: SortedMap<GroupId, GroupHistory>,
+    last_seen: SortedMap<NodeId, LastSeen>,
     durability: DurabilityChecker,
     pub(crate) expiry: expiry::ExpiryChecker,
     pub(crate) last_copies: LastCopies,
@@ -83,6 +86,9 @@ impl Auditor {
     /// Checks a node before its turn: no removed replica has reappeared, and each replica that is new in this
     /// incarnation still has the votes and acknowledged entries of earlier incarnations.
     pub(crate) fn check_before_turn(&mut self, node: NodeId, incarnation: u64, host: &Host) {
+        if self.last_seen.get(&node).is_some_and(|seen| seen.has_same_members(incarnation, host.replicas())) {
+            return;
+        }
         for replica in running_replicas(host) {
             let removed = self.removed.get(&(node, replica.key()));
             if removed.is_some_and(|removed| removed.is_recreated_as(replica, incarnation)) {
@@ -170,16 +176,22 @@ impl Auditor {
         });
     }
 
-    /// Checks every replica of a node after a turn. Returns the partition and term of each election that the
-    /// node has just won.
+    /// Checks the replicas of a node that its turn has changed, `age_ms` after the start of the schedule. Returns the
+    /// partition and term of each election that the node has just won.
     pub(crate) fn check_node(
         &mut self,
         node: NodeId,
         incarnation: u64,
         host: &Host,
         image: &MetaImage,
+        age_ms: i64,
     ) -> Vec<(PartitionKey, u64)> {
-        self.forget_removed_replicas(node, incarnation, host, image);
+        let changes =
+            self.last_seen.entry(node).or_default().update(incarnation, image.offset, host.replicas());
+        if changes.is_everything {
+            self.forget_removed_replicas(node, incarnation, host, image);
+            self.last_copies.on_replicas_changed(node);
+        }
         let tail_bytes: usize = running_replicas(host).map(|replica| replica.log().tail_cache_bytes()).sum();
         if tail_bytes > host.config().tail_bytes_max {
             self.report_violation(format!(
@@ -187,14 +199,14 @@ impl Auditor {
             ));
         }
         let mut elected = Vec::new();
-        for key in host.partition_keys() {
+        for replica in changes.replicas {
+            let key = replica.key();
             if let Some(election) = image.assignment(key).and_then(|assignment| assignment.unclean_election) {
                 self.record_election(key, election);
             }
-            if let Some(replica) = host.replica(key)
-                && let Some(term) = self.check_replica(node, incarnation, key, replica)
-            {
-                elected.push((key, term));
+            elected.extend(self.check_replica(node, incarnation, key, replica).map(|term| (key, term)));
+            if let Some(violation) = self.expiry.check(replica, image, age_ms) {
+                self.report_violation(violation);
             }
         }
         elected
@@ -379,7 +391,5 @@ fn hash_membership(membership: &Membership) -> u64 {
 }
 
 fn running_replicas(host: &Host) -> impl Iterator<Item = &Replica> {
-    host.partition_keys()
-        .filter_map(|key| host.replica(key))
-        .filter(|replica| replica.stop_reason().is_none())
+    host.replicas().filter(|replica| replica.stop_reason().is_none())
 }

@@ -65,6 +65,39 @@ pub(crate) enum Event {
     Restart(NodeId),
 }
 
+impl Event {
+    /// Returns the nodes whose state the handling of this event can change, apart from waking their tasks.
+    pub(crate) fn touched_nodes(&self) -> NodeSet {
+        match self {
+            Event::Wake(_) | Event::Request(_) | Event::Response(..) => NodeSet::NONE,
+            Event::Timer(id, ..)
+            | Event::Turn(id, ..)
+            | Event::Deliver { link: (_, id), .. }
+            | Event::Synced(id, ..)
+            | Event::ColdRead(id, ..)
+            | Event::LogTask(id, ..) => NodeSet::NONE.with(*id),
+            _ => NodeSet::ALL,
+        }
+    }
+}
+
+/// A set of nodes that may contain more than were added.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct NodeSet(u64);
+
+impl NodeSet {
+    pub(crate) const NONE: NodeSet = NodeSet(0);
+    pub(crate) const ALL: NodeSet = NodeSet(u64::MAX);
+
+    pub(crate) fn with(self, id: NodeId) -> NodeSet {
+        NodeSet(self.0 | 1 << (id.0 % 64))
+    }
+
+    pub(crate) fn contains(self, id: NodeId) -> bool {
+        self.with(id) == self
+    }
+}
+
 /// The timers of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TimerKind {

@@ -14,6 +14,10 @@ mod command;
 
 use clap::{Parser, Subcommand};
 
+#[cfg(feature = "mimalloc")]
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// Seeded simulation of whole chronik clusters.
 #[derive(Debug, Parser)]
 #[command(name = "chronik-sim", version)]

@@ -25,8 +25,9 @@ impl ReplicaWatch {
     /// Records the state of a node after a turn.
     pub(crate) fn on_turn(&mut self, node: NodeId, level: Level, host: &Host, now_us: u64) {
         self.levels.insert(node, level);
-        for key in host.partition_keys() {
-            match host.replica(key).filter(|replica| replica.is_hibernating()) {
+        for replica in host.replicas() {
+            let key = replica.key();
+            match Some(replica).filter(|replica| replica.is_hibernating()) {
                 Some(replica) => {
                     let begun =
                         Hibernation { since_us: now_us, is_leader: replica.is_leader(), was_read: false };

@@ -42,7 +42,7 @@ use chronik_wire::types::NodeId;
 
 use crate::coverage::CoverageCounters;
 use crate::engine::{TaskOwner, Tasks, Trace};
-use crate::environment::{CallError, Environment, Event, Incarnation, PendingSync, TimerKind};
+use crate::environment::{CallError, Environment, Event, Incarnation, NodeSet, PendingSync, TimerKind};
 use crate::network::{Link, Network};
 use crate::node::Timers;
 use crate::plan::Plan;
@@ -210,7 +210,7 @@ impl Simulation {
     /// Runs until `done` returns true, simulated time reaches `until_us`, or the event limit is exceeded.
     /// Returns true only in the first case.
     pub(crate) fn run_until(&mut self, until_us: u64, done: impl Fn(&Simulation) -> bool) -> bool {
-        self.run_ready_work();
+        self.run_ready_work(NodeSet::ALL);
         while !done(self) {
             let next = self
                 .env
@@ -223,8 +223,9 @@ impl Simulation {
                 return false;
             };
             self.env.set_now_us(at_us);
+            let touched = event.touched_nodes();
             self.handle_event(event);
-            self.run_ready_work();
+            self.run_ready_work(touched);
         }
         true
     }
@@ -261,12 +262,13 @@ impl Simulation {
     }
 
     /// Polls the ready tasks, sends the nodes' outgoing messages, and schedules the turns and log tasks that
-    /// are due.
-    fn run_ready_work(&mut self) {
+    /// are due. Only the `touched` nodes, and those whose tasks run, can have such work.
+    fn run_ready_work(&mut self, mut touched: NodeSet) {
         let servers = &self.servers;
-        Tasks::run(&self.env.tasks, |id| servers.is_frozen(id));
-        for id in self.servers.ids() {
-            if self.servers.is_frozen(id) {
+        Tasks::run(&self.env.tasks, |id| servers.is_frozen(id), |id| touched = touched.with(id));
+        // Node ids are consecutive, and a node keeps its entry after its removal.
+        for id in (1..=self.servers.count()).map(NodeId) {
+            if !touched.contains(id) || self.servers.is_frozen(id) {
                 continue;
             }
             self.servers.stop_if_power_cut(id);

@@ -1,7 +1,7 @@
 //! Judges every deletion by the cluster's policy and the true time, whatever the deleting node takes them for.
 
 use chronik_metadata::MetaImage;
-use chronik_replica::Host;
+use chronik_replica::Replica;
 use chronik_wire::types::Offset;
 
 /// The default retention, with which all nodes but a misconfigured one are started.
@@ -24,23 +24,20 @@ impl ExpiryChecker {
     }
 
     /// Returns the violation if a replica has lost records that are younger than their retention.
-    pub(crate) fn check(&self, host: &Host, image: &MetaImage, age_ms: i64) -> Option<String> {
-        host.partition_keys().filter(|_| self.is_enabled).find_map(|key| {
-            let start = Some(host.replica(key)?.log().log_start()).filter(|start| *start > Offset::ZERO)?;
-            let topic = image
-                .topic_by_id(key.topic)
-                .filter(|topic| !topic.is_internal() && !topic.configs.contains_key("retention.bytes"))?;
-            let retention_ms = topic
-                .configs
-                .get("retention.ms")
-                .map_or(Ok(DEFAULT_RETENTION_MS), |value| value.parse())
-                .ok()?;
-            (retention_ms < 0 || age_ms + self.shared_error_ms < retention_ms).then(|| {
-                format!(
-                    "{key:?}: the records before offset {start} expired after {age_ms} ms, with a \
-                     retention of {retention_ms}"
-                )
-            })
+    pub(super) fn check(&self, replica: &Replica, image: &MetaImage, age_ms: i64) -> Option<String> {
+        let key = replica.key();
+        let start =
+            Some(replica.log().log_start()).filter(|start| self.is_enabled && *start > Offset::ZERO)?;
+        let topic = image
+            .topic_by_id(key.topic)
+            .filter(|topic| !topic.is_internal() && !topic.configs.contains_key("retention.bytes"))?;
+        let retention_ms =
+            topic.configs.get("retention.ms").map_or(Ok(DEFAULT_RETENTION_MS), |value| value.parse()).ok()?;
+        (retention_ms < 0 || age_ms + self.shared_error_ms < retention_ms).then(|| {
+            format!(
+                "{key:?}: the records before offset {start} expired after {age_ms} ms, with a retention of \
+                 {retention_ms}"
+            )
         })
     }
 }

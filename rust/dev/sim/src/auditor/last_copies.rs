@@ -11,7 +11,7 @@ use chronik_log::{Disk, MemDisk, Offset, ReplicaId};
 use chronik_metadata::MetaImage;
 use chronik_metadata::limits::UNCLEAN_ELECTION_TERM_GAP;
 use chronik_replica::{Host, Replica};
-use chronik_sorted::SortedMap;
+use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::types::{NodeId, PartitionKey};
 
 /// The committed part of one replica's log.
@@ -26,7 +26,11 @@ pub(crate) struct AppliedLog {
 
 /// What each replica directory has held.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct LastCopies(SortedMap<NodeId, SortedMap<ReplicaId, AppliedLog>>);
+pub(crate) struct LastCopies {
+    logs: SortedMap<NodeId, SortedMap<ReplicaId, AppliedLog>>,
+    /// The nodes that may have a directory without a replica. Only such a directory can be deleted.
+    watched: SortedSet<NodeId>,
+}
 
 impl LastCopies {
     pub(super) fn record(&mut self, node: NodeId, replica: &Replica) {
@@ -34,23 +38,34 @@ impl LastCopies {
         if key != PartitionKey::META && high_watermark > replica.log().log_start() {
             let elections = replica.log().term(index).map_or(0, |term| term.0 / UNCLEAN_ELECTION_TERM_GAP);
             let applied = AppliedLog { key, elections, index: index.0, high_watermark };
-            self.0.entry(node).or_default().insert((key, replica.member_id().generation), applied);
+            self.logs.entry(node).or_default().insert((key, replica.member_id().generation), applied);
         }
     }
 
     /// Forgets a node's directories, because a fault has removed some.
     pub(crate) fn forget_node(&mut self, node: NodeId) {
-        self.0.remove(&node);
+        self.logs.remove(&node);
+    }
+
+    pub(super) fn on_replicas_changed(&mut self, node: NodeId) {
+        self.watched.insert(node);
     }
 
     /// Returns the logs that a node has deleted since the last call.
     pub(crate) fn take_deleted(&mut self, node: NodeId, host: &Host, disk: &MemDisk) -> Vec<AppliedLog> {
-        let is_deleted = |(key, generation): &&ReplicaId| {
+        if !self.watched.contains(&node) {
+            return Vec::new();
+        }
+        let is_unused = |(key, generation): &ReplicaId| {
             host.replica(*key).is_none_or(|replica| replica.member_id().generation != *generation)
-                && !disk.has_dir(&directory_of_partition(*key, *generation))
         };
-        let logs = self.0.entry(node).or_default();
-        let deleted: Vec<ReplicaId> = logs.keys().filter(is_deleted).copied().collect();
+        let logs = self.logs.entry(node).or_default();
+        let unused = logs.keys().copied().filter(is_unused);
+        let (kept, deleted): (Vec<_>, Vec<_>) =
+            unused.partition(|(key, generation)| disk.has_dir(&directory_of_partition(*key, *generation)));
+        if kept.is_empty() {
+            self.watched.remove(&node);
+        }
         deleted.iter().filter_map(|replica| logs.remove(replica)).collect()
     }
 }

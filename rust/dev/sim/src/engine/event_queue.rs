@@ -1,45 +1,29 @@
 //! The event queue of the discrete-event simulation. Events with the same time are returned in the order in
 //! which they were scheduled, which keeps runs deterministic.
 
-use std::cmp::Ordering;
+use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 /// Future events, ordered by simulated time in microseconds.
 pub(crate) struct EventQueue<E> {
-    entries: BinaryHeap<Entry<E>>,
+    entries: BinaryHeap<Entry>,
+    /// The events, which are kept out of the heap because they are large. An entry has the index of its slot.
+    slots: Vec<Option<E>>,
+    free_slots: Vec<usize>,
     last_sequence: u64,
 }
 
-struct Entry<E> {
-    at_us: u64,
-    sequence: u64,
-    event: E,
+/// `BinaryHeap` is a max-heap, so the order is reversed.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Entry {
+    at_us: Reverse<u64>,
+    sequence: Reverse<u64>,
+    slot: usize,
 }
-
-impl<E> Ord for Entry<E> {
-    /// Reverses the order, because `BinaryHeap` is a max-heap and the earliest entry must come first.
-    fn cmp(&self, other: &Self) -> Ordering {
-        (other.at_us, other.sequence).cmp(&(self.at_us, self.sequence))
-    }
-}
-
-impl<E> PartialOrd for Entry<E> {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl<E> PartialEq for Entry<E> {
-    fn eq(&self, other: &Self) -> bool {
-        self.sequence == other.sequence
-    }
-}
-
-impl<E> Eq for Entry<E> {}
 
 impl<E> Default for EventQueue<E> {
     fn default() -> Self {
-        EventQueue { entries: BinaryHeap::new(), last_sequence: 0 }
+        EventQueue { entries: BinaryHeap::new(), slots: Vec::new(), free_slots: Vec::new(), last_sequence: 0 }
     }
 }
 
@@ -47,15 +31,22 @@ impl<E> EventQueue<E> {
     /// Schedules an event for the simulated time `at_us`.
     pub(crate) fn schedule(&mut self, at_us: u64, event: E) {
         self.last_sequence += 1;
-        self.entries.push(Entry { at_us, sequence: self.last_sequence, event });
+        let slot = self.free_slots.pop().unwrap_or_else(|| {
+            self.slots.push(None);
+            self.slots.len() - 1
+        });
+        self.slots[slot] = Some(event);
+        self.entries.push(Entry { at_us: Reverse(at_us), sequence: Reverse(self.last_sequence), slot });
     }
 
     /// Removes and returns the earliest event with its time, unless it is later than `until_us`.
     pub(crate) fn pop_due(&mut self, until_us: u64) -> Option<(u64, E)> {
-        if self.entries.peek()?.at_us > until_us {
+        if self.entries.peek()?.at_us.0 > until_us {
             return None;
         }
-        self.entries.pop().map(|entry| (entry.at_us, entry.event))
+        let Entry { at_us, slot, .. } = self.entries.pop()?;
+        self.free_slots.push(slot);
+        Some((at_us.0, self.slots[slot].take()?))
     }
 }
 

@@ -9,7 +9,6 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 
-use chronik_sorted::SortedSet;
 use chronik_wire::types::NodeId;
 use parking_lot::Mutex;
 
@@ -22,16 +21,20 @@ pub(crate) enum TaskOwner {
 
 type TaskFuture = Pin<Box<dyn Future<Output = ()>>>;
 
+/// The ids of the ready tasks, in descending order.
 #[derive(Debug, Default)]
-struct ReadyTasks(Mutex<SortedSet<usize>>);
+struct ReadyTasks(Mutex<Vec<usize>>);
 
 impl ReadyTasks {
     fn push(&self, id: usize) {
-        self.0.lock().insert(id);
+        let mut ids = self.0.lock();
+        if let Err(position) = ids.binary_search_by(|other| id.cmp(other)) {
+            ids.insert(position, id);
+        }
     }
 
     fn pop(&self) -> Option<usize> {
-        self.0.lock().pop_first()
+        self.0.lock().pop()
     }
 }
 
@@ -42,6 +45,10 @@ struct TaskWaker {
 
 impl Wake for TaskWaker {
     fn wake(self: Arc<Self>) {
+        self.wake_by_ref();
+    }
+
+    fn wake_by_ref(self: &Arc<Self>) {
         self.ready.push(self.id);
     }
 }
@@ -69,10 +76,18 @@ impl Tasks {
     }
 
     /// Polls ready tasks until none is left. Tasks of nodes for which `is_frozen` returns true are deferred.
-    pub(crate) fn run(this: &RefCell<Tasks>, is_frozen: impl Fn(NodeId) -> bool) {
+    /// `on_polled` is called with the node of each task that has run.
+    pub(crate) fn run(
+        this: &RefCell<Tasks>,
+        is_frozen: impl Fn(NodeId) -> bool,
+        mut on_polled: impl FnMut(NodeId),
+    ) {
         loop {
             this.borrow_mut().register_spawned();
             let Some((id, mut task)) = this.borrow_mut().take_ready(&is_frozen) else { return };
+            if let TaskOwner::Node(node) = task.owner {
+                on_polled(node);
+            }
             // `this` is not borrowed during the poll, so that the future can spawn tasks.
             let poll = task.future.as_mut().poll(&mut Context::from_waker(&task.waker));
             if poll == Poll::Pending
@@ -84,7 +99,7 @@ impl Tasks {
     }
 
     fn register_spawned(&mut self) {
-        for (owner, future) in self.spawned.take() {
+        for (owner, future) in self.spawned.get_mut().drain(..) {
             let id = self.slots.len();
             let waker = Waker::from(Arc::new(TaskWaker { id, ready: Arc::clone(&self.ready) }));
             self.slots.push(Some(Task { owner, future, waker }));
@@ -152,12 +167,12 @@ mod tests {
             let ran = Rc::clone(&ran);
             tasks.borrow().spawn(owner, Box::pin(async move { ran.set(ran.get() + amount) }));
         }
-        Tasks::run(&tasks, |node| node == NodeId(1) || node == NodeId(2));
+        Tasks::run(&tasks, |node| node == NodeId(1) || node == NodeId(2), drop);
         assert_eq!(ran.get(), 100);
         assert_eq!(tasks.borrow_mut().remove_node_tasks(NodeId(2)).len(), 1);
         tasks.borrow_mut().thaw(NodeId(1));
         tasks.borrow_mut().thaw(NodeId(2));
-        Tasks::run(&tasks, |_| false);
+        Tasks::run(&tasks, |_| false, drop);
         assert_eq!(ran.get(), 101);
         assert!(tasks.borrow().slots.iter().all(Option::is_none));
     }

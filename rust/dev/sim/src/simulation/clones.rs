@@ -58,7 +58,7 @@ impl ClonedNode {
             *next_heartbeat_us = now_us + timers.peer_heartbeat_ms * 1_000;
             node.on_heartbeat_timer(now_us);
         }
-        Tasks::run(&env.tasks, |_| false);
+        Tasks::run(&env.tasks, |_| false, drop);
         let output = node.run_turn(now_us);
         if let Some(job) = output.sync {
             node.host.borrow_mut().on_synced(job.run());

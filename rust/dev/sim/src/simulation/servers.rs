@@ -58,6 +58,10 @@ impl Servers {
         self.by_id.keys().copied().collect()
     }
 
+    pub(super) fn count(&self) -> i32 {
+        self.by_id.len() as i32
+    }
+
     pub(super) fn iter(&self) -> impl Iterator<Item = (NodeId, &Server)> {
         self.by_id.iter().map(|(id, server)| (*id, server))
     }
@@ -150,14 +154,14 @@ impl Servers {
         }
         let server = self.by_id.get(&id)?;
         let node = server.node()?;
-        let elected =
-            self.auditor.check_node(id, incarnation, &node.host.borrow(), &node.broker.node().image());
         let age_ms = (self.env.now_us() / 1_000) as i64;
-        if let Some(violation) =
-            self.auditor.expiry.check(&node.host.borrow(), &node.broker.node().image(), age_ms)
-        {
-            self.auditor.report_violation(violation);
-        }
+        let elected = self.auditor.check_node(
+            id,
+            incarnation,
+            &node.host.borrow(),
+            &node.broker.node().image(),
+            age_ms,
+        );
         self.auditor.check_stopped_replicas(server.disk.has_ever_failed());
         for deleted in self.auditor.last_copies.take_deleted(id, &node.host.borrow(), server.disk.files()) {
             // A stale image may still have a topic whose other replicas are already deleted.
