@@ -162,6 +162,10 @@ impl SendQueue {
         self.urgent.len() + self.data_messages
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
     /// Whether the queued messages fill at least one write.
     pub fn fills_a_write(&self) -> bool {
         self.data_bytes >= limits::PEER_WRITE_BYTES

@@ -206,6 +206,7 @@ mod tests {
     use bytes::Bytes;
     use chronik_broker::{NodeMessage, PeerMessage};
     use chronik_sorted::SortedMap;
+    use chronik_transport::peers::SendMode;
 
     use super::super::testing::{
         CLOSED_PORT, PEER, TestNode, accept_as_peer, bind_peer_listener, is_closed, peer_handshake, run,
@@ -240,7 +241,7 @@ mod tests {
                 loop {
                     outbound.on_bytes_received();
                     let message = NodeMessage::ForwardReply { call_id: 1, frame: frame.clone() };
-                    node.peers.send(PEER, PeerMessage::Node(message), crate::peers::SendMode::Immediate);
+                    node.peers.send(PEER, PeerMessage::Node(message), SendMode::Immediate);
                     tokio::time::sleep(INACTIVITY_TIMEOUT / 10).await;
                 }
             };
