@@ -17,6 +17,9 @@ use serde_json::{Map, Value, json};
 use super::{DumpError, Dumper, ReplicaDirectory};
 use crate::output;
 
+/// The result of visiting one batch.
+type Visited = Result<ControlFlow<()>, VisitError>;
+
 /// The transactions of one log that were not committed. It has one entry for each, as the node's own index does.
 #[derive(Default)]
 struct Uncommitted {
@@ -106,7 +109,7 @@ impl Dumper<'_> {
         replica: &ReplicaDirectory,
         files: &LogFiles,
         from: Offset,
-        visit: &mut dyn FnMut(&mut Self, &BatchView) -> Result<ControlFlow<()>, VisitError>,
+        visit: &mut dyn FnMut(&mut Self, &BatchView) -> Visited,
     ) -> Result<(), DumpError> {
         for segment_index in 0..files.segment_count() {
             let Some(segment) = files.describe_segment(segment_index)? else { continue };
