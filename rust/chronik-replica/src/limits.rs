@@ -61,8 +61,9 @@ pub const ROUND_TIMEOUT_MS_MIN: u64 = 100;
 /// Maximum timeout after which a ReadIndex round or a request for a chunk of a compacted prefix is retried,
 /// in milliseconds.
 pub const ROUND_TIMEOUT_MS_MAX: u64 = 2_000;
-/// Maximum number of ReadIndex rounds of one replica whose late responses are still accepted.
-pub const UNANSWERED_ROUNDS_MAX: usize = 8;
+/// Maximum number of ReadIndex rounds of one replica whose late responses are still accepted. Timeouts and leader
+/// changes start fewer within the default wait of the read gate.
+pub const UNANSWERED_ROUNDS_MAX: usize = 32;
 /// Maximum number of status requests to one peer that await a response.
 pub const STATUS_REQUESTS_IN_FLIGHT_MAX: usize = 32;
 /// Maximum number of peers whose status requests a host answers in one turn; more than a cluster can have.

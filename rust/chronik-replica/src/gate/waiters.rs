@@ -252,13 +252,13 @@ impl<W> ReadGate<W> {
         true
     }
 
-    /// Cancels all rounds after a change of role, leader or term. The next round may start immediately. Returns
-    /// whether there was a round.
+    /// Lets the next round start immediately after a change of role, leader or term. Returns whether one was in flight.
+    ///
+    /// The response to an earlier round is still accepted, because its sender has confirmed its own leadership after
+    /// the request arrived. A distant follower often loses a leader that is about to respond.
     pub fn on_leader_change(&mut self) -> bool {
-        let had_rounds = !self.rounds.is_empty();
-        (self.round_expires_ms, self.backoff_until_ms) = (None, None);
-        self.next_round.extend(std::mem::take(&mut self.rounds).into_iter().flat_map(|round| round.waiters));
-        had_rounds
+        self.backoff_until_ms = None;
+        self.round_expires_ms.take().is_some()
     }
 
     /// Returns the requests that pass now that this replica has applied up to `applied`.
@@ -472,11 +472,11 @@ mod tests {
     }
 
     #[test]
-    fn a_cancelled_or_rejected_round_is_repeated() {
+    fn an_interrupted_or_rejected_round_is_repeated() {
         let mut gate = gate_with(&[1]);
         gate.start_round(1, LEADER, 0);
         assert!(gate.on_leader_change());
-        assert_eq!(respond(&mut gate, 1), None);
+        assert_eq!(respond(&mut gate.clone(), 1), Some(vec![1]), "the former leader may still respond");
         assert!(gate.should_start_round(0), "no backoff after a leader change");
         gate.start_round(2, LEADER, 0);
         assert!(gate.on_rejection((2, LEADER), 50));

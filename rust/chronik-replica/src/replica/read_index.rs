@@ -172,7 +172,7 @@ impl ReadIndexExchange {
         member.mark_dirty(queues);
     }
 
-    /// Handles a change of role, leader or term: abandons the round in flight and rejects all queued
+    /// Handles a change of role, leader or term: repeats the round in flight and rejects all queued
     /// ReadIndex requests.
     pub(super) fn on_leader_change(&mut self, member: &RaftMember, env: &Environment, outbox: &mut Outbox) {
         if self.gate.on_leader_change() {
