@@ -134,6 +134,24 @@ fn a_distant_follower_keeps_its_hibernating_leader_while_reads_overlap() {
 }
 
 #[test]
+fn the_first_read_passes_when_a_link_becomes_slow() {
+    for (round_trip_ms, after_ms) in
+        [1_600, 3_000, 4_000].into_iter().flat_map(|ms| [(ms, 0), (ms, 500), (ms, 2_500)])
+    {
+        let mut cluster = with_topic(TestCluster::start(3, &Options::default()), "linearizable");
+        (cluster.round_trip_ms, cluster.slow_link) = (round_trip_ms, Some([LEADER, FOLLOWER]));
+        cluster.produce_value("t", "b");
+        cluster.advance_ms(after_ms);
+        let end = cluster.start_list_offset(FOLLOWER, true, "t", LATEST_TIMESTAMP);
+        assert_eq!(
+            cluster.run(end),
+            (ErrorCode::NONE, 2),
+            "{after_ms} ms after a round trip of {round_trip_ms} ms began"
+        );
+    }
+}
+
+#[test]
 fn the_leader_serves_a_rack_consumer_while_its_follower_cannot() {
     let mut cluster = start("linearizable");
     assert_eq!(fetch_by_rack(&mut cluster, LEADER, 0).preferred_read_replica, FOLLOWER.0);

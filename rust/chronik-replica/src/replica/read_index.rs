@@ -233,7 +233,9 @@ impl ReadIndexExchange {
         let target = if member.is_leader() {
             RoundTarget::Local
         } else {
-            match member.remote_leader() {
+            // A follower that has missed its leader's heartbeats would wait a round trip longer to learn of it again.
+            let announced = || env.announcements.leader_of(member.key()).map(|announced| announced.leader);
+            match member.remote_leader().or_else(announced).filter(|leader| *leader != env.config.node) {
                 Some(leader) => RoundTarget::Remote(leader),
                 None => return,
             }
