@@ -32,7 +32,7 @@ from ._waiting.blocking import poll_intervals
 from .application import Application
 from .cluster import Cluster
 from .cluster_options import ClusterOptions, OpenOptions
-from .fault import Fault
+from .fault import Fault, note_faults
 from .interception import InterceptedRequest, Interception, waiting_for
 from .node import Node
 
@@ -70,6 +70,7 @@ class AsyncFault:
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None:
+        note_faults(self._fault, error)
         await self.remove()
 
     def __repr__(self) -> str:

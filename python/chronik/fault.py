@@ -61,6 +61,7 @@ class Fault:
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None:
+        note_faults(self, error)
         self.remove()
 
     async def __aenter__(self) -> Self:
@@ -73,6 +74,12 @@ class Fault:
 
     def __repr__(self) -> str:
         return f"<chronik.Fault: {self._entry.text}, {'active' if self.is_active else 'over'}>"
+
+
+def note_faults(fault: Fault, error: BaseException | None) -> None:
+    """Keeps the faults of the cluster for the report of a failed test, before an exception ends ``fault``."""
+    if fault._runtime.engine is not None and fault._runtime.is_in_own_process:  # noqa: SLF001
+        fault._runtime.faults.note_on(error)  # noqa: SLF001
 
 
 def has_effect(fault: Fault) -> bool:

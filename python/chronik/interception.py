@@ -15,7 +15,7 @@ from ._common.false_passes import warn_of_false_pass
 from ._common.suggestions import did_you_mean
 from ._waiting.blocking import Condition, wait_for
 from .errors import ClusterTimeoutError, NotFoundError
-from .fault import Fault
+from .fault import Fault, note_faults
 
 if TYPE_CHECKING:
     from . import _chronik
@@ -224,6 +224,7 @@ class Interception(Fault):
         # Check the client id only if the interception is still active. `reset()` ends it and clears the known client
         # ids.
         should_check_client = self._requires_client and kind is None and os.getpid() == self._pid and self.is_active
+        note_faults(self, error)
         self._end()
         problem = self._describe_unfired()
         if should_check_client and (unknown := self._describe_unknown_client()):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from types import SimpleNamespace
 
 import pytest
@@ -197,3 +198,66 @@ def test_a_report_decodes_records_covers_every_cluster_and_hides_own_frames(pyte
     result.stdout.no_re_match_line(r".*chronik[/\\][\w/\\]+\.py:\d+")
     whole = pytester.runpytest_subprocess("-k", "test_predicate", "--full-trace", "--tb=short")
     whole.stdout.fnmatch_lines(["*record_waits.py:*"])
+
+
+FAILING_UNDER_FAULTS = """
+import asyncio, builtins, chronik, pytest
+
+def test_nested(chronik_cluster):
+    with chronik_cluster.delay(1, 2, ms=7), chronik_cluster.delay(1, 3, ms=8):
+        raise KeyError
+
+def test_caught(chronik_cluster):
+    try:
+        with chronik_cluster.delay(1, 2, ms=7):
+            raise KeyError
+    except KeyError:
+        assert False
+
+def test_caught_inside(chronik_cluster):
+    with chronik_cluster.delay(1, 3, ms=8):
+        with pytest.raises(KeyError), chronik_cluster.delay(1, 2, ms=7):
+            raise KeyError
+        pytest.fail("failed")
+
+def test_scope(chronik_cluster):
+    with chronik_cluster.scope() as scoped:
+        scoped.delay(1, 2, ms=7)
+        raise KeyError
+
+def test_async(chronik_cluster):
+    async def fail():
+        async with chronik_cluster.as_async().delay(1, 2, ms=7):
+            raise KeyError
+    try:
+        asyncio.run(fail())
+    except KeyError as error:
+        raise ExceptionGroup("tasks", [error]) if hasattr(builtins, "ExceptionGroup") else error
+
+def test_own_cluster():
+    with chronik.Cluster(2) as cluster, cluster.delay(1, 2, ms=7):
+        raise KeyError
+
+def test_interception(chronik_cluster):
+    with chronik_cluster.intercept(api="Produce", error="NOT_ENOUGH_REPLICAS"):
+        raise KeyError
+"""
+
+
+def test_the_report_names_the_faults_at_the_time_of_the_failure(pytester: pytest.Pytester):
+    pytester.makepyfile(FAILING_UNDER_FAULTS)
+    result = pytester.runpytest_subprocess()
+    result.assert_outcomes(failed=7)
+    _, *parts = re.split(r"(?m)^_+ test_(\w+) _+$", result.stdout.str())
+    named = {name: re.findall("(?m)^in effect: (.*)", text) for name, text in zip(parts[::2], parts[1::2], strict=True)}
+    first, second = "delay of 7 ms between nodes 1 and 2", "delay of 8 ms between nodes 1 and 3"
+    (interception,) = named.pop("interception")
+    assert re.match("interception of .*Produce", interception)
+    assert named == {
+        "nested": [first, second],
+        "caught": [],
+        "caught_inside": [second],
+        "scope": [first],
+        "async": [first],
+        "own_cluster": [first],
+    }

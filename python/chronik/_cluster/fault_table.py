@@ -7,6 +7,7 @@ part has the setting of its newest fault, and is healthy without one. Faults can
 from __future__ import annotations
 
 import enum
+import itertools
 import threading
 from collections.abc import Callable, Collection, Iterable
 from typing import Any, Final, NamedTuple
@@ -14,6 +15,10 @@ from typing import Any, Final, NamedTuple
 from .steps import FaultSpan
 
 FAULTS_MAX: Final = 4096
+# The attribute of an exception that lists the faults of each table. It holds plain data, so the exception can still be
+# pickled, and it is discarded with an exception that is caught.
+_NOTED_FAULTS: Final = "_chronik_faults"
+_table_ids = itertools.count()
 
 
 class Kind(enum.IntEnum):
@@ -62,6 +67,7 @@ class FaultTable:
     """The faults in the order of their injection. Any thread may call its methods.
 
     Attributes:
+        id: Identifies the table in the result of :func:`noted_faults`.
         deferred: The parts whose faults have ended, but which other faults keep from becoming healthy.
         recovered_nodes: The nodes that ``recover()`` has restarted, and for which ``restart()`` was not called since.
     """
@@ -71,6 +77,7 @@ class FaultTable:
         # Reentrant, because a signal handler may end a fault.
         self._lock = threading.RLock()
         self._entries: list[Entry] = []
+        self.id = next(_table_ids)
         self.deferred: set[Part] = set()
         self.recovered_nodes: set[int] = set()
 
@@ -95,6 +102,17 @@ class FaultTable:
         with self._lock:
             shown = [entry for entry in self._entries if entry.span or not entry.has_span]
         return [entry.text for entry in shown if entry.last_kind != Kind.INTERCEPTION]
+
+    def all_texts(self) -> list[str]:
+        """Like :meth:`texts`, but also describes the active interceptions."""
+        with self._lock:
+            entries = [entry for entry in self._entries if entry.last_kind == Kind.INTERCEPTION and entry.settings]
+        return [*self.texts(), *(f"interception of {entry.text}" for entry in entries if not entry.is_used_up())]
+
+    def note_on(self, error: BaseException | None) -> None:
+        """Stores the faults in an exception that is about to end some of them. The innermost block decides."""
+        if error is not None and (texts := self.all_texts()):
+            vars(error).setdefault(_NOTED_FAULTS, {}).setdefault(self.id, texts)
 
     def blocks(self, kind: Kind, nodes: Collection[int]) -> bool:
         """Whether faults keep the cluster from restoring a part of this kind.
@@ -145,6 +163,19 @@ class FaultTable:
     def _newest_settings(self) -> dict[Part, Any]:
         with self._lock:
             return {part: setting for entry in self._entries for part, setting in entry.settings.items()}
+
+
+def noted_faults(error: BaseException | None) -> dict[int, list[str]]:
+    """Returns the faults that were in effect when an exception, or one in its group, was raised, by table id."""
+    if error is None:
+        return {}
+    noted = dict(vars(error).get(_NOTED_FAULTS, {}))
+    # Python 3.10 has exception groups only as a backport.
+    if any(base.__name__ == "BaseExceptionGroup" for base in type(error).__mro__):
+        for member in error.exceptions:  # type: ignore[attr-defined]
+            for id, texts in noted_faults(member).items():
+                noted[id] = list(dict.fromkeys([*noted.get(id, []), *texts]))
+    return noted
 
 
 def _is_outage(kind: Kind, setting: Any) -> bool:

@@ -9,6 +9,7 @@ from collections.abc import Callable, Collection, Sequence
 from typing import TYPE_CHECKING, Final
 
 from .._cluster.base import runtime_of
+from .._cluster.fault_table import noted_faults
 from .._common import clock
 from .._common.counts import format_count
 from ..cluster import Cluster
@@ -28,7 +29,11 @@ Section = tuple[str, str]
 
 
 def add_sections(
-    item: pytest.Item, report: pytest.TestReport, watches: Sequence[ClusterWatch], timelines: Timelines
+    item: pytest.Item,
+    report: pytest.TestReport,
+    watches: Sequence[ClusterWatch],
+    timelines: Timelines,
+    error: BaseException | None,
 ) -> None:
     """Adds to a report, in this order: the test's data, the timelines, and the state and logs of the nodes."""
     start = len(report.sections)
@@ -46,7 +51,17 @@ def add_sections(
         # The timelines also know the clusters that the test or its fixtures started, such as a `KafkaContainer`'s.
         others = timelines.clusters()
         report.sections[start:start] = _data_sections([*(watch.cluster for watch in watches), *others], others)
-    report.sections += [part for watch in watches for part in watch.cluster_sections()]
+    noted = noted_faults(error)
+    for watch in watches:
+        report.sections += watch.cluster_sections(noted.pop(runtime_of(watch.cluster).faults.id, None))
+    # The others are faults of clusters that the test itself has started.
+    report.sections += section("chronik faults", lambda: _fault_lines([text for one in noted.values() for text in one]))
+
+
+def _fault_lines(faults: Sequence[str]) -> list[str]:
+    from .._cluster.summaries import printable
+
+    return [f"in effect: {printable(text)}" for text in faults]
 
 
 def _data_sections(clusters: Sequence[Cluster], numbered: Sequence[Cluster]) -> list[Section]:
@@ -118,27 +133,29 @@ class ClusterWatch:
         seen, self._seen = self._seen, set(errors)
         return [f"node {id}: {line}" for id, line in errors if (id, line) not in seen and not self._is_allowed(line)]
 
-    def cluster_sections(self) -> list[Section]:
-        """Returns the sections that show the state and the logs of the nodes."""
-        sections = section("chronik cluster", self._state_lines)
+    def cluster_sections(self, faults: Sequence[str] | None = None) -> list[Section]:
+        """Returns the sections that show the state and the logs of the nodes.
+
+        ``faults`` are those at the time of the failure, if the failure has ended some of them.
+        """
+        sections = section("chronik cluster", lambda: self._state_lines(faults))
         sections += section("chronik members left behind by earlier tests", lambda: list(self._leaked_members))
         for id, lines in self._logs(self._test_began_ms).items():
             sections += section(f"chronik node {id} log", functools.partial(_log_lines, lines))
         return sections
 
-    def _state_lines(self) -> list[str]:
+    def _state_lines(self, faults: Sequence[str] | None) -> list[str]:
         from .._cluster.members import describe_group_members
-        from .._cluster.summaries import printable
 
         if not self.cluster.is_running:
-            return [repr(self.cluster)]
+            return [repr(self.cluster), *_fault_lines(faults or [])]
         states = [
             f"node {node.id} {'has no vote' if node.is_running else 'is not running'}"
             for node in self.cluster.nodes
             if not node.has_vote
         ]
-        faults = [f"in effect: {printable(text)}" for text in runtime_of(self.cluster).faults.texts()]
-        return [repr(self.cluster), *states, *faults, *describe_group_members(self.cluster)]
+        faults = faults or runtime_of(self.cluster).faults.all_texts()
+        return [repr(self.cluster), *states, *_fault_lines(faults), *describe_group_members(self.cluster)]
 
     def _logs(self, since_ms: int) -> dict[int, list[LogLine]]:
         runtime = runtime_of(self.cluster)

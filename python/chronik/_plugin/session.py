@@ -120,7 +120,7 @@ class Session:
             report = outcome.get_result()
             if report.failed:
                 report.sections += test.check.sections(test.clusters())
-            add_sections(item, report, test.watches, self.timelines)
+            add_sections(item, report, test.watches, self.timelines, call.excinfo.value if call.excinfo else None)
             if not report.passed and self._watch is not None and self._watch in test.watches:
                 # Errors logged during this test must not fail the next one, even if this test was expected to fail.
                 self._watch.new_errors()
