@@ -6,6 +6,7 @@ import base64
 import csv
 import io
 import json
+import re
 import urllib.request
 import warnings
 
@@ -220,3 +221,77 @@ def test_the_records_format_reads_csv():
 def test_an_option_for_plain_values_is_named_in_the_warning():
     with pytest.warns(match="a dump of chronik.*use --format records without --key-field"):
         read(json.dumps(OWN), key_field="offset")
+
+
+def follow_the_warning(text, name="-"):
+    with pytest.warns(match="looks like a dump") as caught:
+        read(text, name)
+    return read(text, name, format=re.search(r"tombstones; use --format ([\w-]+),", str(caught[0].message))[1])
+
+
+def without(fields, *names):
+    return {name: value for name, value in fields.items() if name not in names}
+
+
+def foreign(offset, **fields):
+    return {"Partition_Id": 0, "messageOffset": offset, "ts": AT + offset, "size": 1} | fields
+
+
+SELECTED = ("key", "key_base64", "value", "value_base64", "headers", "timestamp")
+FOREIGN = [
+    foreign(0, messageKey="alice", payload=json.loads(ORDER), Headers=[{"key": "trace", "stringValue": "a"}]),
+    foreign(1, messageKey="alice", payload=None, Headers=None),
+    foreign(2, keyBase64="/g==", payload=None, payloadBase64="AP8="),
+]
+
+
+@pytest.mark.parametrize(
+    "dump",
+    [
+        FOREIGN,
+        [{"messages": FOREIGN, "count": 3}],
+        [{"records": OWN}],
+        [{"data": REDPANDA[::-1]}],
+        [without(fields, "exceededFields") for fields in CONFLUENT[::-1]],
+        [without(fields, "offset", "partition") for fields in OWN],
+        [{name: fields.get(name) for name in SELECTED} for fields in OWN],
+    ],
+)
+def test_the_remedy_of_the_warning_loads_every_record(dump):
+    for layout in LAYOUTS.values():
+        assert follow_the_warning(layout(dump)) == [*TEXT, BINARY]
+
+
+def test_the_remedy_of_the_warning_loads_a_table():
+    rows = [("Partition", "Offset", "Time", "Key", "Content", "Headers", "Size")]
+    rows += [(0, 0, AT, "alice", ORDER, json.dumps([TRACE]), 20), (0, 1, AT + 1, "alice", "", "", 0)]
+    assert follow_the_warning(as_csv(rows), "a.csv") == TEXT
+
+
+def test_a_null_timestamp_is_missing():
+    assert read('{"value": "v", "timestamp": null}', format="records", now_ms=AT) == [(None, b"v", [], AT)]
+
+
+def test_a_header_value_under_an_unknown_name_is_not_dropped():
+    with pytest.raises(LineError, match='"headers" is invalid'):
+        read('{"value": "v", "headers": [{"key": "a", "data": "b"}]}', format="records")
+
+
+def test_an_own_dump_is_detected_without_positions():
+    dump = [without(fields, "offset", "partition") | {"topic": "t", "served_by": 1} for fields in OWN]
+    assert read(LAYOUTS["lines"](dump)) == [*TEXT, BINARY]
+
+
+@pytest.mark.parametrize(
+    "value", [{"key": "k", "value": 1}, {"value": 1, "headers": [], "url": "/"}, {"records": [{"value": 1}]}]
+)
+def test_the_values_of_an_application_cause_no_warning(value):
+    assert read(json.dumps(value), timestamp=AT) == [(None, json.dumps(value).encode(), [], AT)]
+
+
+@pytest.mark.parametrize("extra", [{}, {"served_by": 1}])
+def test_the_remedy_for_a_removed_null_value_does_not_assume_a_format(extra):
+    text = LAYOUTS["lines"]([OWN[0] | extra, without(OWN[1], "value") | extra])
+    with pytest.raises(LineError, match=r"line 2: .*null for a tombstone, or use --format json"):
+        read(text)
+    assert len(read(text, format="json")) == 2

@@ -5,8 +5,8 @@ Each reader returns the fields of ``record_json``, and raises ValueError if the 
 
 from __future__ import annotations
 
+import contextlib
 import itertools
-import re
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any, NamedTuple
 
@@ -21,8 +21,6 @@ _KCAT_FIELDS = {"topic", "partition", "offset", "key", "payload"}
 # rpk omits the key, the value and the headers if a record has none.
 _RPK_POSITION = {"topic", "partition", "offset", "timestamp"}
 _RPK_FIELDS = _RPK_POSITION | {"key", "value", "value_size", "headers"}
-# What the names of three fields of any dump contain, in lower case.
-_DUMP_FIELDS = ("offset", "partition", "^(value|payload|content)(_?base64)?$")
 _SYNTAX_REMEDY = "correct it, or dump the records again"
 
 _Items = Iterator[tuple[int, FieldDict]]
@@ -56,11 +54,27 @@ def recognize(fields: Any) -> str | None:
     return next((format for format in candidates if TOOLS[format].wrote(fields)), None)
 
 
-def looks_like_record(fields: Any) -> bool:
-    """Whether a JSON object or a header row has an offset, a partition and a value, as in the dump of any tool."""
-    return isinstance(fields, dict) and all(
-        any(re.search(pattern, name.lower()) for name in fields) for pattern in _DUMP_FIELDS
-    )
+def guess_format(fields: Any) -> str | None:
+    """Returns a format that reads a JSON object or a header row as a record, or None if it does not look like one."""
+    if found := recognize(fields):
+        return found
+    if not isinstance(fields, dict) or not record_json.looks_like_record(fields):
+        return None
+    # Not every export of Confluent has a field that identifies it. Its format sorts the records and decodes raw data.
+    with contextlib.suppress(ValueError, RecursionError):
+        consoles.read_confluent(fields)
+        return "confluent"
+    return "records"
+
+
+def unwrap(document: Any) -> list[Any]:
+    """Returns the records in an object that holds a list of them, such as ``{"records": [...]}``, or else the value."""
+    if isinstance(document, dict):
+        for name, member in document.items():
+            is_list = isinstance(member, list) and member and name.lower() != "headers"
+            if is_list and guess_format(member[0]) and not guess_format(document):
+                return list(member)
+    return [document]
 
 
 def read_dump(
@@ -76,8 +90,10 @@ def read_dump(
     else:
         # The notices of kcat and the log lines of librdkafka begin with %, and `2>&1` mixes them with the records.
         documents = read_documents((line for line in lines if line[1][:1] != "%"), _SYNTAX_REMEDY)
-        unwrap = record_json.unwrap if format == "records" else lambda value: [value]
-        objects = ((number, fields) for number, value, _ in documents for fields in unwrap(value))
+        responses = record_json.unwrap if format == "records" else lambda value: [value]
+        objects = (
+            (number, fields) for number, value, _ in documents for one in responses(value) for fields in unwrap(one)
+        )
     items = _convert(format, tool.read, objects)
     return _in_offset_order(items) if tool.is_unordered else items
 
@@ -86,7 +102,7 @@ def _require_value_column(first: Line, rows: Iterator[tuple[int, dict[str, str]]
     """Rejects a single line of other text, which would otherwise be taken for the header row of an empty table."""
     if (row := next(rows, None)) is None and "value" not in first[1].lower():
         raise LineError(
-            first[0], 'expected JSON, or CSV with a column "value"; omit --format if the file is not a dump'
+            first[0], 'expected JSON, or CSV with a column "value"; use --format lines if the file is not a dump'
         )
     return itertools.chain([row] if row else [], rows)
 
@@ -113,6 +129,15 @@ def explain(error: ValueError, fields: Any, format: str) -> str:
 
 def _other_format(format: str) -> str:
     return f"this looks like a dump of {TOOLS[format].name}; use --format {format}"
+
+
+def _read_records(fields: FieldDict) -> FieldDict | None:
+    # Only its headers distinguish a record of rpk, whose format also reads its tombstones.
+    if isinstance(fields.get("headers"), list) and fields["headers"] and recognize(fields) == "rpk":
+        raise ValueError(_other_format("rpk"))
+    if record_json.has_other_names(fields) and not recognize(fields):
+        return record_json.with_own_names(fields)
+    return record_json.from_web_ui(fields)
 
 
 def _read_kcat(fields: FieldDict) -> FieldDict:
@@ -181,13 +206,14 @@ def _from_records_row(row: dict[str, str]) -> FieldDict:
     # In lower case, the columns of Kafbat UI would be accepted, but its rows would not be sorted.
     if found := recognize(row):
         raise ValueError(_other_format(found))
-    return {name.lower(): cell for name, cell in consoles.from_row(row).items()}
+    fields = {name.lower(): cell for name, cell in consoles.from_row(row).items()}
+    return record_json.with_own_names(fields) if record_json.looks_like_record(fields) else fields
 
 
 _CONSOLE: dict[str, Any] = {"is_lossy": True, "is_unordered": True}
 # An earlier entry takes precedence in `recognize`.
 TOOLS = {
-    "records": Tool("chronik", record_json.is_own, record_json.from_web_ui, _from_records_row, is_detected=True),
+    "records": Tool("chronik", record_json.is_own, _read_records, _from_records_row, is_detected=True),
     "kcat": Tool("kcat", lambda fields: fields.keys() >= _KCAT_FIELDS, _read_kcat),
     "rpk": Tool("rpk", _is_rpk, _read_rpk, is_lossy=True),
     "kafbat": Tool("Kafbat UI", consoles.is_kafbat, consoles.read_kafbat, consoles.from_kafbat_row, **_CONSOLE),

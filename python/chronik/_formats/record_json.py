@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import json
+import re
 from collections.abc import Container, Iterable
 from typing import Any
 
@@ -21,6 +22,21 @@ _DERIVED_FIELDS = {"key_decoded", "key_error", "value_decoded", "value_error"}
 _FIELDS = _SIGNATURE_FIELDS | {"topic", "served_by", "key", "key_base64", "value", "value_base64"}
 # The fields of a record in the web UI's API, which gives each key, value and header as an object with Base64.
 _WEB_UI_FIELDS = {"offset", "timestamp", "key", "value", "headers", "headers_left_out", "truncated", "marker"}
+_KNOWN_FIELDS = _FIELDS | _DERIVED_FIELDS
+# The names that other tools give to each field, in lower case and without punctuation.
+_SYNONYMS = {
+    "key": "key",
+    "key_base64": "keybase64",
+    "value": "value|payload|content",
+    "value_base64": "(?:value|payload|content)base64",
+    "headers": "headers",
+    "timestamp": "timestamp(?:ms)?|ts|time|createtime",
+    "partition": "partition(?:id)?",
+}
+_SYNONYM = re.compile(
+    f"(?:kafka|message|record)?(?:{'|'.join(f'(?P<{name}>{names})' for name, names in _SYNONYMS.items())})"
+)
+_HEADER_VALUE_FIELDS = {"value", "value_base64", "stringValue"}
 
 
 def to_json(topic: str, partition: int, node: int, record: Record) -> FieldDict:
@@ -53,13 +69,43 @@ def is_own(document: Any) -> bool:
         return _is_web_ui_page(document)
     if fields.keys() >= _WEB_UI_FIELDS or fields.keys() >= _SIGNATURE_FIELDS | {"served_by"}:
         return True
+    is_marked = fields.keys() >= _SIGNATURE_FIELDS or "served_by" in fields
+    return is_marked and fields.keys() <= _KNOWN_FIELDS and _has_own_headers(fields)
+
+
+def _has_own_headers(fields: FieldDict) -> bool:
     # rpk uses the same field names, but omits an empty list of headers, and gives each header a "key".
-    return (
-        _SIGNATURE_FIELDS <= fields.keys() <= _FIELDS | _DERIVED_FIELDS
-        and bool(fields.keys() & {"value", "value_base64"})
-        and isinstance(fields["headers"], list)
-        and all(isinstance(header, dict) and "name" in header for header in fields["headers"])
-    )
+    headers = fields.get("headers")
+    return isinstance(headers, list) and all(isinstance(header, dict) and "name" in header for header in headers)
+
+
+def looks_like_record(fields: FieldDict) -> bool:
+    """Whether a JSON object or a header row is probably a record of any tool, or some fields of one of chronik."""
+    if not any(_own_name(name) in ("value", "value_base64") for name in fields):
+        return False
+    has_own_field = _has_own_headers(fields) or bool(fields.keys() & {"served_by", "key_base64", "value_base64"})
+    return _has_position(fields) or (has_own_field and fields.keys() <= _KNOWN_FIELDS)
+
+
+def _has_position(fields: FieldDict) -> bool:
+    return all(any(word in name.lower() for name in fields) for word in ("offset", "partition"))
+
+
+def _own_name(name: str) -> str | None:
+    synonym = _SYNONYM.fullmatch(re.sub(r"[\W_]", "", name.lower()))
+    return synonym.lastgroup if synonym else None
+
+
+def has_other_names(fields: FieldDict) -> bool:
+    """Whether an object has the position of a record, and fields that chronik does not write."""
+    return not fields.keys() <= _KNOWN_FIELDS and _has_position(fields)
+
+
+def with_own_names(fields: FieldDict) -> FieldDict:
+    """Renames the fields of an unknown tool's record, and drops those that are not part of a record."""
+    renamed = {own: value for name, value in fields.items() if (own := _own_name(name))}
+    # The name that chronik uses takes precedence over a synonym.
+    return renamed | {name: value for name, value in fields.items() if name in _SYNONYMS or name in _DERIVED_FIELDS}
 
 
 def unwrap(document: Any) -> list[Any]:
@@ -134,10 +180,14 @@ def from_json(
     """
     # A missing value is an error and not null, because a null value would delete the key from a compacted topic.
     if not fields.keys() & {"value", "value_base64"}:
-        raise ValueError('expected an object with a "value"; add it, or omit --format if the file is not a dump')
-    if unknown := fields.keys() - _FIELDS - _DERIVED_FIELDS:
+        raise ValueError(
+            'expected an object with a "value"; add it, with null for a tombstone, or use --format json or '
+            "--format csv if the file is not a dump"
+        )
+    if unknown := fields.keys() - _KNOWN_FIELDS:
         raise ValueError(f"unknown record field {min(unknown)!r}; expected one of {', '.join(sorted(_FIELDS))}")
-    time = fields.get("timestamp", defaults.timestamp_ms)
+    # jq writes null for a selected field that a record does not have.
+    time = defaults.timestamp_ms if fields.get("timestamp") is None else fields["timestamp"]
     if type(time) is not int or not -1 <= time < 1 << 63:
         time = parse_timestamp(str(time))
     partition = fields.get("partition") if keep_partition else defaults.partition
@@ -156,16 +206,27 @@ def from_json(
 def _parse_headers(headers: Any) -> list[Header]:
     if isinstance(headers, dict):
         headers = [{"name": name, "value": value} for name, value in headers.items()]
-    if not isinstance(headers, list) or not all(
-        isinstance(entry, dict) and type(entry.get("name")) is str for entry in headers
-    ):
+    if not isinstance(headers, list) or not all(map(_is_header, headers)):
         raise ValueError('"headers" is invalid; expected [{"name": "...", "value": "..."}]')
     # Encoding the name rejects a lone surrogate here, where the error can still be attributed to its line.
-    return [(header["name"].encode().decode(), _decode_field(header, "value")) for header in headers]
+    return [
+        (
+            header.get("name", header.get("key")).encode().decode(),
+            _decode_field({"value": header.get("stringValue")} | header, "value"),
+        )
+        for header in headers
+    ]
+
+
+def _is_header(entry: Any) -> bool:
+    if not isinstance(entry, dict) or type(entry.get("name", entry.get("key"))) is not str:
+        return False
+    # A value under an unknown name must not become null.
+    return len(entry) == 1 or bool(entry.keys() & _HEADER_VALUE_FIELDS)
 
 
 def _decode_field(fields: FieldDict, name: str) -> bytes | None:
-    if f"{name}_base64" not in fields:
+    if fields.get(f"{name}_base64") is None:
         return as_exact_bytes(fields.get(name))
     try:
         return base64.b64decode(fields[f"{name}_base64"], validate=True)

@@ -177,16 +177,16 @@ def _peek_fields(first: Line, others: Iterator[Line]) -> tuple[Any, Iterator[Lin
 
 def _describe_dump(first: str, fields: Any, options: InputOptions) -> tuple[str, str] | None:
     """Returns what kind of dump a file appears to be, and how to load its records."""
-    if found := dumps.recognize(fields):
-        option = _inapplicable_option(found, options)
+    fields = dumps.unwrap(fields)[0]
+    if format := dumps.guess_format(fields):
+        option = _inapplicable_option(format, options)
         without = f" without --{option.replace('_', '-')}" if option else ""
-        return f"a dump of {dumps.TOOLS[found].name}", f"use --format {found}{without}"
+        kind = f"a dump of {dumps.TOOLS[format].name}" if dumps.recognize(fields) else "a dump"
+        return kind, f"use --format {format}{without}"
     if is_console_output(first):
         return "a dump of Kafka's console consumer", "use --format console-consumer"
     if _VERBOSE_OUTPUT.match(first):
         return "the output of `chronik consume --verbose`", "dump the topic with `chronik consume --json`"
-    if dumps.looks_like_record(fields):
-        return "a dump", "keep only the fields key, value, headers and timestamp and use --format records"
     return None
 
 
