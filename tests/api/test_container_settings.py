@@ -168,6 +168,8 @@ def test_all_settings_without_an_effect_share_one_warning():
     [
         ("orders:3:1, prices:1:3:compact", None, "compact"),
         ("orders:3:1\nprices:1:3:compact,delete\n", r"$$'\n'", "compact,delete"),
+        ("orders:3:1;prices:1:3:compact,delete", ";", "compact,delete"),
+        ("orders:3:1,compact,prices:1:3:compact,delete:1:1", None, "compact"),
     ],
 )
 def test_the_topics_of_a_compose_file_are_created(topics, separator, policy):
@@ -188,6 +190,8 @@ def test_the_topics_of_a_compose_file_are_created(topics, separator, policy):
         ({"KAFKA_BROKER_ID": "one"}, "KAFKA_BROKER_ID='one' is not a node id"),
         ({"KAFKA_ADVERTISED_LISTENERS": "localhost"}, "expected NAME://HOST:PORT"),
         ({"KAFKA_CREATE_TOPICS": "a:1:1;b:1:1"}, "invalid entry 'a:1:1;b:1:1'.*KAFKA_CREATE_TOPICS_SEPARATOR"),
+        ({"KAFKA_CREATE_TOPICS": "a:1:1:compact,delete"}, "topic named 'delete'.*SEPARATOR to ';'"),
+        ({"KAFKA_CREATE_TOPICS": "a:1:1:delete, compact,b:1:1"}, "topic named 'compact'"),
         ({"KAFKA_CREATE_TOPICS": "a:0:1"}, "KAFKA_CREATE_TOPICS: the partitions of 'a'"),
         ({"KAFKA_NUM_PARTITIONS": "many"}, "num.partitions"),
     ],

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import re
 from collections.abc import Callable, Iterable, Mapping
 from typing import Final, NamedTuple, TypedDict
@@ -16,6 +17,7 @@ _TOPICS_VARIABLE: Final = "KAFKA_CREATE_TOPICS"
 _SEPARATOR_VARIABLE: Final = "KAFKA_CREATE_TOPICS_SEPARATOR"
 VARIABLES: Final[tuple[str, ...]] = (_TOPICS_VARIABLE, _SEPARATOR_VARIABLE)
 _VARIABLE_ENTRY: Final = re.compile(r"([\w.-]+)(?::(\d{1,9})(?::(\d{1,9})(?::([a-z,]*))?)?)?")
+_CLEANUP_POLICIES: Final = ("compact", "delete")
 _TOPIC_ALREADY_EXISTS: Final = 36
 _EXAMPLE: Final = 'for example {"orders": 3} or ["orders"]'
 
@@ -73,7 +75,15 @@ def take_from_variables(config: dict[str, str], nodes: int) -> list[InitialTopic
     # break as `$$'\n'`.
     separators = config.pop(_SEPARATOR_VARIABLE, ",").replace("\\n", "\n")
     entries = re.split(f"[{re.escape(separators)}]", text) if separators else [text]
-    return [_parse_variable_entry(entry.strip(), nodes) for entry in entries if entry.strip()]
+    entries = [entry.strip() for entry in entries if entry.strip()]
+    for previous, entry in itertools.pairwise(entries):
+        if entry in _CLEANUP_POLICIES and previous.rpartition(":")[2] in _CLEANUP_POLICIES and ":" in previous:
+            raise InvalidValueError(
+                f"{_TOPICS_VARIABLE} would create a topic named {entry!r}, because a separator follows {previous!r}; "
+                f"for two cleanup policies, write '{previous},{entry}', set {_SEPARATOR_VARIABLE} to ';' and put ';' "
+                f"between topics, or write '{entry}:1:1' for a topic"
+            )
+    return [_parse_variable_entry(entry, nodes) for entry in entries]
 
 
 def _parse_variable_entry(entry: str, nodes: int) -> InitialTopic:
