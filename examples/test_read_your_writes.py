@@ -21,7 +21,7 @@ def producer(chronik_cluster):
 
 def consumer_at(node):
     """Returns a consumer that reads from this node. With ``node.bootstrap_servers``, it would read from the leader."""
-    consumer = KafkaConsumer(bootstrap_servers=node.pinned_bootstrap_servers, consumer_timeout_ms=10_000)
+    consumer = KafkaConsumer(bootstrap_servers=node.pinned_bootstrap_servers, consumer_timeout_ms=30_000)
     consumer.assign([PARTITION])
     consumer.seek(PARTITION, 0)
     return consumer

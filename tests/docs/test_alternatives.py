@@ -33,6 +33,8 @@ EXCEPTIONS = {
     # The error of a single response, which a client hides by retrying.
     "docs/testing/node-faults.md": {"chronik.testing.fetch_at"},
     "examples/confluent_partition.py": {"chronik.testing.fetch_at"},
+    # The pinned address with credentials.
+    "docs/testing/read-your-writes.md": {"Node.client_config"},
     # Applications that keep their clients between tests.
     "docs/testing/pytest.md": {"Cluster.scope"},
     "docs/testing/integrations.md": {"Cluster.scope"},

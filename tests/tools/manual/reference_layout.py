@@ -42,6 +42,7 @@ ESSENTIALS = {
     "Node.kill": "Make a node fail",
     "Cluster.produce": "Write a test's input without a client",
     "Cluster.records": "Read a test's output without a client",
+    "Cluster.wait_for_records": "Wait for the output of an application that runs concurrently",
 }
 
 CHOICES = [
