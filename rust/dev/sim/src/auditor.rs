@@ -19,8 +19,8 @@ mod durability;
 mod expiry;
 mod last_copies;
 
+use chronik_metadata::UncleanElection;
 use chronik_metadata::limits::UNCLEAN_ELECTION_TERM_GAP;
-use chronik_metadata::{MetaImage, UncleanElection};
 use chronik_replica::{Host, Index, MemberId, Membership, Replica, ReplicaMessage};
 use chronik_sorted::{SortedMap, SortedSet};
 use chronik_splitmix::mix;
@@ -29,6 +29,9 @@ use chronik_wire::types::{NodeId, PartitionKey};
 use changes::LastSeen;
 use durability::{DurabilityChecker, RemovedReplica};
 use last_copies::LastCopies;
+
+use crate::environment::ShardId;
+use crate::node::Node;
 
 /// Maximum number of violations that are kept. Later ones are usually consequences of the first.
 const VIOLATIONS_MAX: usize = 20;
@@ -64,7 +67,8 @@ struct GroupHistory {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Auditor {
     groups: SortedMap<GroupId, GroupHistory>,
-    last_seen: SortedMap<NodeId, LastSeen>,
+    /// By node and shard.
+    last_seen: SortedMap<(NodeId, usize), LastSeen>,
     durability: DurabilityChecker,
     pub(crate) expiry: expiry::ExpiryChecker,
     pub(crate) last_copies: LastCopies,
@@ -83,10 +87,15 @@ pub(crate) struct Auditor {
 }
 
 impl Auditor {
-    /// Checks a node before its turn: no removed replica has reappeared, and each replica that is new in this
+    /// Checks a shard before its turn: no removed replica has reappeared, and each replica that is new in this
     /// incarnation still has the votes and acknowledged entries of earlier incarnations.
-    pub(crate) fn check_before_turn(&mut self, node: NodeId, incarnation: u64, host: &Host) {
-        if self.last_seen.get(&node).is_some_and(|seen| seen.has_same_members(incarnation, host.replicas())) {
+    pub(crate) fn check_before_turn(&mut self, shard: ShardId, host: &Host) {
+        let ShardId { node, incarnation, index } = shard;
+        if self
+            .last_seen
+            .get(&(node, index))
+            .is_some_and(|seen| seen.has_same_members(incarnation, host.replicas()))
+        {
             return;
         }
         for replica in running_replicas(host) {
@@ -109,17 +118,12 @@ impl Auditor {
     /// Stops tracking the replicas that a node has removed. It is called after each turn and when the node
     /// stops.
     ///
-    /// `image` is the node's metadata. If it still has the topic, the replica was reassigned rather than
-    /// deleted.
-    pub(crate) fn forget_removed_replicas(
-        &mut self,
-        node: NodeId,
-        incarnation: u64,
-        host: &Host,
-        image: &MetaImage,
-    ) {
-        let removed =
-            self.durability.forget_removed_replicas(node, incarnation, |key| host.replica(key).is_some());
+    /// If the node's metadata still has the topic, the replica was reassigned rather than deleted.
+    pub(crate) fn forget_removed_replicas(&mut self, node: NodeId, process: &Node) {
+        let (replicas, image) = (process.replicas(), process.broker.node().image());
+        let removed = self
+            .durability
+            .forget_removed_replicas(node, process.incarnation, |key| replicas.get(key).is_some());
         for (key, replica) in removed.into_iter().filter(|(key, _)| image.topic_by_id(key.topic).is_none()) {
             self.deleted.insert(key);
             self.removed.insert((node, key), replica);
@@ -176,20 +180,20 @@ impl Auditor {
         });
     }
 
-    /// Checks the replicas of a node that its turn has changed, `age_ms` after the start of the schedule. Returns the
+    /// Checks the replicas of a shard that its turn has changed, `age_ms` after the start of the schedule. Returns the
     /// partition and term of each election that the node has just won.
-    pub(crate) fn check_node(
+    pub(crate) fn check_after_turn(
         &mut self,
-        node: NodeId,
-        incarnation: u64,
-        host: &Host,
-        image: &MetaImage,
+        shard: ShardId,
+        process: &Node,
         age_ms: i64,
     ) -> Vec<(PartitionKey, u64)> {
-        let changes =
-            self.last_seen.entry(node).or_default().update(incarnation, image.offset, host.replicas());
+        let ShardId { node, incarnation, index } = shard;
+        let (host, image) = (&*process.shards[index].host.borrow(), &*process.broker.node().image());
+        let last_seen = self.last_seen.entry((node, index)).or_default();
+        let changes = last_seen.update(incarnation, image.offset, host.replicas());
         if changes.is_everything {
-            self.forget_removed_replicas(node, incarnation, host, image);
+            self.forget_removed_replicas(node, process);
             self.last_copies.on_replicas_changed(node);
         }
         let tail_bytes: usize = running_replicas(host).map(|replica| replica.log().tail_cache_bytes()).sum();
@@ -286,7 +290,7 @@ impl Auditor {
         }
     }
 
-    /// Checks the stopped replicas that the last `check_node` found. A replica may stop only if its disk has
+    /// Checks the stopped replicas that the last `check_after_turn` found. A replica may stop only if its disk has
     /// failed.
     pub(crate) fn check_stopped_replicas(&mut self, disk_failed: bool) {
         for text in std::mem::take(&mut self.unchecked_stops) {

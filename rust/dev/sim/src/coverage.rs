@@ -113,6 +113,8 @@ observed_paths! {
     shortages_outlived: "a node survives a shortage of file descriptors without a restart",
     silent_nodes_given_up: "a blackholed node is considered dead",
     messages_after_silence: "a message is delivered after a blackhole ends",
+    stray_messages: "a message is lost, repeated or late whatever the order of its link",
+    peer_queues_full: "the queue of a link with limited bandwidth drops a message",
     index_files_spoilt: "index files are lost or corrupt",
     journals_replayed: "records that a crash removed from segments are restored from the journal",
     journals_failed: "a disk fault hits the journal or its checkpoint",

@@ -4,7 +4,7 @@
 //! A seed determines a [`Plan`], which describes the cluster, the clients and every fault. [`run`] executes
 //! the plan on a single thread, driven by one event queue; such a run is called a schedule. The nodes are
 //! `chronik-broker` instances with their replicas and logs on [`chronik_log::MemDisk`], and the clients use
-//! the Kafka protocol. The network, the clocks and disk syncs are simulated.
+//! the Kafka protocol over the connections of `chronik-transport`. The network, the clocks and disk syncs are simulated.
 //!
 //! `chronik-history` checks what the clients observed, and an auditor checks internal invariants after every
 //! turn.
@@ -28,6 +28,7 @@ mod registry_endpoint;
 mod replica_watch;
 mod schedule;
 mod simulation;
+mod sockets;
 mod timeline;
 
 pub use campaign::{Campaign, Totals};
@@ -35,7 +36,7 @@ pub use coverage::{OBSERVED_RARE_PATHS, RARE_PATHS, RarePath, uncovered_paths};
 pub use minimise::minimise;
 pub use plan::{
     Balancing, ClusterPlan, CutShape, DiskOperation, Fault, FaultKind, NetworkPlan, Noise, Plan,
-    ProgressPlan, SyncPlan, Target, Unsynced, WorkloadPlan,
+    ProgressPlan, Strays, SyncPlan, Target, Unsynced, WorkloadPlan,
 };
 pub use random::Random;
 pub use schedule::{Finding, Outcome, OutputMode, run};

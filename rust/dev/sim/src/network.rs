@@ -5,12 +5,12 @@
 //!
 //! Faults affect links in three ways. A cut drops messages. A blackhole delivers nothing while it lasts, but
 //! if the connection survives, its messages arrive when the blackhole ends. Noise raises the rates of loss,
-//! duplication and delay. Faults are identified by their index in the plan.
+//! duplication and delay. Independently of their link, the messages of some kinds can go astray. Faults are identified by their index in the plan.
 
 use chronik_sorted::SortedMap;
 use chronik_wire::types::NodeId;
 
-use crate::plan::{NetworkPlan, Noise};
+use crate::plan::{NetworkPlan, Noise, Strays};
 use crate::random::Random;
 
 /// Longest extra delay of a late message, in microseconds.
@@ -30,6 +30,8 @@ pub(crate) struct Network {
     random: Random,
     /// Additional noise, by fault.
     fault_noise: SortedMap<usize, Noise>,
+    /// The kinds of messages that go astray, by fault.
+    strays: SortedMap<usize, Strays>,
     /// The start time of each cut, by link and fault.
     cuts: SortedMap<(Link, usize), u64>,
     /// The start time of each blackhole and whether the connection survives it, by link and fault.
@@ -46,6 +48,7 @@ impl Network {
             plan,
             random,
             fault_noise: SortedMap::new(),
+            strays: SortedMap::new(),
             cuts: SortedMap::new(),
             blackholes: SortedMap::new(),
             last_arrival_us: SortedMap::new(),
@@ -71,6 +74,25 @@ impl Network {
             arrivals.push(copy_us);
         }
         arrivals
+    }
+
+    /// Removes, repeats or postpones the arrival of a message whose first byte is `kind`. Returns whether it did.
+    pub(crate) fn lead_astray(&mut self, kind: u8, arrivals: &mut Vec<u64>) -> bool {
+        let Some(strays) = self.strays.values().find(|strays| strays.kinds >> (kind % 63) & 1 == 1) else {
+            return false;
+        };
+        let Some(&at_us) = arrivals.first() else { return false };
+        let late_us = at_us + self.random.between(1, strays.late_ms_max * 1_000);
+        if self.random.chance(strays.noise.loss_per_mille) {
+            arrivals.clear();
+        } else if self.random.chance(strays.noise.repeat_per_mille) {
+            arrivals.push(late_us);
+        } else if self.random.chance(strays.noise.late_per_mille) {
+            arrivals[0] = late_us;
+        } else {
+            return false;
+        }
+        true
     }
 
     fn draw_arrival_us(&mut self, link: Link, now_us: u64, noise: Noise) -> u64 {
@@ -158,11 +180,17 @@ impl Network {
         self.fault_noise.insert(fault, noise);
     }
 
-    /// Removes the cuts, blackholes and noise of one fault.
+    /// Lets messages go astray until `fault` is healed. Those that are late by then still arrive.
+    pub(crate) fn add_strays(&mut self, fault: usize, strays: Strays) {
+        self.strays.insert(fault, strays);
+    }
+
+    /// Removes the cuts, blackholes, strays and noise of one fault.
     pub(crate) fn heal(&mut self, fault: usize) {
         self.cuts.retain(|(_, cause), _| *cause != fault);
         self.blackholes.retain(|(_, cause), _| *cause != fault);
         self.fault_noise.remove(&fault);
+        self.strays.remove(&fault);
     }
 
     /// Removes all faults, and the plan's background noise too.
@@ -170,6 +198,7 @@ impl Network {
         self.cuts.clear();
         self.blackholes.clear();
         self.fault_noise.clear();
+        self.strays.clear();
         self.plan.noise = Noise::default();
     }
 }

@@ -41,6 +41,7 @@ mod convergence;
 mod draw;
 mod liveness;
 mod lost_majorities;
+mod nodes;
 mod operators;
 mod reads;
 mod volumes;
@@ -141,6 +142,15 @@ pub struct ClusterPlan {
     /// What the cluster balances by itself. If it is set, the schedule ends with a repair during throttled moves.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub balancing: Option<Balancing>,
+    /// The highest number of shards of a node, if it is not 1. Each start draws its own number.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shards_max: Option<u64>,
+    /// Overrides the memory limit of each node, in MiB.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub memory_limit_mib: Option<u64>,
+    /// Broker settings of all nodes, each as `name=value`. They override what the other fields imply.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub settings: Vec<String>,
     /// Whether the read gate is disabled, so that replicas serve reads without confirming that they are up to
     /// date. This is a negative control: the checker must then find stale reads.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -202,6 +212,18 @@ pub struct Noise {
     /// Probability, in thousandths, that a message is delayed by up to three seconds. On ordered links it is
     /// 50 times lower.
     pub late_per_mille: u64,
+}
+
+/// What happens to the messages of some kinds, whatever their link and its order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Strays {
+    /// The affected kinds. Bit `n` selects the messages whose first byte is `n`, modulo 63.
+    pub kinds: u64,
+    /// The probabilities that such a message is lost, is repeated late, or only arrives late.
+    #[serde(flatten)]
+    pub noise: Noise,
+    /// The longest delay, in milliseconds.
+    pub late_ms_max: u64,
 }
 
 /// The kinds and numbers of clients.
@@ -361,7 +383,16 @@ pub enum FaultKind {
     },
     /// All links lose, duplicate and delay more messages.
     Noise(Noise),
-    /// A node's syncs take longer, and some of its reads miss the page cache.
+    /// Single messages of some kinds are lost, repeated, or overtaken by those of the next minutes.
+    Strays(Strays),
+    /// Some links carry records at a limited rate, from the queue that a peer connection has.
+    Bottleneck {
+        /// The affected links.
+        shape: CutShape,
+        /// The bandwidth of each.
+        bytes_per_second: u64,
+    },
+    /// A node's syncs and background log tasks take longer, and some of its reads miss the page cache.
     SlowDisk {
         /// The affected node.
         target: Target,
@@ -373,7 +404,7 @@ pub enum FaultKind {
         /// The additional time, in milliseconds.
         delay_ms: u64,
     },
-    /// No sync of a node completes until the fault ends.
+    /// No sync or background log task of a node proceeds until the fault ends.
     StallDisk {
         /// The affected node.
         target: Target,
@@ -611,6 +642,8 @@ impl FaultKind {
             },
             FaultKind::Silence { .. } => "silent node",
             FaultKind::Noise(_) => "loss, duplication and delay",
+            FaultKind::Strays(_) => "stray messages",
+            FaultKind::Bottleneck { .. } => "limited bandwidth",
             FaultKind::SlowDisk { .. } => "slow disk",
             FaultKind::SlowDisks { .. } => "all disks slow",
             FaultKind::StallDisk { .. } => "stalled disk",

@@ -9,9 +9,11 @@ use bytes::Bytes;
 use chronik_broker::{Broker, ForwardedClient, LocalFuture, NodeState};
 use chronik_registry::{Request, limits};
 use chronik_wire::types::NodeId;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::engine::TaskOwner;
 use crate::environment::Environment;
+use crate::sockets::NodeEnd;
 
 /// The registry of one incarnation of a node.
 pub(crate) struct RegistryEndpoint {
@@ -21,7 +23,15 @@ pub(crate) struct RegistryEndpoint {
 }
 
 impl RegistryEndpoint {
-    pub(crate) async fn serve(&self, frame: &[u8]) -> Bytes {
+    /// Serves the only request of a connection.
+    pub(crate) async fn serve(&self, mut stream: NodeEnd) -> std::io::Result<()> {
+        let mut frame = vec![0; stream.read_u32().await? as usize];
+        stream.read_exact(&mut frame).await?;
+        let response = self.respond(&frame).await;
+        stream.write_all(&with_length(&response)).await
+    }
+
+    async fn respond(&self, frame: &[u8]) -> Vec<u8> {
         let text = String::from_utf8_lossy(frame);
         let (head, body) = text.split_once('\n').expect("a request has a first line");
         let (method, target) = head.split_once(' ').expect("a request has a method");
@@ -30,8 +40,13 @@ impl RegistryEndpoint {
         let client =
             ForwardedClient { principal: "User:ANONYMOUS".to_owned(), address: Ipv4Addr::LOCALHOST.into() };
         let response = chronik_registry::handle(self, &client, &request, limits::REQUEST_TIMEOUT_MS).await;
-        [&response.status.to_be_bytes()[..], &response.body].concat().into()
+        [&response.status.to_be_bytes()[..], &response.body].concat()
     }
+}
+
+/// Prepends the length of a frame.
+pub(crate) fn with_length(frame: &[u8]) -> Bytes {
+    [&(frame.len() as u32).to_be_bytes(), frame].concat().into()
 }
 
 impl chronik_registry::Node for RegistryEndpoint {

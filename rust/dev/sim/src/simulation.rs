@@ -4,13 +4,14 @@
 //! [`Simulation`] combines four parts, each of which owns its state:
 //!
 //! - [`servers`] holds the nodes and the auditor.
-//! - [`links`] carries the messages between nodes.
+//! - [`links`] carries the messages between nodes, after any [`bottlenecks`].
 //! - [`faults`] applies the plan's faults to both.
 //! - [`membership`] requests membership changes until they complete.
 //!
 //! [`placement`], [`equality`], [`liveness`], [`convergence`], [`expectations`] and [`report`] only inspect the cluster.
 
 mod backup;
+mod bottlenecks;
 mod clones;
 mod convergence;
 mod disaster;
@@ -26,6 +27,7 @@ mod repair_drill;
 mod report;
 mod server;
 mod servers;
+mod shards;
 mod snapshots;
 #[cfg(test)]
 mod surviving_disks;
@@ -34,21 +36,19 @@ mod throttles;
 use std::rc::Rc;
 
 use bytes::Bytes;
-use chronik_broker::CloseReason;
 use chronik_broker::PeerMessage;
-use chronik_replica::{ColdRead, LogTaskKind, SyncJob};
 use chronik_sorted::SortedMap;
 use chronik_wire::types::NodeId;
 
 use crate::coverage::CoverageCounters;
-use crate::engine::{TaskOwner, Tasks, Trace};
-use crate::environment::{CallError, Environment, Event, Incarnation, NodeSet, PendingSync, TimerKind};
+use crate::engine::{Tasks, Trace};
+use crate::environment::{Environment, Event, Incarnation, NodeSet, TimerKind};
 use crate::network::{Link, Network};
-use crate::node::Timers;
 use crate::plan::Plan;
 use crate::random::{Random, SharedRandom};
-use crate::registry_endpoint::RegistryEndpoint;
 use crate::schedule::OutputMode;
+use crate::sockets::Socket;
+use bottlenecks::Bottlenecks;
 use faults::FaultState;
 use links::Links;
 use membership::MembershipChanges;
@@ -61,14 +61,6 @@ pub(crate) use snapshots::{ClusterSnapshot, RewindStep};
 /// Maximum number of trace events in one schedule. A one-minute schedule normally has a few hundred thousand.
 const EVENTS_MAX: u64 = 10_000_000;
 
-/// Mean duration of one step of a background log task, in microseconds.
-const LOG_TASK_STEP_US: u64 = 3_000;
-/// Mean duration of a read that misses the page cache, in microseconds. It is long enough for an election or
-/// a truncation to happen in the meantime.
-const COLD_READ_US: u64 = 40_000;
-/// Interval at which a sync checks whether its disk is still stalled, in microseconds.
-const STALL_POLL_US: u64 = 50_000;
-
 /// A simulated cluster.
 pub(crate) struct Simulation {
     pub(crate) plan: Plan,
@@ -78,6 +70,7 @@ pub(crate) struct Simulation {
     coverage: CoverageCounters,
     pub(crate) servers: Servers,
     links: Links,
+    bottlenecks: Bottlenecks,
     changes: MembershipChanges,
     faults: FaultState,
     /// The running clones, by fault.
@@ -96,6 +89,7 @@ impl Simulation {
         servers.ids().into_iter().for_each(|id| servers.start(id));
         Simulation {
             links: Links::new(network, &env, &coverage),
+            bottlenecks: Bottlenecks::default(),
             changes: MembershipChanges::new(&env, &random, &coverage),
             faults: FaultState::default(),
             clones: SortedMap::new(),
@@ -234,20 +228,11 @@ impl Simulation {
         match event {
             Event::Wake(waker) => waker.wake(),
             Event::Timer(id, incarnation, kind) => self.on_timer(id, incarnation, kind),
-            Event::Turn(id, incarnation) => self.run_turn(id, incarnation),
+            Event::Shard(shard, event) => self.on_shard_event(shard, event),
+            Event::Carried(link) => self.on_carried(link),
             Event::Deliver { link, sent_us, receiver, frame } => self.deliver(link, sent_us, receiver, frame),
-            Event::Synced(id, incarnation, end) => self.finish_sync(id, incarnation, end),
-            Event::ColdRead(id, incarnation, read) => self.finish_cold_read(id, incarnation, read),
-            Event::LogTask(id, incarnation, kind) => self.step_log_task(id, incarnation, kind),
-            Event::Request(number) => self.serve_request(number),
-            Event::Response(number, response) => {
-                let digest = match &response {
-                    Ok(frame) => Trace::digest(frame.as_deref().unwrap_or_default()),
-                    Err(error) => *error as u64,
-                };
-                self.env.trace_event(6, number, digest);
-                self.env.deliver_response(number, response);
-            }
+            Event::ToNode(socket) => self.receive_from_client(socket),
+            Event::ToClient(socket) => socket.arrive_at_client(&self.env),
             Event::FaultBegins(number) => self.begin_fault(number),
             Event::FaultEnds(number) => self.end_fault(number),
             Event::CheckExpectation(number) => self.check_expectation(number),
@@ -273,49 +258,20 @@ impl Simulation {
             }
             self.servers.stop_if_power_cut(id);
             let Some(node) = self.servers.node(id) else { continue };
-            let incarnation = node.incarnation;
-            let messages = node.broker.node().rpc.take_outgoing_messages();
-            if node.host.borrow().needs_turn() && !node.turn_scheduled.replace(true) {
-                let after_us = 1 + self.random.below(node.turn_us.get());
-                self.env.schedule_after(after_us, Event::Turn(id, incarnation));
+            self.schedule_shard_work(id, node);
+            for (to, message) in node.broker.node().rpc.take_outgoing_messages() {
+                self.send((id, to), PeerMessage::Node(message));
             }
-            let started = LogTaskKind::ALL.map(|kind| node.begin_log_task(kind).then_some(kind));
-            for (to, message) in messages {
-                self.send(id, to, &PeerMessage::Node(message));
-            }
-            for kind in started.into_iter().flatten() {
-                self.env.schedule_after(
-                    1 + self.random.exponential(LOG_TASK_STEP_US),
-                    Event::LogTask(id, incarnation, kind),
-                );
-            }
-        }
-    }
-
-    /// Runs one step of a node's background log task, and schedules the next step.
-    fn step_log_task(&mut self, id: NodeId, incarnation: Incarnation, kind: LogTaskKind) {
-        if self.servers.should_defer(id, incarnation) {
-            self.servers.defer(id, Event::LogTask(id, incarnation, kind));
-            return;
-        }
-        let Some(node) = self.servers.node_in_incarnation(id, incarnation) else { return };
-        let has_more_steps = node.step_log_task(kind);
-        self.env.trace_event(7, id.0 as u64, u64::from(has_more_steps));
-        if has_more_steps {
-            self.env.schedule_after(
-                1 + self.random.exponential(LOG_TASK_STEP_US),
-                Event::LogTask(id, incarnation, kind),
-            );
         }
     }
 
     fn on_timer(&mut self, id: NodeId, incarnation: Incarnation, kind: TimerKind) {
         let Some(node) = self.servers.node_in_incarnation(id, incarnation) else { return };
-        let timers = Timers::from_plan(&self.plan.cluster);
         let interval_ms = match kind {
-            TimerKind::Tick => timers.tick_ms,
-            TimerKind::Heartbeat => timers.peer_heartbeat_ms,
-            TimerKind::Retention => timers.retention_ms,
+            TimerKind::Tick => node.profile.tick_ms,
+            TimerKind::Heartbeat => node.profile.peer_heartbeat_ms,
+            TimerKind::Retention => node.profile.retention_check_ms,
+            TimerKind::Compaction => node.broker.node().settings().compaction_backoff_ms.max(1),
         };
         self.env.schedule_after(
             node.clock.to_simulated_duration_us(interval_ms),
@@ -328,84 +284,27 @@ impl Simulation {
         match kind {
             TimerKind::Tick => node.tick(now_us),
             TimerKind::Heartbeat => node.on_heartbeat_timer(now_us),
-            TimerKind::Retention => node.broker.on_retention_interval(),
+            TimerKind::Retention => node.shards.iter().for_each(|shard| shard.broker.on_retention_interval()),
+            TimerKind::Compaction => {
+                node.shards.iter().for_each(|shard| shard.broker.on_compaction_interval())
+            }
         }
         self.env.trace_event(1, id.0 as u64, kind as u64);
     }
 
-    fn run_turn(&mut self, id: NodeId, incarnation: Incarnation) {
-        if self.servers.should_defer(id, incarnation) {
-            self.servers.defer(id, Event::Turn(id, incarnation));
+    fn send(&mut self, link: Link, message: PeerMessage) {
+        if self.clones.values().any(|clone| clone.intercept(link, &message)) {
             return;
         }
-        let Some(output) = self.servers.run_turn(id, incarnation) else { return };
-        if let Some(node) = self.servers.node(id).filter(|_| self.plan.workload.wide_readers > 0) {
-            let level = node.broker.node().membership.active_level();
-            self.env.replica_watch.borrow_mut().on_turn(id, level, &node.host.borrow(), self.env.now_us());
+        if self.bottlenecks.applies_to(link, &message) {
+            return self.queue_at_bottleneck(link, message);
         }
-        for read in output.cold_reads {
-            self.env.schedule_after(
-                1 + self.random.exponential(COLD_READ_US),
-                Event::ColdRead(id, incarnation, read),
-            );
-        }
-        if let Some(job) = output.sync {
-            self.start_sync(id, incarnation, job);
-        }
-        for (to, key, message) in output.messages {
-            self.send(id, to, &PeerMessage::Replica(key, message));
-        }
+        self.transmit(link, &message);
     }
 
-    fn finish_cold_read(&mut self, id: NodeId, incarnation: Incarnation, read: ColdRead) {
-        if self.servers.should_defer(id, incarnation) {
-            self.servers.defer(id, Event::ColdRead(id, incarnation, read));
-        } else if let Some(node) = self.servers.node_in_incarnation(id, incarnation) {
-            read.run();
-            node.host.borrow_mut().on_cold_read_done(read.key());
-        }
-    }
-
-    /// Starts a sync with a random duration. A real sync makes its data durable at some point during the
-    /// call; here that is randomly either the start or the end.
-    fn start_sync(&mut self, id: NodeId, incarnation: Incarnation, job: SyncJob) {
-        let Some(disk) = self.servers.get(id).map(|server| &server.disk) else { return };
-        let duration_us = 1 + self.random.exponential(disk.mean_sync_us()) + disk.sync_delay_us;
-        let early = self.random.chance(500);
-        let end = if early { PendingSync::Report(job.run()) } else { PendingSync::Job(job) };
-        self.env.schedule_after(duration_us, Event::Synced(id, incarnation, end));
-    }
-
-    fn finish_sync(&mut self, id: NodeId, incarnation: Incarnation, end: PendingSync) {
-        if self.servers.should_defer(id, incarnation) {
-            self.servers.defer(id, Event::Synced(id, incarnation, end));
-            return;
-        }
-        let Some(node) = self.servers.node_in_incarnation(id, incarnation) else { return };
-        if self.servers.get(id).is_some_and(|server| server.disk.is_stalled) {
-            return self.env.schedule_after(STALL_POLL_US, Event::Synced(id, incarnation, end));
-        }
-        node.journal.iter().for_each(|journal| journal.step(&self.env));
-        let report = match end {
-            PendingSync::Job(job) => job.run(),
-            PendingSync::Report(report) => report,
-        };
-        let failed = report.has_failed();
-        node.host.borrow_mut().on_synced(report);
-        self.env.trace_event(3, id.0 as u64, 0);
-        if failed && self.faults.is_healed() {
-            // The sync failed before the faults were healed, but the replica stops only now, so its node was
-            // not restarted when the fault ended.
-            faults::restart_if_replica_stopped(&mut self.servers, &[id]);
-        }
-    }
-
-    fn send(&mut self, from: NodeId, to: NodeId, message: &PeerMessage) {
-        if self.clones.values().any(|clone| clone.intercept((from, to), message)) {
-            return;
-        }
-        let receiver = self.servers.get(to).map_or(0, Server::latest_incarnation);
-        self.links.send((from, to), receiver, message);
+    fn transmit(&mut self, link: Link, message: &PeerMessage) {
+        let receiver = self.servers.get(link.1).map_or(0, Server::latest_incarnation);
+        self.links.send(link, receiver, message);
     }
 
     fn deliver(&mut self, link: Link, sent_us: u64, receiver: Incarnation, frame: Bytes) {
@@ -432,69 +331,16 @@ impl Simulation {
         }
     }
 
-    fn serve_request(&mut self, number: u64) {
-        let Some((id, connection, pinned, is_for_registry, frame)) =
-            self.env.calls.borrow().get(&number).map(|call| {
-                (call.node, call.connection, call.pinned, call.is_for_registry, call.frame.clone())
-            })
-        else {
-            return;
-        };
-        if self.servers.is_frozen(id) {
-            self.servers.defer(id, Event::Request(number));
-            return;
+    fn receive_from_client(&mut self, socket: Rc<Socket>) {
+        if self.servers.is_frozen(socket.node) {
+            return self.servers.defer(socket.node, Event::ToNode(socket));
         }
-        self.env.trace_event(5, number, Trace::digest(&frame));
-        let Some(server) = self.servers.get(id) else { return };
-        let Some(node) = server.node() else {
-            self.env.schedule_response(number, Err(CallError::ConnectionRefused));
-            return;
-        };
-        // An authenticated connection ends with the process. Other connections have no state, so reusing one
-        // is equivalent to reconnecting.
-        let accepted_by = self
-            .env
-            .sasl_connections
-            .borrow_mut()
-            .get_mut(&connection)
-            .map(|by| *by.get_or_insert(node.incarnation));
-        if accepted_by.is_some_and(|by| by != node.incarnation) {
-            self.env.schedule_response(number, Err(CallError::Closed));
-            return;
+        let node = self.servers.node(socket.node);
+        if socket.arrive_at_node(&self.env, node.map(|node| node.incarnation))
+            && let Some(node) = node
+        {
+            node.accept(&self.env, socket);
         }
-        if let Some(call) = self.env.calls.borrow_mut().get_mut(&number) {
-            call.served_by = Some(node.incarnation);
-        }
-        let (broker, env, disk) =
-            (Rc::clone(&node.broker), Rc::clone(&self.env), server.disk.files().clone());
-        if is_for_registry {
-            let serve = async move {
-                let response = RegistryEndpoint { id, broker, env: Rc::clone(&env) }.serve(&frame).await;
-                if !disk.is_power_cut() {
-                    env.schedule_response(number, Ok(Some(response)));
-                }
-            };
-            return self.env.tasks.borrow().spawn(TaskOwner::Node(id), Box::pin(serve));
-        }
-        let connection = node.get_or_accept_connection(connection, pinned, accepted_by.is_some());
-        self.env.tasks.borrow().spawn(
-            TaskOwner::Node(id),
-            Box::pin(async move {
-                let response = broker.handle(&connection, frame).await;
-                if disk.is_power_cut() {
-                    return;
-                }
-                let response = match response {
-                    Ok(chunks) => Ok(chunks.map(|chunks| Bytes::from(chunks.concat()))),
-                    Err(CloseReason::AuthenticationFailed { response }) => Ok(Some(response.concat().into())),
-                    Err(reason) => {
-                        env.print_event(|| format!("node {id} closes a connection: {reason}"));
-                        Err(CallError::Closed)
-                    }
-                };
-                env.schedule_response(number, response);
-            }),
-        );
     }
 }
 
@@ -503,9 +349,7 @@ impl Drop for Simulation {
     /// whole run.
     fn drop(&mut self) {
         self.servers.clear();
-        let tasks = self.env.tasks.take();
-        let event_queue = self.env.event_queue.take();
-        drop((tasks, event_queue));
-        self.env.calls.take();
+        drop(self.env.tasks.take());
+        drop(self.env.event_queue.take());
     }
 }

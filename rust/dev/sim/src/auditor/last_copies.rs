@@ -10,9 +10,11 @@ use chronik_log::inspect::LogFiles;
 use chronik_log::{Disk, MemDisk, Offset, ReplicaId};
 use chronik_metadata::MetaImage;
 use chronik_metadata::limits::UNCLEAN_ELECTION_TERM_GAP;
-use chronik_replica::{Host, Replica};
+use chronik_replica::Replica;
 use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::types::{NodeId, PartitionKey};
+
+use crate::node::Node;
 
 /// The committed part of one replica's log.
 #[derive(Clone, Copy, Debug)]
@@ -52,12 +54,13 @@ impl LastCopies {
     }
 
     /// Returns the logs that a node has deleted since the last call.
-    pub(crate) fn take_deleted(&mut self, node: NodeId, host: &Host, disk: &MemDisk) -> Vec<AppliedLog> {
+    pub(crate) fn take_deleted(&mut self, node: NodeId, process: &Node, disk: &MemDisk) -> Vec<AppliedLog> {
         if !self.watched.contains(&node) {
             return Vec::new();
         }
+        let replicas = process.replicas();
         let is_unused = |(key, generation): &ReplicaId| {
-            host.replica(*key).is_none_or(|replica| replica.member_id().generation != *generation)
+            replicas.get(*key).is_none_or(|replica| replica.member_id().generation != *generation)
         };
         let logs = self.logs.entry(node).or_default();
         let unused = logs.keys().copied().filter(is_unused);

@@ -244,8 +244,7 @@ impl Admin {
             validate_only: false,
         };
         let response = self.client.send_request(node, false, CREATE_VERSION, &request).await;
-        let Some(topic) = response.ok().flatten().and_then(|response| response.topics.into_iter().next())
-        else {
+        let Some(topic) = response.ok().and_then(|response| response.topics.into_iter().next()) else {
             self.client.record_completion(&pending, 0, Status::Info, |_| ());
             return Err(ErrorCode::NETWORK_EXCEPTION);
         };
@@ -276,7 +275,7 @@ impl Admin {
             ..DeleteTopicsRequest::default()
         };
         let response = self.client.send_request(node, false, DELETE_VERSION, &request).await;
-        let result = response.ok().flatten().and_then(|response| response.responses.into_iter().next());
+        let result = response.ok().and_then(|response| response.responses.into_iter().next());
         let Some(result) = result else {
             self.client.record_completion(&pending, 0, Status::Info, |_| ());
             return false;
@@ -309,8 +308,7 @@ impl Admin {
         let topic =
             DeleteRecordsTopic { name: topic_partition.topic.to_string(), partitions: vec![partition] };
         let request = DeleteRecordsRequest { topics: vec![topic], timeout_ms: TIMEOUT_MS };
-        let response =
-            self.client.send_request(node, false, DELETE_RECORDS_VERSION, &request).await.ok().flatten();
+        let response = self.client.send_request(node, false, DELETE_RECORDS_VERSION, &request).await.ok();
         let result =
             response.and_then(|response| response.topics.into_iter().next()?.partitions.into_iter().next());
         let start = result.filter(|result| result.error_code.is_none()).map(|result| result.low_watermark);
@@ -335,8 +333,7 @@ impl Admin {
             allow_auto_topic_creation: false,
             ..MetadataRequest::default()
         };
-        let response =
-            self.client.send_request(node, false, METADATA_VERSION, &request).await.ok().flatten()?;
+        let response = self.client.send_request(node, false, METADATA_VERSION, &request).await.ok()?;
         let topic = response.topics.into_iter().next()?;
         (topic.topic_id != TopicId::ZERO).then_some(topic.topic_id)
     }
@@ -357,7 +354,7 @@ impl Admin {
             allow_auto_topic_creation: false,
             ..MetadataRequest::default()
         };
-        let response = self.client.send_request(node, false, METADATA_VERSION, &request).await.ok().flatten();
+        let response = self.client.send_request(node, false, METADATA_VERSION, &request).await.ok();
         let Some(topic) = response.and_then(|response| response.topics.into_iter().next()) else {
             self.client.record_completion(&pending, 0, Status::Info, |_| ());
             return;

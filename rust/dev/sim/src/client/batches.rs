@@ -11,7 +11,7 @@ use chronik_wire::types::NodeId;
 
 use super::requests::{PRODUCE_VERSION, PRODUCE_VERSION_TRANSACTION_V1, build_produce_request};
 use super::{Client, REQUEST_TIMEOUT_US, TopicPartition};
-use crate::environment::CallError;
+use crate::sockets::CallError;
 
 /// The usual `timeout_ms` of a Produce request. One request in five has a shorter one.
 const PRODUCE_TIMEOUT_MS: u64 = 2_000;
@@ -95,13 +95,12 @@ impl Batch {
         // in flight.
         let client_timeout_us =
             if client.random.chance(200) { 1_000 + client.random.below(200_000) } else { REQUEST_TIMEOUT_US };
-        let response =
-            client.connection.send_request(client_timeout_us, node, pinned, version, &request).await;
-        let bound_ms = client.workload.observations.latency_bound_ms(&pending, timeout_ms + 1_500);
+        let response = client.send_with_timeout(client_timeout_us, node, pinned, version, &request).await;
+        // A response waits for those of the earlier batches on its connection.
+        let wait_ms = if self.producer.is_some() { PRODUCE_TIMEOUT_MS } else { timeout_ms };
+        let bound_ms = client.workload.observations.latency_bound_ms(&pending, wait_ms + 1_500);
         let result = match response {
-            Ok(response) => response.and_then(|response| {
-                response.responses.into_iter().next()?.partition_responses.into_iter().next()
-            }),
+            Ok(response) => response.responses.into_iter().flat_map(|topic| topic.partition_responses).next(),
             Err(error) => {
                 let status = if error == CallError::ConnectionRefused { Status::Fail } else { Status::Info };
                 client.record_completion(&pending, 0, status, |_| ());

@@ -1,63 +1,52 @@
-//! A client's simulated connection, which encodes requests and decodes responses.
+//! A client's connections to the nodes. They encode requests and decode responses.
 
-use std::cell::Cell;
+use std::cell::RefCell;
 use std::rc::Rc;
 
-use bytes::Bytes;
 use chronik_history::Text;
+use chronik_sorted::SortedMap;
 use chronik_wire::api::Request;
 use chronik_wire::header::{decode_response, request_frame};
 use chronik_wire::types::NodeId;
 
-use crate::environment::{CallError, Environment};
+use crate::environment::Environment;
+use crate::sockets::{CallError, ClientEnd, Listener};
 
-/// A connection that reconnects after every failure.
-pub(super) struct Connection {
+/// One connection for each address that a client has used.
+pub(super) struct Connections {
     env: Rc<Environment>,
     client_id: Text,
-    id: Cell<u64>,
+    open: RefCell<SortedMap<(NodeId, Listener), Rc<ClientEnd>>>,
 }
 
-impl Connection {
-    pub(super) fn new(env: &Rc<Environment>, client_id: &Text) -> Connection {
-        let id = Cell::new(env.allocate_id());
-        Connection { env: Rc::clone(env), client_id: client_id.clone(), id }
+impl Connections {
+    pub(super) fn new(env: &Rc<Environment>, client_id: &Text) -> Connections {
+        Connections { env: Rc::clone(env), client_id: client_id.clone(), open: RefCell::default() }
     }
 
-    /// Opens a connection to a listener that requires SASL authentication. The caller must discard it after a
-    /// failure, because it reconnects without SASL.
-    pub(super) fn with_sasl(env: &Rc<Environment>, client_id: &Text) -> Connection {
-        let connection = Connection::new(env, client_id);
-        env.sasl_connections.borrow_mut().insert(connection.id.get(), None);
-        connection
-    }
-
-    /// Sends a request and waits up to `timeout_us` for the response. If `pinned` is true, the request goes
-    /// to the node's pinned address, where the node serves reads itself and forwards writes to the leader.
+    /// Sends a request and waits up to `timeout_us` for the response.
     pub(super) async fn send_request<R: Request>(
         &self,
         timeout_us: u64,
         node: NodeId,
-        pinned: bool,
+        listener: Listener,
         version: i16,
         request: &R,
-    ) -> Result<Option<R::Response>, CallError> {
+    ) -> Result<R::Response, CallError> {
         let chunks = request_frame(version, 7, Some(&self.client_id), request)
             .expect("the client's request can be encoded");
-        let frame = Bytes::from(chunks.concat()).slice(4..);
-        let result = self.env.send_request(self.id.get(), node, pinned, frame, timeout_us).await;
-        match result {
-            Ok(None) => Ok(None),
-            Ok(Some(frame)) => {
-                let (_, response) =
-                    decode_response::<R>(frame, version).expect("the broker's response can be decoded");
-                Ok(Some(response))
-            }
-            Err(error) => {
-                self.env.disconnect(self.id.get());
-                self.id.set(self.env.allocate_id());
-                Err(error)
-            }
+        let frame = self.get_or_connect(node, listener).call(chunks.concat().into(), timeout_us).await?;
+        Ok(decode_response::<R>(frame, version).expect("the broker's response can be decoded").1)
+    }
+
+    /// Replaces a closed connection, unless the new one would have to authenticate first.
+    fn get_or_connect(&self, node: NodeId, listener: Listener) -> Rc<ClientEnd> {
+        let connect = || Rc::new(ClientEnd::connect(&self.env, node, listener));
+        let mut open = self.open.borrow_mut();
+        let connection = open.entry((node, listener)).or_insert_with(connect);
+        if connection.is_closed() && listener != Listener::Sasl {
+            *connection = connect();
         }
+        Rc::clone(connection)
     }
 }

@@ -185,7 +185,7 @@ async fn commit_offset_in_transaction(
             &topic_partition.key,
             Operation::TxnOffsetCommit(Call::new(args)),
         );
-        let response = member.client.send_request(node, false, version, &request).await.ok().flatten();
+        let response = member.client.send_request(node, false, version, &request).await.ok();
         let code = response
             .and_then(|response| response.topics.into_iter().next()?.partitions.into_iter().next())
             .map_or(ErrorCode::NETWORK_EXCEPTION, |partition| partition.error_code);
@@ -219,8 +219,7 @@ async fn add_offsets_to_transaction(
     };
     for _ in 0..ATTEMPTS_MAX {
         let node = producer.find_coordinator().await;
-        let response =
-            producer.client.send_request(node, false, ADD_OFFSETS_VERSION, &request).await.ok().flatten();
+        let response = producer.client.send_request(node, false, ADD_OFFSETS_VERSION, &request).await.ok();
         let code = response.map_or(ErrorCode::NETWORK_EXCEPTION, |response| response.error_code);
         if code.is_none() {
             return StepOutcome::Done;

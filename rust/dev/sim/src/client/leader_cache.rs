@@ -22,7 +22,7 @@ impl LeaderCache {
         let response = client
             .send_request(queried, false, METADATA_VERSION, &build_metadata_request(topic_partition))
             .await;
-        let leader = response.ok().flatten().and_then(|response| {
+        let leader = response.ok().and_then(|response| {
             client.workload.add_known_nodes(response.brokers.iter().map(|broker| NodeId(broker.node_id)));
             let partitions = response.topics.into_iter().next()?.partitions;
             partitions.into_iter().find(|partition| partition.partition_index == topic_partition.index)

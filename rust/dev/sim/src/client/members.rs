@@ -132,7 +132,7 @@ impl GroupMember {
             ..FindCoordinatorRequest::default()
         };
         let queried = self.client.random_node();
-        let response = self.client.send_request(queried, false, FIND_VERSION, &request).await.ok().flatten();
+        let response = self.client.send_request(queried, false, FIND_VERSION, &request).await.ok();
         let found = response
             .and_then(|response| response.coordinators.into_iter().next())
             .filter(|found| found.error_code.is_none());
@@ -174,8 +174,7 @@ impl GroupMember {
             ..HeartbeatRequest::default()
         };
         let node = self.find_coordinator().await;
-        let response =
-            self.client.send_request(node, false, HEARTBEAT_VERSION, &request).await.ok().flatten();
+        let response = self.client.send_request(node, false, HEARTBEAT_VERSION, &request).await.ok();
         let code = response.map_or(ErrorCode::NETWORK_EXCEPTION, |response| response.error_code);
         self.handle_error(code);
         // A member that gets no response keeps reading until the coordinator rejects it.
@@ -187,7 +186,7 @@ impl GroupMember {
     async fn join(&mut self) -> bool {
         let node = self.find_coordinator().await;
         let request = build_join_group_request(&self.identity, &self.partitions);
-        let response = self.client.send_request(node, false, JOIN_VERSION, &request).await.ok().flatten();
+        let response = self.client.send_request(node, false, JOIN_VERSION, &request).await.ok();
         let Some(response) = response else {
             self.handle_error(ErrorCode::NETWORK_EXCEPTION);
             return false;
@@ -203,7 +202,7 @@ impl GroupMember {
         self.identity.member_id = response.member_id;
         self.identity.generation = response.generation_id;
         let request = build_sync_group_request(&self.identity, &response.members, self.partitions.len());
-        let response = self.client.send_request(node, false, SYNC_VERSION, &request).await.ok().flatten();
+        let response = self.client.send_request(node, false, SYNC_VERSION, &request).await.ok();
         let code = response.as_ref().map_or(ErrorCode::NETWORK_EXCEPTION, |response| response.error_code);
         self.handle_error(code);
         let Some(response) = response.filter(|_| code.is_none()) else { return false };
@@ -218,8 +217,7 @@ impl GroupMember {
     async fn send_consumer_heartbeat(&mut self) -> AssignmentStatus {
         let node = self.find_coordinator().await;
         let request = build_consumer_heartbeat_request(&self.identity, &self.partitions, &self.owned);
-        let response =
-            self.client.send_request(node, false, CONSUMER_HEARTBEAT_VERSION, &request).await.ok().flatten();
+        let response = self.client.send_request(node, false, CONSUMER_HEARTBEAT_VERSION, &request).await.ok();
         let code = response.as_ref().map_or(ErrorCode::NETWORK_EXCEPTION, |response| response.error_code);
         self.handle_error(code);
         let Some(response) = response.filter(|_| code.is_none()) else {
@@ -296,7 +294,7 @@ impl GroupMember {
             self.client.record_invocation(node, &topic_partition.key, Operation::Commit(Call::new(args)));
         let request = build_offset_commit_request(&self.identity, topic_partition, offset);
         let version = *self.client.random.pick(COMMIT_VERSIONS).unwrap_or(&9);
-        let response = self.client.send_request(node, false, version, &request).await.ok().flatten();
+        let response = self.client.send_request(node, false, version, &request).await.ok();
         let code = response
             .and_then(|response| response.topics.into_iter().next()?.partitions.into_iter().next())
             .map_or(ErrorCode::NETWORK_EXCEPTION, |partition| partition.error_code);
@@ -352,7 +350,7 @@ pub(super) async fn fetch_committed_offset(
     let pending = client.record_invocation(node, &partition.key, Operation::OffsetFetch(Call::new(args)));
     let request = build_offset_fetch_request(group, partition, require_stable);
     let version = *client.random.pick(OFFSET_FETCH_VERSIONS).unwrap_or(&8);
-    let response = client.send_request(node, pinned, version, &request).await.ok().flatten();
+    let response = client.send_request(node, pinned, version, &request).await.ok();
     let group = response.and_then(|response| response.groups.into_iter().next());
     let (code, offset) = match group {
         None => (ErrorCode::NETWORK_EXCEPTION, -1),

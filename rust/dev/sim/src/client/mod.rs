@@ -36,9 +36,9 @@ use chronik_history::{Consistency, Operation, Status, Text};
 use chronik_wire::api::Request;
 use chronik_wire::types::{NodeId, PartitionIndex, PartitionKey, TopicId};
 
-use crate::environment::CallError;
 use crate::random::{Random, SharedRandom};
-use connection::Connection;
+use crate::sockets::{CallError, Listener};
+use connection::Connections;
 use observations::PendingOperation;
 
 pub(crate) use admin::{Topic, create_topics};
@@ -97,21 +97,21 @@ impl TopicPartition {
     }
 }
 
-/// A simulated client, with its own name, connection and random generator.
+/// A simulated client, with its own name, connections and random generator.
 pub(crate) struct Client {
     workload: Rc<Workload>,
     name: Text,
     /// The node to which the client sends all its requests, if it is bound to one.
     home: Option<NodeId>,
     random: SharedRandom,
-    connection: Connection,
+    connections: Connections,
 }
 
 impl Client {
     fn new(workload: &Rc<Workload>, name: &str, home: Option<NodeId>, random: Random) -> Client {
         let name = Text::from(name);
-        let connection = Connection::new(&workload.env, &name);
-        Client { workload: Rc::clone(workload), name, home, random: SharedRandom::new(random), connection }
+        let connections = Connections::new(&workload.env, &name);
+        Client { workload: Rc::clone(workload), name, home, random: SharedRandom::new(random), connections }
     }
 
     fn is_closing(&self) -> bool {
@@ -154,8 +154,20 @@ impl Client {
         pinned: bool,
         version: i16,
         request: &R,
-    ) -> Result<Option<R::Response>, CallError> {
-        self.connection.send_request(REQUEST_TIMEOUT_US, node, pinned, version, request).await
+    ) -> Result<R::Response, CallError> {
+        self.send_with_timeout(REQUEST_TIMEOUT_US, node, pinned, version, request).await
+    }
+
+    async fn send_with_timeout<R: Request>(
+        &self,
+        timeout_us: u64,
+        node: NodeId,
+        pinned: bool,
+        version: i16,
+        request: &R,
+    ) -> Result<R::Response, CallError> {
+        let listener = if pinned { Listener::Pinned } else { Listener::Kafka };
+        self.connections.send_request(timeout_us, node, listener, version, request).await
     }
 
     /// Records the start of an operation. Complete it with [`Client::record_completion`].

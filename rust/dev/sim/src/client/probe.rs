@@ -98,8 +98,8 @@ impl Probe {
 
     async fn send<R: Request>(&self, node: NodeId, version: i16, request: &R) -> Attempt<R::Response> {
         let timeout_us = self.plan.request_timeout_ms * 1_000;
-        let response = self.client.connection.send_request(timeout_us, node, false, version, request).await;
-        response.ok().flatten().ok_or_else(|| format!("node {node} did not respond"))
+        let response = self.client.send_with_timeout(timeout_us, node, false, version, request).await;
+        response.ok().ok_or_else(|| format!("node {node} did not respond"))
     }
 
     /// Creates a topic with as many partitions as there are nodes, so that every node leads one.

@@ -112,8 +112,7 @@ pub(super) async fn produce_idempotently(client: Client, partition: TopicPartiti
 async fn init_producer(client: &Client) -> Option<(i64, i16)> {
     let request =
         InitProducerIdRequest { transaction_timeout_ms: 60_000, ..InitProducerIdRequest::default() };
-    let response =
-        client.send_request(client.random_node(), false, INIT_VERSION, &request).await.ok().flatten();
+    let response = client.send_request(client.random_node(), false, INIT_VERSION, &request).await.ok();
     match response {
         Some(response) if response.error_code == ErrorCode::NONE => {
             Some((response.producer_id, response.producer_epoch))

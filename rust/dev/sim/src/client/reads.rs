@@ -74,7 +74,7 @@ impl Client {
         let version = if &*partition.topic == CHURNED_TOPIC { 16 } else { version };
         let response = self.send_request(node, false, version, &request).await;
         let bound_ms = self.workload.observations.latency_bound_ms(&pending, fetch_bound_ms(wait_ms));
-        let data = response.ok().flatten().and_then(|response| {
+        let data = response.ok().and_then(|response| {
             if response.error_code.is_error() {
                 return None;
             }
@@ -131,7 +131,6 @@ impl Client {
             .await;
         let partition = response
             .ok()
-            .flatten()
             .and_then(|response| response.topics.into_iter().next()?.partitions.into_iter().next());
         let response = partition.map(|found| (found.error_code, ListResult { offset: found.offset }));
         let result = self.record_gated_result(&pending, response, |operation, bound_ms, result| {
@@ -166,7 +165,6 @@ impl Client {
             .await;
         let partition = response
             .ok()
-            .flatten()
             .and_then(|response| response.topics.into_iter().next()?.partitions.into_iter().next());
         let response = partition.map(|found| {
             let result = EpochEndResult { epoch: found.leader_epoch, offset: found.end_offset };

@@ -18,6 +18,8 @@ use serde_json::json;
 
 use super::schema_ledger::{SchemaLedger, SchemaVersion};
 use super::{Client, REQUEST_TIMEOUT_US};
+use crate::registry_endpoint::with_length;
+use crate::sockets::{ClientEnd, Listener};
 
 /// Time after which the clients move on to a new subject, in microseconds. It keeps the schemas small.
 const SUBJECT_LIFETIME_US: u64 = 1_000_000;
@@ -128,8 +130,8 @@ impl RegistryUser {
         expected_errors: &[u16],
     ) -> Option<Result<T, u16>> {
         let env = &self.0.workload.env;
-        let response =
-            env.send_registry_request(node, request.clone().into(), REQUEST_TIMEOUT_US).await.ok()??;
+        let connection = ClientEnd::connect(env, node, Listener::Registry);
+        let response = connection.call(with_length(request.as_bytes()), REQUEST_TIMEOUT_US).await.ok()?;
         let (status, body) =
             (u16::from_be_bytes([response[0], response[1]]), String::from_utf8_lossy(&response[2..]));
         env.print_operation(|| format!("{} at node {node}: {request:?} -> {status} {body}", self.0.name));

@@ -111,7 +111,7 @@ pub(super) async fn poll_with_fetch_session(client: Client, partitions: Rc<[Topi
         };
         let pending: Vec<PendingOperation> =
             states.iter().map(|state| state.record_invocation(&client, wait_ms)).collect();
-        let response = client.send_request(home, false, FETCH_VERSION, &request).await.ok().flatten();
+        let response = client.send_request(home, false, FETCH_VERSION, &request).await.ok();
         let Some(response) = response.filter(|response| response.error_code.is_none()) else {
             pending.iter().for_each(|pending| client.record_completion(pending, 0, Status::Info, |_| ()));
             (session, epoch, states) = (0, 0, initial_states(&partitions));

@@ -109,7 +109,7 @@ impl TransactionalProducer {
             ..FindCoordinatorRequest::default()
         };
         let queried = self.client.random_node();
-        let response = self.client.send_request(queried, false, FIND_VERSION, &request).await.ok().flatten();
+        let response = self.client.send_request(queried, false, FIND_VERSION, &request).await.ok();
         let found = response
             .and_then(|response| response.coordinators.into_iter().next())
             .filter(|found| found.error_code.is_none());
@@ -141,7 +141,7 @@ impl TransactionalProducer {
         let args =
             InitArgs { transactional_id: Some(Text::from(&*self.transactional_id)), ..InitArgs::default() };
         let pending = self.client.record_invocation(node, &Text::default(), Operation::Init(Call::new(args)));
-        let response = self.client.send_request(node, false, INIT_VERSION, &request).await.ok().flatten();
+        let response = self.client.send_request(node, false, INIT_VERSION, &request).await.ok();
         let Some(InitProducerIdResponse { error_code, producer_id, producer_epoch, .. }) = response else {
             self.client.record_completion(&pending, 0, Status::Info, |_| ());
             self.handle_error(ErrorCode::NETWORK_EXCEPTION);
@@ -268,7 +268,7 @@ impl TransactionalProducer {
         };
         for _ in 0..ATTEMPTS_MAX {
             let node = self.find_coordinator().await;
-            let response = self.client.send_request(node, false, ADD_VERSION, &request).await.ok().flatten();
+            let response = self.client.send_request(node, false, ADD_VERSION, &request).await.ok();
             let result = response
                 .and_then(|response| response.results_by_topic_v3_and_below.into_iter().next())
                 .and_then(|topic| topic.results_by_partition.into_iter().next());
@@ -305,7 +305,7 @@ impl TransactionalProducer {
             let args = EndArgs { transaction: name.clone(), commit, bound_ms: None };
             let pending =
                 self.client.record_invocation(node, &Text::default(), Operation::End(Call::new(args)));
-            let response = self.client.send_request(node, false, version, &request).await.ok().flatten();
+            let response = self.client.send_request(node, false, version, &request).await.ok();
             let Some(EndTxnResponse { error_code, producer_id, producer_epoch, .. }) = response else {
                 self.client.record_completion(&pending, 0, Status::Info, |_| ());
                 self.handle_error(ErrorCode::NETWORK_EXCEPTION);

@@ -77,11 +77,7 @@ pub(super) async fn write_and_elect(client: Client) {
 
 impl Operator {
     async fn send<R: Request>(&self, version: i16, request: &R) -> Option<R::Response> {
-        self.client
-            .connection
-            .send_request(RESPONSE_TIMEOUT_US, self.node, false, version, request)
-            .await
-            .ok()?
+        self.client.send_with_timeout(RESPONSE_TIMEOUT_US, self.node, false, version, request).await.ok()
     }
 
     async fn create_topic(&mut self) -> bool {

@@ -88,6 +88,9 @@ fn draw_cluster(random: &mut Random) -> ClusterPlan {
         previous_level: None,
         compacted: small_segments && segment_bytes.is_multiple_of(3),
         balancing: None,
+        shards_max: None,
+        memory_limit_mib: None,
+        settings: Vec::new(),
         gate_off: false,
     }
 }

@@ -9,7 +9,6 @@ use chronik_history::Consistency;
 
 use super::draw::draw_unsynced_policy;
 use super::{ClusterPlan, CutShape, Fault, FaultKind, Noise, Plan, Target};
-use crate::node::Timers;
 use crate::random::Random;
 
 /// The longest round trip between two nodes that distance causes, in milliseconds.
@@ -78,7 +77,9 @@ fn make_quiet(plan: &mut Plan, random: &mut Random) {
     if has_spare_node {
         plan.faults.push(Fault { at_ms: random.below(1_000), for_ms: 0, kind: FaultKind::AddNode });
     }
-    let hibernation_ms = Timers::from_plan(&plan.cluster).hibernate_after_ms();
+    // After this time, an idle group has elected a leader and hibernates.
+    let profile = plan.cluster.profile();
+    let hibernation_ms = 3 * profile.election_ticks as u64 * profile.tick_ms;
     let mut at_ms = 2 * hibernation_ms + random.below(2_000);
     while at_ms < plan.duration_ms {
         let (kind, for_ms) = draw_quiet_fault(random, &plan.cluster, has_spare_node);

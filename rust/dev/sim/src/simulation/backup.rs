@@ -83,8 +83,7 @@ impl Simulation {
     pub(super) fn committed_ends(&self) -> SortedMap<PartitionKey, Offset> {
         let mut ends = SortedMap::new();
         for (_, node) in self.servers.running() {
-            let host = node.host.borrow();
-            for replica in host.partition_keys().filter_map(|key| host.replica(key)) {
+            for replica in node.replicas().iter() {
                 let end = ends.entry(replica.key()).or_insert(Offset::ZERO);
                 *end = replica.high_watermark().max(*end);
             }

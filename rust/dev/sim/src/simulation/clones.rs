@@ -19,7 +19,7 @@ use super::Simulation;
 use crate::engine::Tasks;
 use crate::environment::{Environment, Event, Incarnation};
 use crate::network::Link;
-use crate::node::{Node, NodeClock, StartParams, Timers};
+use crate::node::{Node, NodeClock, StartParams};
 use crate::random::{Random, SharedRandom};
 use crate::schedule::OutputMode;
 
@@ -47,7 +47,7 @@ impl ClonedNode {
     }
 
     /// Runs the timers, the tasks and one turn, on a disk without latency. Returns the messages to send.
-    fn run_tick(&mut self, now_us: u64, timers: Timers) -> Vec<(NodeId, PeerMessage)> {
+    fn run_tick(&mut self, now_us: u64) -> Vec<(NodeId, PeerMessage)> {
         let ClonedNode { node, env, next_heartbeat_us, .. } = self;
         env.set_now_us(now_us);
         while let Some((_, Event::Wake(waker))) = env.event_queue.borrow_mut().pop_due(now_us) {
@@ -55,17 +55,22 @@ impl ClonedNode {
         }
         node.tick(now_us);
         if now_us >= *next_heartbeat_us {
-            *next_heartbeat_us = now_us + timers.peer_heartbeat_ms * 1_000;
+            *next_heartbeat_us = now_us + node.profile.peer_heartbeat_ms * 1_000;
             node.on_heartbeat_timer(now_us);
         }
         Tasks::run(&env.tasks, |_| false, drop);
-        let output = node.run_turn(now_us);
-        if let Some(job) = output.sync {
-            node.host.borrow_mut().on_synced(job.run());
+        let mut of_replicas = Vec::new();
+        for shard in &node.shards {
+            shard.run_inbox();
+            let output = shard.run_turn(node.clock.now_ms(now_us));
+            if let Some(job) = output.sync {
+                shard.host.borrow_mut().on_synced(job.run());
+            }
+            of_replicas.extend(output.messages);
         }
         let of_node = node.broker.node().rpc.take_outgoing_messages().into_iter();
         let of_replicas =
-            output.messages.into_iter().map(|(to, key, message)| (to, PeerMessage::Replica(key, message)));
+            of_replicas.into_iter().map(|(to, key, message)| (to, PeerMessage::Replica(key, message)));
         of_node.map(|(to, message)| (to, PeerMessage::Node(message))).chain(of_replicas).collect()
     }
 }
@@ -120,19 +125,19 @@ impl Simulation {
 
     pub(super) fn step_clone(&mut self, fault: usize) {
         let Some(mut clone) = self.clones.remove(&fault) else { return };
-        let timers = Timers::from_plan(&self.plan.cluster);
-        for (to, message) in clone.run_tick(self.env.now_us(), timers) {
-            if self.dial_from_clone(&mut clone, to, timers) == Some(ClaimDecision::Admitted) {
+        let tick_ms = clone.node.profile.tick_ms;
+        for (to, message) in clone.run_tick(self.env.now_us()) {
+            if self.dial_from_clone(&mut clone, to) == Some(ClaimDecision::Admitted) {
                 clone.admitted_by.insert(to);
-                self.send(clone.id, to, &message);
+                self.transmit((clone.id, to), &message);
             }
         }
         self.clones.insert(fault, clone);
-        self.env.schedule_after(timers.tick_ms * 1_000, Event::StepClone(fault));
+        self.env.schedule_after(tick_ms * 1_000, Event::StepClone(fault));
     }
 
     /// Returns the peer's decision, or `None` if no handshake takes place.
-    fn dial_from_clone(&self, clone: &mut ClonedNode, to: NodeId, timers: Timers) -> Option<ClaimDecision> {
+    fn dial_from_clone(&self, clone: &mut ClonedNode, to: NodeId) -> Option<ClaimDecision> {
         let responsive = |id: NodeId| self.servers.node(id).filter(|_| !self.servers.is_frozen(id));
         let incarnation = |node: &Node| node.broker.node().config.incarnation;
         let (peer, address) = (responsive(to)?, to.to_string());
@@ -145,7 +150,7 @@ impl Simulation {
         }
         let view = clone.peer_views.entry((to, peer.incarnation)).or_default();
         let now_ms = peer.clock.now_ms(self.env.now_us());
-        let decision = view.on_claim(incarnation(&clone.node), probed, now_ms, timers.peer_timeout_ms);
+        let decision = view.on_claim(incarnation(&clone.node), probed, now_ms, peer.profile.peer_timeout_ms);
         if decision == ClaimDecision::Duplicate {
             self.coverage.record_rare_path("clones_rejected");
             if !clone.ignores_rejections {

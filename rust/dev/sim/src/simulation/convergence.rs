@@ -90,14 +90,14 @@ impl Check<'_> {
 
     /// Reads a replica, unless it is missing or has stopped.
     fn read<T>(&self, id: NodeId, key: PartitionKey, read: impl FnOnce(&Replica) -> T) -> Option<T> {
-        let host = self.servers.node(id)?.host.borrow();
+        let host = self.servers.node(id)?.host_of(key).borrow();
         host.replica(key).filter(|replica| replica.stop_reason().is_none()).map(read)
     }
 
     fn can_vote_for(&self, voter: MemberId, candidate: NodeId, key: PartitionKey) -> bool {
         self.are_linked(voter.node, candidate)
             && self.read(voter.node, key, Replica::member_id) == Some(voter)
-            && self.servers.node(voter.node).is_some_and(|node| node.host.borrow().is_voting(key))
+            && self.servers.node(voter.node).is_some_and(|node| node.host_of(key).borrow().is_voting(key))
     }
 
     /// Whether a node's replica is a voter with working links to a majority of the voters.
@@ -126,7 +126,7 @@ impl Check<'_> {
 
     /// Checks that the connected members follow the true leader, and that its ISR matches the links.
     fn check_members(&mut self, key: PartitionKey, leader: NodeId) {
-        let view = self.servers.node(leader).and_then(|node| node.host.borrow().view(key).ok());
+        let view = self.servers.node(leader).and_then(|node| node.host_of(key).borrow().view(key).ok());
         let Some((view, members)) = view.zip(self.read(leader, key, Replica::membership)) else { return };
         let state = |replica: &Replica| {
             (replica.leader(), replica.term(), replica.log().last_index(), replica.applied_index())

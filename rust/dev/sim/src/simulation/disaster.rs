@@ -153,7 +153,7 @@ impl Simulation {
             let now_us = simulation.env.now_us();
             intact
                 .filter_map(|(id, server)| {
-                    Some((id, server.disk.files().clone(), server.node()?.wall_ms(now_us)))
+                    Some((id, server.disk.files().clone(), server.node()?.clock.wall_ms(now_us)))
                 })
                 .collect()
         };
@@ -298,8 +298,7 @@ impl Simulation {
 
     fn check_no_open_transactions(&self) -> Checked {
         for (_, node) in self.servers.running() {
-            let host = node.host.borrow();
-            for replica in host.partition_keys().filter_map(|key| host.replica(key)) {
+            for replica in node.replicas().iter() {
                 if replica.last_stable_offset() < replica.high_watermark() {
                     return Err(format!("{:?} has an open transaction", replica.key()).into());
                 }

@@ -67,7 +67,7 @@ fn describe_log_position_difference(servers: &Servers, key: PartitionKey) -> Opt
 /// Returns a replica's applied index, last index and log start offset, or the reason why it is not running.
 fn log_position(servers: &Servers, id: NodeId, key: PartitionKey) -> Result<(Index, Index, i64), String> {
     let node = servers.node(id);
-    let host = node.map(|node| node.host.borrow());
+    let host = node.map(|node| node.host_of(key).borrow());
     let replica = host.as_ref().and_then(|host| host.replica(key));
     let replica = replica.ok_or_else(|| format!("{key:?}: node {id} has no replica"))?;
     if let Some(reason) = replica.stop_reason() {
@@ -87,14 +87,14 @@ fn describe_entry_difference(
     last: fn(&Replica) -> Index,
 ) -> Option<String> {
     let entries = |id: NodeId, low: Index| {
-        let host = servers.node(id)?.host.borrow();
+        let host = servers.node(id)?.host_of(key).borrow();
         let replica = host.replica(key)?;
         let (log, high) = (replica.log(), Index(last(replica).0 + 1));
         let entries = log.entries(low.max(log.first_index()).min(high), high, COMPARE_BYTES);
         Some(entries.unwrap_or_default())
     };
     let first = |id: NodeId| {
-        let host = servers.node(id)?.host.borrow();
+        let host = servers.node(id)?.host_of(key).borrow();
         Some(host.replica(key)?.log().first_index())
     };
     let mut low = first(one)?.max(first(other)?);

@@ -65,7 +65,7 @@ impl Expectation {
 /// Returns the voters of every group that has a leader, according to that leader.
 fn voters_by_group(servers: &Servers) -> impl Iterator<Item = (PartitionKey, Vec<NodeId>)> {
     servers.partitions().into_iter().chain([PartitionKey::META]).filter_map(|key| {
-        let host = servers.node(servers.leader(key)?)?.host.borrow();
+        let host = servers.node(servers.leader(key)?)?.host_of(key).borrow();
         Some((key, host.replica(key)?.membership().voters.iter().map(|member| member.node).collect()))
     })
 }

@@ -140,6 +140,14 @@ impl Simulation {
                 links.add_noise(number, *noise);
                 true
             }
+            FaultKind::Strays(strays) => {
+                links.add_strays(number, *strays);
+                true
+            }
+            FaultKind::Bottleneck { shape, bytes_per_second } => {
+                let links = targets::links_to_cut(*shape, victims, &servers.ids());
+                self.bottlenecks.limit(number, &links, *bytes_per_second)
+            }
             FaultKind::SlowDisk { sync_us, .. } => {
                 servers.update_each(victims, |server| server.disk.slow_down(*sync_us))
             }
@@ -322,7 +330,8 @@ impl Simulation {
                 }
             }
             FaultKind::Pause { .. } => victims.into_iter().for_each(|id| servers.thaw(number, id)),
-            FaultKind::Cut { .. } | FaultKind::Noise(_) => links.heal(number),
+            FaultKind::Cut { .. } | FaultKind::Noise(_) | FaultKind::Strays(_) => links.heal(number),
+            FaultKind::Bottleneck { .. } => self.bottlenecks.heal(number, env),
             FaultKind::Silence { .. } => {
                 for id in victims {
                     blackholes::check_failure_detection(servers, links, number, id, coverage, env.now_us());

@@ -10,7 +10,7 @@ use chronik_sorted::SortedMap;
 use crate::coverage::CoverageCounters;
 use crate::environment::{Environment, Event, Incarnation};
 use crate::network::{Link, Network};
-use crate::plan::Noise;
+use crate::plan::{Noise, Strays};
 
 /// Maximum number of messages held back per blackhole. Further ones are dropped, as by a full queue.
 const HELD_MAX: usize = 5_000;
@@ -40,11 +40,14 @@ impl Links {
     /// Sends a message to the incarnation `receiver` of another node.
     pub(super) fn send(&mut self, link: Link, receiver: Incarnation, message: &PeerMessage) {
         let sent_us = self.env.now_us();
-        let arrivals = self.network.draw_arrival_times(link, sent_us);
+        let mut arrivals = self.network.draw_arrival_times(link, sent_us);
         if arrivals.is_empty() {
             return;
         }
         let frame = Bytes::from(message.encode().concat());
+        if self.network.lead_astray(frame[0], &mut arrivals) {
+            self.coverage.record_rare_path("stray_messages");
+        }
         for at_us in arrivals {
             let event = Event::Deliver { link, sent_us, receiver, frame: frame.clone() };
             self.env.event_queue.borrow_mut().schedule(at_us, event);
@@ -106,6 +109,10 @@ impl Links {
     /// Adds noise to all links until `fault` is healed.
     pub(super) fn add_noise(&mut self, fault: usize, noise: Noise) {
         self.network.add_noise(fault, noise);
+    }
+
+    pub(super) fn add_strays(&mut self, fault: usize, strays: Strays) {
+        self.network.add_strays(fault, strays);
     }
 
     /// Ends a fault, and schedules the delivery of the messages that it held back.

@@ -126,7 +126,7 @@ impl MembershipChanges {
         if let ChangeGoal::Repaired(id) = change.goal
             && let Some(node) = servers.node(id)
             && let Some(key) =
-                servers.partitions().into_iter().find(|key| !node.host.borrow().is_voting(*key))
+                servers.partitions().into_iter().find(|key| !node.host_of(*key).borrow().is_voting(*key))
         {
             return Some(format!("node {id} has no vote in {key:?}; {}", describe_replicas(servers, key)));
         }
@@ -136,7 +136,7 @@ impl MembershipChanges {
             None => format!("{target:?}"),
         };
         let leaders = servers.running().filter_map(|(_, node)| {
-            let host = node.host.borrow();
+            let host = node.host_of(key).borrow();
             host.replica(key)
                 .filter(|replica| replica.is_leader())
                 .map(|replica| (replica.term(), replica.member_id(), replica.membership()))

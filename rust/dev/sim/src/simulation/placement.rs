@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use chronik_metadata::MetaImage;
+use chronik_replica::Replica;
 use chronik_wire::types::{NodeId, PartitionKey};
 
 use super::node_disk::Integrity;
@@ -15,7 +16,7 @@ impl Servers {
     /// Returns the partitions that any running node hosts, in order, without the metadata partition.
     pub(crate) fn partitions(&self) -> Vec<PartitionKey> {
         let hosted =
-            self.running().flat_map(|(_, node)| node.host.borrow().partition_keys().collect::<Vec<_>>());
+            self.running().flat_map(|(_, node)| node.replicas().iter().map(Replica::key).collect::<Vec<_>>());
         let mut keys: Vec<PartitionKey> = hosted.collect();
         keys.sort_unstable();
         keys.dedup();
@@ -32,7 +33,7 @@ impl Servers {
     /// Returns the node that considers itself leader of a partition in the highest term.
     pub(crate) fn leader(&self, key: PartitionKey) -> Option<NodeId> {
         let candidates = self.running().filter_map(|(id, node)| {
-            let host = node.host.borrow();
+            let host = node.host_of(key).borrow();
             let replica = host.replica(key)?;
             replica.is_leader().then(|| (replica.term(), id))
         });
@@ -53,7 +54,8 @@ impl Servers {
     /// Whether a partition has been deleted, and only nodes with corrupt disks still host it. Such a node may be
     /// outside the metadata group, and then never learns of the deletion.
     pub(super) fn is_left_over_on_corrupt_disks(&self, key: PartitionKey) -> bool {
-        let is_hosted = |id| self.node(id).is_some_and(|node| node.host.borrow().replica(key).is_some());
+        let is_hosted =
+            |id| self.node(id).is_some_and(|node| node.host_of(key).borrow().replica(key).is_some());
         self.newest_image().is_some_and(|image| image.assignment(key).is_none())
             && !self.healthy_nodes().into_iter().any(is_hosted)
     }
@@ -120,9 +122,7 @@ impl Servers {
         // This topic is meant to lose its majority.
         let rebuilt = image.as_ref().and_then(|image| image.topic(REBUILT_TOPIC)).map(|topic| topic.id);
         let current_voters_suffice = self.running().filter(|(node, _)| is_intact(node)).all(|(_, node)| {
-            let host = node.host.borrow();
-            let keys = host.partition_keys().filter(|key| Some(key.topic) != rebuilt);
-            keys.filter_map(|key| host.replica(key)).all(|replica| {
+            node.replicas().iter().filter(|replica| Some(replica.key().topic) != rebuilt).all(|replica| {
                 let voters = replica.membership().voters;
                 is_enough(voters.iter().map(|member| member.node).collect())
             })
@@ -151,12 +151,13 @@ impl Servers {
     /// Whether a node runs a voting replica of the metadata and of every partition that is assigned to it.
     pub(super) fn is_voter_in_all_its_groups(&self, image: &MetaImage, id: NodeId) -> bool {
         let node = self.node(id).filter(|node| !node.broker.node().membership.is_recovering_from_rollback());
-        let Some(host) = node.map(|node| node.host.borrow()) else { return false };
+        let Some(node) = node else { return false };
         image.partitions_on_node(id).map(|(key, ..)| key).chain([PartitionKey::META]).all(|key| {
+            let host = node.host_of(key).borrow();
             let replica = host.replica(key).filter(|_| host.is_voting(key));
             let leader = self.leader(key).and_then(|leader| self.node(leader));
-            let voters =
-                leader.and_then(|leader| Some(leader.host.borrow().replica(key)?.membership().voters));
+            let voters = leader
+                .and_then(|leader| Some(leader.host_of(key).borrow().replica(key)?.membership().voters));
             let votes =
                 replica.zip(voters).is_some_and(|(replica, voters)| voters.contains(&replica.member_id()));
             votes && self.has_reached_target_membership(key)
@@ -171,7 +172,7 @@ impl Servers {
     /// Whether a leader of the partition reports that its group has reached the target membership.
     pub(super) fn has_reached_target_membership(&self, key: PartitionKey) -> bool {
         self.running().any(|(_, node)| {
-            let host = node.host.borrow();
+            let host = node.host_of(key).borrow();
             host.replica(key).is_some_and(|replica| replica.is_leader() && replica.has_reached_target())
         })
     }

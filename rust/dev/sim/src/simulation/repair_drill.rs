@@ -108,7 +108,7 @@ impl Simulation {
     }
 
     fn members_at_leader(&self, key: PartitionKey) -> Option<Membership> {
-        Some(self.servers.node(self.servers.leader(key)?)?.host.borrow().replica(key)?.membership())
+        Some(self.servers.node(self.servers.leader(key)?)?.host_of(key).borrow().replica(key)?.membership())
     }
 
     fn submit(&mut self, action: Action) -> Result<(), String> {

@@ -24,7 +24,7 @@ pub(super) fn describe_problems(servers: &Servers) -> Vec<String> {
 pub(super) fn describe_replicas(servers: &Servers, key: PartitionKey) -> String {
     let running = servers.iter().filter_map(|(id, server)| Some((id, server, server.node()?)));
     let descriptions = running.map(|(id, server, node)| {
-        let host = node.host.borrow();
+        let host = node.host_of(key).borrow();
         let corrupt = server.disk.is_corrupt();
         let Some(replica) = host.replica(key) else { return format!("node {id} has no replica") };
         format!(

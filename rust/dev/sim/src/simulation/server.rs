@@ -104,12 +104,8 @@ impl Server {
     /// Whether the node is running with no stopped replica, although opening a file has failed for lack of
     /// descriptors.
     pub(super) fn has_survived_rejected_opens(&self) -> bool {
-        let are_replicas_running = |node: &Node| {
-            let host = node.host.borrow();
-            host.partition_keys()
-                .filter_map(|key| host.replica(key))
-                .all(|replica| replica.stop_reason().is_none())
-        };
+        let are_replicas_running =
+            |node: &Node| node.replicas().iter().all(|replica| replica.stop_reason().is_none());
         self.disk.files().rejected_opens() > 0 && self.running.as_ref().is_some_and(are_replicas_running)
     }
 
@@ -168,7 +164,9 @@ impl Server {
                 env.print_event(|| format!("node {id} starts (incarnation {incarnation})"));
                 env.record_node_status(id, NodeStatus::Running, "started");
                 let offset_us = random.below(10_000);
-                for kind in [TimerKind::Tick, TimerKind::Heartbeat, TimerKind::Retention] {
+                for kind in
+                    [TimerKind::Tick, TimerKind::Heartbeat, TimerKind::Retention, TimerKind::Compaction]
+                {
                     env.schedule_after(offset_us, Event::Timer(id, incarnation, kind));
                 }
                 self.running = Some(node);

@@ -11,7 +11,7 @@ use chronik_wire::types::NodeId;
 
 use super::server::Server;
 use crate::auditor::Auditor;
-use crate::environment::{CallError, Environment, Event, Incarnation};
+use crate::environment::{Environment, Event, Incarnation, ShardId};
 use crate::node::Node;
 use crate::plan::ClusterPlan;
 use crate::random::SharedRandom;
@@ -93,11 +93,6 @@ impl Servers {
         self.get(id).is_some_and(Server::is_frozen)
     }
 
-    /// Whether an event for this incarnation must be deferred because the node is frozen.
-    pub(super) fn should_defer(&self, id: NodeId, incarnation: Incarnation) -> bool {
-        self.node_in_incarnation(id, incarnation).is_some() && self.is_frozen(id)
-    }
-
     /// Queues an event until a frozen node thaws.
     pub(super) fn defer(&mut self, id: NodeId, event: Event) {
         if let Some(server) = self.get_mut(id) {
@@ -141,29 +136,26 @@ impl Servers {
         }
     }
 
-    /// Runs one turn of a node, with the auditor's checks before and after it. Returns `None` if the
+    /// Runs one turn of a shard, with the auditor's checks before and after it. Returns `None` if the
     /// incarnation is not running, or if the node lost power during the turn, in which case its messages are
     /// never sent.
-    pub(super) fn run_turn(&mut self, id: NodeId, incarnation: Incarnation) -> Option<TurnOutput> {
-        let node = self.by_id.get(&id)?.node().filter(|node| node.incarnation == incarnation)?;
-        node.turn_scheduled.set(false);
-        self.auditor.check_before_turn(id, incarnation, &node.host.borrow());
-        let output = node.run_turn(self.env.now_us());
+    pub(super) fn run_turn(&mut self, shard_id: ShardId) -> Option<TurnOutput> {
+        let id = shard_id.node;
+        let node = self.by_id.get(&id)?.node().filter(|node| node.incarnation == shard_id.incarnation)?;
+        let shard = &node.shards[shard_id.index];
+        shard.turn_scheduled.set(false);
+        self.auditor.check_before_turn(shard_id, &shard.host.borrow());
+        shard.run_inbox();
+        let output = shard.run_turn(node.clock.now_ms(self.env.now_us()));
         if self.stop_if_power_cut(id) {
             return None;
         }
         let server = self.by_id.get(&id)?;
         let node = server.node()?;
         let age_ms = (self.env.now_us() / 1_000) as i64;
-        let elected = self.auditor.check_node(
-            id,
-            incarnation,
-            &node.host.borrow(),
-            &node.broker.node().image(),
-            age_ms,
-        );
+        let elected = self.auditor.check_after_turn(shard_id, node, age_ms);
         self.auditor.check_stopped_replicas(server.disk.has_ever_failed());
-        for deleted in self.auditor.last_copies.take_deleted(id, &node.host.borrow(), server.disk.files()) {
+        for deleted in self.auditor.last_copies.take_deleted(id, node, server.disk.files()) {
             // A stale image may still have a topic whose other replicas are already deleted.
             let image = node.broker.node().image();
             let exists = self.newest_image().is_some_and(|newest| newest.assignment(deleted.key).is_some());
@@ -177,7 +169,7 @@ impl Servers {
             }
         }
         for (to, key, message) in &output.messages {
-            self.auditor.on_message_sent((id, *to), *key, &node.host.borrow(), message);
+            self.auditor.on_message_sent((id, *to), *key, &node.host_of(*key).borrow(), message);
         }
         self.env.trace_event(2, id.0 as u64, output.messages.len() as u64);
         for (key, term) in elected {
@@ -208,23 +200,14 @@ impl Servers {
 
     /// Kills a node's process without a clean shutdown. Returns false if it is not running.
     pub(super) fn kill(&mut self, id: NodeId, policy: UnsyncedPolicy) -> bool {
-        let closes_connections = self.random.chance(700);
+        let stops_silently = self.random.chance(300);
+        self.node(id).inspect(|node| node.stops_silently.set(stops_silently));
         let stopped = self.by_id.get_mut(&id).and_then(|server| server.kill(id, policy, &self.env));
         let Some((node, backlog)) = stopped else { return false };
-        let incarnation = node.incarnation;
-        self.auditor.forget_removed_replicas(
-            id,
-            incarnation,
-            &node.host.borrow(),
-            &node.broker.node().image(),
-        );
-        drop(node);
-        self.env.drop_connections(id, incarnation, closes_connections);
-        for event in backlog {
-            if let Event::Request(number) = event {
-                self.env.schedule_response(number, Err(CallError::Closed));
-            }
-        }
+        self.auditor.forget_removed_replicas(id, &node);
+        // These segments now reach a closed port, or the next process.
+        let segments = backlog.into_iter().filter(|event| matches!(event, Event::ToNode(_)));
+        segments.for_each(|event| self.env.schedule_after(0, event));
         true
     }
 
@@ -291,7 +274,7 @@ impl Servers {
     pub(super) fn transfer_leadership(&self, partition: usize, to: NodeId) -> bool {
         let Some(key) = self.partition_at(partition) else { return false };
         let Some(leader) = self.leader(key).filter(|id| !self.is_frozen(*id)) else { return false };
-        self.node(leader).is_some_and(|node| node.host.borrow_mut().transfer_leader(key, to).is_ok())
+        self.node(leader).is_some_and(|node| node.host_of(key).borrow_mut().transfer_leader(key, to).is_ok())
     }
 
     /// Drops all nodes at the end of a run.

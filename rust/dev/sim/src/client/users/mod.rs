@@ -21,9 +21,10 @@ use chronik_wire::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
 use chronik_wire::types::NodeId;
 
 pub(crate) use self::operator::{churn_password_and_acls, create_users};
-use super::connection::Connection;
+use super::connection::Connections;
 use super::requests::{self, FETCH_VERSIONS, PRODUCE_VERSION_TRANSACTION_V1};
 use super::{Client, REQUEST_TIMEOUT_US, TopicPartition};
+use crate::sockets::Listener;
 
 /// The topic for which users can be granted write permission.
 pub(super) const GUARDED_TOPIC: &str = "guarded";
@@ -73,7 +74,7 @@ impl UserWrites {
 /// Repeatedly authenticates at a random node and sends both permitted and forbidden requests.
 pub(super) async fn run_user(client: Client, user: User, writes: Rc<UserWrites>) {
     while !client.is_closing() {
-        let connection = Connection::with_sasl(&client.workload.env, &client.name);
+        let connection = Connections::new(&client.workload.env, &client.name);
         UserSession { client: &client, user, node: client.random_node(), connection }.run(&writes).await;
         client.back_off().await;
     }
@@ -86,7 +87,7 @@ pub(super) async fn audit_user_writes(client: Client, writes: Rc<UserWrites>) {
         client.long_pause().await;
         let request = requests::build_fetch_request(&writes.guarded, position, 0, "");
         let response = client.send_request(client.random_node(), true, FETCH_VERSIONS[0], &request).await;
-        let topics = response.into_iter().flatten().flat_map(|response| response.responses);
+        let topics = response.into_iter().flat_map(|response| response.responses);
         for data in topics.flat_map(|topic| topic.partitions) {
             let (records, next) = requests::decode_visible_records(&data, position);
             position = next.unwrap_or(position);
@@ -105,7 +106,7 @@ struct UserSession<'a> {
     client: &'a Client,
     user: User,
     node: NodeId,
-    connection: Connection,
+    connection: Connections,
 }
 
 impl UserSession<'_> {
@@ -167,9 +168,8 @@ impl UserSession<'_> {
 
     async fn send_request<R: Request>(&self, version: i16, request: &R) -> Option<R::Response> {
         self.connection
-            .send_request(REQUEST_TIMEOUT_US, self.node, true, version, request)
+            .send_request(REQUEST_TIMEOUT_US, self.node, Listener::Sasl, version, request)
             .await
             .ok()
-            .flatten()
     }
 }

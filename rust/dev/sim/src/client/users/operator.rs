@@ -79,7 +79,7 @@ pub(super) fn create_write_acl_request(user: User) -> CreateAclsRequest {
 async fn grant_write(client: &Client, user: User) -> bool {
     let response =
         client.send_request(client.random_node(), false, ACLS_VERSION, &create_write_acl_request(user)).await;
-    matches!(response, Ok(Some(response)) if response.results[0].error_code.is_none())
+    matches!(response, Ok(response) if response.results[0].error_code.is_none())
 }
 
 async fn revoke_write(client: &Client, user: User) -> bool {
@@ -93,7 +93,7 @@ async fn revoke_write(client: &Client, user: User) -> bool {
     }];
     let response =
         client.send_request(client.random_node(), false, ACLS_VERSION, &DeleteAclsRequest { filters }).await;
-    matches!(response, Ok(Some(response)) if response.filter_results[0].error_code.is_none())
+    matches!(response, Ok(response) if response.filter_results[0].error_code.is_none())
 }
 
 async fn set_password(client: &Client, user: User, password: Option<&str>) -> bool {
@@ -110,10 +110,10 @@ async fn set_password(client: &Client, user: User, password: Option<&str>) -> bo
         }),
     }
     let response = client.send_request(client.random_node(), false, 0, &request).await;
-    matches!(response, Ok(Some(response)) if response.results[0].error_code.is_none())
+    matches!(response, Ok(response) if response.results[0].error_code.is_none())
 }
 
 async fn has_all_users(client: &Client, node: NodeId) -> bool {
     let response = client.send_request(node, false, 0, &DescribeUserScramCredentialsRequest::default()).await;
-    matches!(response, Ok(Some(response)) if response.results.len() == User::ALL.len())
+    matches!(response, Ok(response) if response.results.len() == User::ALL.len())
 }

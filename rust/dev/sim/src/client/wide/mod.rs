@@ -123,7 +123,7 @@ impl<'a> WideReader<'a> {
         let pending: Vec<PendingOperation> =
             self.assigned.iter().map(|state| state.record_invocation(client, node, &self.options)).collect();
         let response = client.send_request(node, self.options.pinned, self.options.version, &request).await;
-        match response.ok().flatten().filter(|response| response.error_code.is_none()) {
+        match response.ok().filter(|response| response.error_code.is_none()) {
             Some(response) => {
                 self.session.on_response(&response);
                 self.count_request(&request);

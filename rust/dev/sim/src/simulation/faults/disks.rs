@@ -101,8 +101,7 @@ pub(in crate::simulation) fn restart_if_replica_stopped(servers: &mut Servers, i
             continue;
         }
         let stopped = servers.node(*id).is_some_and(|node| {
-            let host = node.host.borrow();
-            keys.iter().any(|key| match host.view(*key) {
+            keys.iter().any(|key| match node.host_of(*key).borrow().view(*key) {
                 Ok(view) => view.stopped,
                 Err(error) => matches!(error, ReplicaError::Stopped { .. }),
             })

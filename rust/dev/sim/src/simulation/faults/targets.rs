@@ -28,7 +28,7 @@ pub(super) fn victims_of(servers: &Servers, kind: &FaultKind) -> Vec<NodeId> {
         | FaultKind::Wipe { target, .. }
         | FaultKind::Delete { target, .. }
         | FaultKind::ClockJump { target, .. } => Some(*target),
-        FaultKind::Cut { shape } => match shape {
+        FaultKind::Cut { shape } | FaultKind::Bottleneck { shape, .. } => match shape {
             CutShape::Isolate(target) | CutShape::Deaf(target) | CutShape::Mute(target) => Some(*target),
             CutShape::Bridge(id) => Some(Target::Node(*id)),
             CutShape::Pair(one, other) | CutShape::OneWay(one, other) => {
@@ -45,6 +45,7 @@ pub(super) fn victims_of(servers: &Servers, kind: &FaultKind) -> Vec<NodeId> {
         | FaultKind::Upgrade { node }
         | FaultKind::RollBack { node } => Some(Target::Node(*node)),
         FaultKind::Noise(_)
+        | FaultKind::Strays(_)
         | FaultKind::Transfer { .. }
         | FaultKind::Rewind
         | FaultKind::AddNode
