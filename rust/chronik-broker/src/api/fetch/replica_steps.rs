@@ -405,6 +405,14 @@ pub(crate) fn read_partition(
         let data = error_data(spec.request.partition, code);
         return PartitionReadResult { is_final: false, reaches_end: true, ..final_result(data) };
     }
+    if from > view.high_watermark
+        && permit.gate_index.is_none()
+        && !is_injected(Mutant::LocalOutOfRangeUngated)
+    {
+        // The replica that admitted the read without the gate has been replaced by one that is still catching up.
+        let code = errors::from_fetch_gate_error(GateErrorKind::Behind, spec.options.version);
+        return final_result(error_data(spec.request.partition, code));
+    }
     if let Some(diverging) = find_diverging_epoch(host, spec) {
         let mut data = data_with_watermarks(spec, &view);
         data.diverging_epoch = diverging;
