@@ -2,7 +2,7 @@
 //! data, and unclean stops with durability `os`.
 
 use chronik_broker::SetAsideReason;
-use chronik_log::{Disk, DiskImage, UnsyncedPolicy, unclean_stop};
+use chronik_log::{Disk, DiskFault, DiskImage, FaultPlan, FileScope, UnsyncedPolicy, unclean_stop};
 use chronik_metadata::{Action, DeleteTopics, TopicRef};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::elect_leaders::ElectLeadersRequest;
@@ -182,6 +182,27 @@ fn a_replica_that_lost_its_page_cache_does_not_outvote_an_intact_one() {
     cluster.restart(NodeId(2));
     cluster.advance_ms(LONG_MS);
     cluster.thaw(NodeId(3));
+    cluster.wait_for("a vote", |cluster| cluster.node(NodeId(2)).host.borrow().is_voting(KEY));
+    assert_replicated(&mut cluster, &[1, 2, 3], &["a", "b"]);
+}
+
+#[test]
+fn a_replica_that_lost_its_page_cache_waits_for_one_that_is_short_of_descriptors() {
+    let mut cluster = start_without_syncs();
+    cluster.isolate(NodeId(1));
+    cluster.produce_value("t", "b");
+    cluster.kill(NodeId(3));
+    lose_power(&mut cluster, 2);
+    let disk = cluster.stopped_disk(NodeId(3)).clone();
+    let scope = FileScope::everywhere().in_dir(&first_directory());
+    disk.inject_fault(FaultPlan { fault: DiskFault::Open, scope, skip: 0, times: u32::MAX });
+    cluster.heal_links();
+    cluster.restart(NodeId(2));
+    cluster.restart(NodeId(3));
+    cluster.advance_ms(10 * LONG_MS);
+    assert_eq!(cluster.leader(KEY), None);
+
+    disk.clear_faults();
     cluster.wait_for("a vote", |cluster| cluster.node(NodeId(2)).host.borrow().is_voting(KEY));
     assert_replicated(&mut cluster, &[1, 2, 3], &["a", "b"]);
 }

@@ -26,6 +26,11 @@ impl Host {
         self.replica(key).is_none() && !self.unopened.contains(key)
     }
 
+    /// Like [`Host::is_opening`], but also true after an error that a retry may overcome. The log can then be intact.
+    pub fn may_still_open(&self, key: PartitionKey) -> bool {
+        self.replica(key).is_none() && !self.unopened.has_failed_permanently(key)
+    }
+
     /// Returns the voting state of a replica, or `None` if it is not running.
     pub fn voting_state(&self, key: PartitionKey) -> Option<VotingState> {
         self.replica(key)?.voting_state(&self.replicas.shared.env)

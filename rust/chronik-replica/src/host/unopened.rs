@@ -13,6 +13,7 @@ use crate::error::ReplicaError;
 struct OpenFailure {
     dir: String,
     reason: String,
+    is_transient: bool,
 }
 
 /// The replicas that could not be opened, with their directories and errors.
@@ -23,7 +24,8 @@ pub(super) struct UnopenedReplicas {
 
 impl UnopenedReplicas {
     pub(super) fn insert(&mut self, key: PartitionKey, dir: String, error: &ReplicaError) {
-        self.failures.insert(key, OpenFailure { dir, reason: error.to_string() });
+        self.failures
+            .insert(key, OpenFailure { dir, reason: error.to_string(), is_transient: error.is_transient() });
     }
 
     /// Removes a replica that has now been opened or is no longer assigned here. Returns its directory if it
@@ -34,6 +36,10 @@ impl UnopenedReplicas {
 
     pub(super) fn contains(&self, key: PartitionKey) -> bool {
         self.failures.contains_key(&key)
+    }
+
+    pub(super) fn has_failed_permanently(&self, key: PartitionKey) -> bool {
+        self.failures.get(&key).is_some_and(|failure| !failure.is_transient)
     }
 
     pub(super) fn dirs(&self) -> impl Iterator<Item = &str> {

@@ -87,7 +87,7 @@ impl ReplicaQueries {
         let only_stopped_uncleanly = !self.membership.is_recovering_from_rollback();
         let read = move |host: &mut Host| {
             let Some((replica, state)) = host.replica(key).zip(host.voting_state(key)) else {
-                return if host.is_opening(key) { Err(NoResponse) } else { Ok(None) };
+                return if host.may_still_open(key) { Err(NoResponse) } else { Ok(None) };
             };
             let (log, is_member) = (replica.log(), !replica.has_left_group());
             Ok(Some(Standing {
