@@ -105,18 +105,19 @@ bench: install ## measure the manual's benchmark tables with the optimized wheel
 	$(BIN)/python -m tests.tools.bench $(BENCH_ARGS)
 
 # The `sim` profile is nearly as fast as a release build, keeps debug assertions and compiles much faster.
-SIM := $(CARGO) run --locked --quiet --profile sim -p chronik-sim
-REGRESSIONS := rust/dev/sim/regressions
-SIM_ARGS ?= --seeds 2000 --coverage 1
-LIVENESS_ARGS ?= --seeds 200
-CONVERGENCE_ARGS ?= --seeds 200
+SIM := $(CARGO) run --locked --quiet --profile sim -p chronik-sim --features mimalloc
+SIM_MINUTES ?= 20
+# Each commit has seeds of its own. A source archive has no commit, and uses the time.
+SIM_FROM ?= $(shell commit=$$(git rev-parse --short=10 HEAD 2>/dev/null) && echo $$((16#$$commit)) || date +%s)
 
 .PHONY: sim
-sim: check-tools ## simulate 2,000 one-minute schedules and check coverage of rare paths; SIM_ARGS="--seeds 100 --from 7"
-	$(SIM) -- run --regressions $(REGRESSIONS) $(SIM_ARGS)
-	$(SIM) -- run --liveness $(LIVENESS_ARGS)
-	$(SIM) -- run --convergence $(CONVERGENCE_ARGS)
-	$(SIM) -- meta --seeds 100
+sim: check-tools ## simulate clusters with fresh seeds on all cores; SIM_MINUTES=20, SIM_FROM=7, SIM_ARGS="--mode swarm"
+	$(SIM) -- meta --seeds 20 --from $(SIM_FROM)
+	$(SIM) -- run --regressions rust/dev/sim/regressions --coverage 1 --minutes $(SIM_MINUTES) --from $(SIM_FROM) $(SIM_ARGS)
+
+.PHONY: sim-replay
+sim-replay: check-tools ## run one schedule and print its events; REPLAY_ARGS="--seed 17 --operations"
+	$(SIM) -- replay $(REPLAY_ARGS)
 
 .PHONY: mutants
 mutants: check-tools ## check that every mutant (injected bug) is detected and that the unmodified broker passes

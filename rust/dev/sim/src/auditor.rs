@@ -9,7 +9,7 @@
 //! - No node deletes the last copy of committed records (see the `last_copies` module).
 //! - No record expires before its time (see the `expiry` module).
 //! - A replica stops only after a disk fault, and is never recreated after its topic was deleted.
-//! - A node stays within its memory budget for recent log entries.
+//! - A node stays within its memory budget (see the `memory` module), also for recent log entries.
 //! - A member that an unclean election has fenced never reaches a term of the new group.
 //!
 //! An unclean election may lose entries, so the groups before and after it are checked separately.
@@ -18,6 +18,7 @@ mod changes;
 mod durability;
 mod expiry;
 mod last_copies;
+pub(crate) mod memory;
 
 use chronik_metadata::UncleanElection;
 use chronik_metadata::limits::UNCLEAN_ELECTION_TERM_GAP;

@@ -4,9 +4,10 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use chronik_sorted::SortedMap;
+use chronik_sorted::{SortedMap, SortedSet};
 use parking_lot::Mutex;
 
+use crate::finding::Finding;
 use crate::plan::Plan;
 use crate::schedule::{Outcome, OutputMode, run};
 
@@ -34,6 +35,8 @@ pub struct Campaign {
 pub struct Totals {
     /// Number of completed schedules.
     pub schedules: u64,
+    /// Number of schedules without complete final reads.
+    pub without_final_reads: u64,
     /// Simulated time, in microseconds.
     pub simulated_us: u64,
     /// Number of client operations.
@@ -46,15 +49,29 @@ pub struct Totals {
     pub counters: SortedMap<String, u64>,
     /// Number of faults that took effect, by kind.
     pub faults: SortedMap<&'static str, u64>,
-    /// The outcomes of the failed schedules, by seed.
-    pub failures: SortedMap<u64, Outcome>,
+    /// The findings of the failed schedules, by seed.
+    pub failures: SortedMap<u64, Vec<Finding>>,
+    /// How often each rule was broken, by name.
+    pub rules: SortedMap<String, RuleTotals>,
     /// Real time that the campaign took.
     pub elapsed: Duration,
 }
 
+/// The schedules that have broken one rule.
+#[derive(Debug)]
+pub struct RuleTotals {
+    /// Their number.
+    pub schedules: u64,
+    /// The seed of the first one to finish.
+    pub first_seed: u64,
+    /// The real time until it finished.
+    pub first_after: Duration,
+}
+
 impl Totals {
-    fn add(&mut self, outcome: Outcome) {
+    fn add(&mut self, outcome: Outcome, elapsed: Duration) {
         self.schedules += 1;
+        self.without_final_reads += u64::from(!outcome.has_read_all_replicas);
         self.simulated_us += outcome.simulated_us;
         self.operations += outcome.operations;
         self.acknowledged += outcome.acknowledged;
@@ -65,8 +82,13 @@ impl Totals {
         for (name, count) in &outcome.faults {
             *self.faults.entry(name).or_default() += count;
         }
+        let rules: SortedSet<_> = outcome.findings.iter().map(|finding| finding.rule.clone()).collect();
+        for rule in rules {
+            let first = RuleTotals { schedules: 0, first_seed: outcome.plan.seed, first_after: elapsed };
+            self.rules.entry(rule).or_insert(first).schedules += 1;
+        }
         if !outcome.findings.is_empty() {
-            self.failures.insert(outcome.plan.seed, outcome);
+            self.failures.insert(outcome.plan.seed, outcome.findings);
         }
     }
 }
@@ -89,7 +111,7 @@ impl Campaign {
                     let _guard = init_thread();
                     while !should_stop.load(Ordering::Relaxed) {
                         let seed = next_seed.fetch_add(1, Ordering::Relaxed);
-                        if seed >= self.from + self.seeds
+                        if seed - self.from >= self.seeds
                             || self.limit.is_some_and(|limit| started.elapsed() >= limit)
                         {
                             return;
@@ -97,7 +119,7 @@ impl Campaign {
                         let outcome = run(&(self.draw)(seed, self.duration_ms), OutputMode::Quiet);
                         let mut totals = totals.lock();
                         on_outcome(&outcome, &totals);
-                        totals.add(outcome);
+                        totals.add(outcome, started.elapsed());
                         if totals.failures.len() >= self.failures_max {
                             should_stop.store(true, Ordering::Relaxed);
                         }

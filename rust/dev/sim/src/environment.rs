@@ -16,6 +16,7 @@ use chronik_wire::types::NodeId;
 
 use crate::coverage::CoverageCounters;
 use crate::engine::{EventQueue, TaskOwner, Tasks, Trace};
+use crate::finding::Findings;
 use crate::network::Link;
 use crate::random::{Random, SharedRandom};
 use crate::replica_watch::ReplicaWatch;
@@ -131,6 +132,9 @@ pub(crate) enum PendingSync {
 /// The state that the event loop shares with the futures of nodes and clients.
 pub(crate) struct Environment {
     pub(crate) coverage: CoverageCounters,
+    pub(crate) findings: Findings,
+    /// Number of client requests that nodes are executing.
+    pub(crate) running_requests: Cell<usize>,
     /// Updated only in plans with wide readers.
     pub(crate) replica_watch: RefCell<ReplicaWatch>,
     now_us: Cell<u64>,
@@ -155,6 +159,8 @@ impl Environment {
         Rc::new(Environment {
             now_us: Cell::new(0),
             coverage: CoverageCounters::default(),
+            findings: Findings::default(),
+            running_requests: Cell::new(0),
             replica_watch: RefCell::default(),
             event_queue: RefCell::default(),
             tasks: RefCell::default(),

@@ -18,6 +18,7 @@ mod client;
 mod coverage;
 mod engine;
 mod environment;
+mod finding;
 mod journal;
 mod minimise;
 mod network;
@@ -31,13 +32,14 @@ mod simulation;
 mod sockets;
 mod timeline;
 
-pub use campaign::{Campaign, Totals};
+pub use campaign::{Campaign, RuleTotals, Totals};
 pub use coverage::{OBSERVED_RARE_PATHS, RARE_PATHS, RarePath, uncovered_paths};
+pub use finding::Finding;
 pub use minimise::minimise;
 pub use plan::{
-    Balancing, ClusterPlan, CutShape, DiskOperation, Fault, FaultKind, NetworkPlan, Noise, Plan,
+    Balancing, ClusterPlan, CutShape, DiskOperation, Fault, FaultKind, Mode, NetworkPlan, Noise, Plan,
     ProgressPlan, Strays, SyncPlan, Target, Unsynced, WorkloadPlan,
 };
 pub use random::Random;
-pub use schedule::{Finding, Outcome, OutputMode, run};
+pub use schedule::{Outcome, OutputMode, run};
 pub use simulation::{Disaster, run_disaster};

@@ -1,11 +1,11 @@
 //! The simulator's command line.
 //!
 //! ```text
-//! chronik-sim run --seeds 2000      run schedules on all cores; minimise and save the first failures
-//! chronik-sim run --liveness        do the same with permanent faults, during which the cluster must make progress
-//! chronik-sim run --convergence     do the same with long cuts and an ending without clients
+//! chronik-sim run --minutes 20      run schedules on all cores; minimise and save the first failures
+//! chronik-sim run --mode liveness   run only one kind of schedule
 //! chronik-sim replay --seed 17      run one schedule and print its events
 //! chronik-sim replay --plan FILE    do the same for a saved plan
+//! chronik-sim minimise --seed 17    shrink a failing schedule and save it
 //! chronik-sim meta --seeds 100      check that the same seed produces the same trace
 //! chronik-sim mutants               check that injected bugs are detected (feature `mutants`)
 //! ```
@@ -32,6 +32,8 @@ enum Command {
     Run(command::Run),
     /// Run one schedule and print its events.
     Replay(command::Replay),
+    /// Shrink a failing schedule, and save its plan, history and timeline.
+    Minimise(command::Minimise),
     /// Run schedules twice each and compare their traces.
     Meta(command::Meta),
     /// Check that schedules detect each mutant (injected bug), and that the unmodified broker passes.
@@ -43,6 +45,7 @@ fn main() -> std::process::ExitCode {
     let passed = match Arguments::parse().command {
         Command::Run(run) => run.execute(),
         Command::Replay(replay) => replay.execute(),
+        Command::Minimise(minimise) => minimise.execute(),
         Command::Meta(meta) => meta.execute(),
         #[cfg(feature = "mutants")]
         Command::Mutants(mutants) => mutants.execute(),

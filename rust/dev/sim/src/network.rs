@@ -5,7 +5,8 @@
 //!
 //! Faults affect links in three ways. A cut drops messages. A blackhole delivers nothing while it lasts, but
 //! if the connection survives, its messages arrive when the blackhole ends. Noise raises the rates of loss,
-//! duplication and delay. Independently of their link, the messages of some kinds can go astray. Faults are identified by their index in the plan.
+//! duplication and delay. Strays are single messages of some kinds that are lost, repeated or late, on any link.
+//! Faults are identified by their index in the plan.
 
 use chronik_sorted::SortedMap;
 use chronik_wire::types::NodeId;
@@ -30,7 +31,7 @@ pub(crate) struct Network {
     random: Random,
     /// Additional noise, by fault.
     fault_noise: SortedMap<usize, Noise>,
-    /// The kinds of messages that go astray, by fault.
+    /// The rules for strays, by fault.
     strays: SortedMap<usize, Strays>,
     /// The start time of each cut, by link and fault.
     cuts: SortedMap<(Link, usize), u64>,
@@ -77,7 +78,7 @@ impl Network {
     }
 
     /// Removes, repeats or postpones the arrival of a message whose first byte is `kind`. Returns whether it did.
-    pub(crate) fn lead_astray(&mut self, kind: u8, arrivals: &mut Vec<u64>) -> bool {
+    pub(crate) fn apply_strays(&mut self, kind: u8, arrivals: &mut Vec<u64>) -> bool {
         let Some(strays) = self.strays.values().find(|strays| strays.kinds >> (kind % 63) & 1 == 1) else {
             return false;
         };
@@ -180,7 +181,7 @@ impl Network {
         self.fault_noise.insert(fault, noise);
     }
 
-    /// Lets messages go astray until `fault` is healed. Those that are late by then still arrive.
+    /// Adds strays until `fault` is healed. Messages that are late by then still arrive.
     pub(crate) fn add_strays(&mut self, fault: usize, strays: Strays) {
         self.strays.insert(fault, strays);
     }

@@ -3,6 +3,7 @@
 
 mod clock;
 mod connection;
+mod request_watch;
 mod shard;
 
 use std::cell::{Cell, RefCell};
@@ -23,6 +24,7 @@ use chronik_wire::types::{NodeId, PartitionKey};
 
 pub(crate) use self::clock::NodeClock;
 use self::clock::SimRuntime;
+pub(crate) use self::request_watch::REQUEST_MS_MAX;
 use self::shard::Inbox;
 pub(crate) use self::shard::{NodeReplicas, Shard};
 use crate::environment::{Environment, Incarnation};

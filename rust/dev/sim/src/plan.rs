@@ -12,6 +12,7 @@
 //!   silent, with the messages in flight to them delayed or lost. Some schedules have round trips of up to
 //!   300 ms between all nodes, or to one node, and use the server's timeouts. Others deliver most messages
 //!   twice, so that old responses reach new reads.
+//!   Single messages arrive up to minutes late, and links have a limited bandwidth and a bounded queue.
 //! - Disks: slow, stalled, full, failing, corrupted and wiped disks; exhausted file descriptors; reads and
 //!   starts that wait for the disk; a nearly empty cache of recent entries; journals that fill up, fail and
 //!   are replayed; and hundreds of segments with missing or corrupt index files.
@@ -39,11 +40,15 @@ mod clones;
 mod conditions;
 mod convergence;
 mod draw;
+mod file;
 mod liveness;
 mod lost_majorities;
+mod modes;
 mod nodes;
 mod operators;
 mod reads;
+mod settings;
+mod swarm;
 mod volumes;
 mod wrong_inputs;
 
@@ -54,13 +59,18 @@ use serde::{Deserialize, Serialize};
 use crate::random::Random;
 pub use balancing::Balancing;
 pub use liveness::ProgressPlan;
+pub use modes::Mode;
 
 /// The topic for which unclean elections are requested.
 pub(crate) const REBUILT_TOPIC: &str = "rebuilt";
 
 /// The complete description of a schedule.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub struct Plan {
+    /// The rule that the plan violates, if it is kept for a fault that is not fixed yet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expected_rule: Option<String>,
     /// The seed of all randomness during the run.
     pub seed: u64,
     /// Duration of the fault phase, in simulated milliseconds.
@@ -81,11 +91,15 @@ pub struct Plan {
 
 /// The configuration of the nodes, disks, timers and topics.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub struct ClusterPlan {
     /// Number of initial nodes. Their IDs start at 1.
     pub nodes: i32,
-    /// The partition count of each topic. Every partition has a replica on each initial node.
+    /// The partition count of each topic.
     pub topics: Vec<i32>,
+    /// The replication factor of the topics, if they do not have a replica on each initial node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replication_factor: Option<i32>,
     /// The partition count of an additional topic that is written only rarely; 0 if there is no such topic.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub idle_partitions: i32,
@@ -163,6 +177,11 @@ impl ClusterPlan {
         self.previous_level.map_or(Level::V1, Level)
     }
 
+    /// Returns the rate of the slowest clock, but at most that of simulated time.
+    pub(crate) fn slowest_clock_per_mille(&self) -> u64 {
+        self.clock_per_mille.iter().copied().fold(1_000, u64::min)
+    }
+
     /// Whether `min.insync.replicas` exceeds a majority, so that a write needs more replicas than a Raft
     /// commit.
     pub(crate) fn is_min_insync_above_majority(&self) -> bool {
@@ -214,7 +233,7 @@ pub struct Noise {
     pub late_per_mille: u64,
 }
 
-/// What happens to the messages of some kinds, whatever their link and its order.
+/// The loss, repetition and delay of the messages of some kinds. Such a delay also reorders an ordered link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Strays {
     /// The affected kinds. Bit `n` selects the messages whose first byte is `n`, modulo 63.
@@ -228,6 +247,7 @@ pub struct Strays {
 
 /// The kinds and numbers of clients.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub struct WorkloadPlan {
     /// Number of producers that never retry a batch.
     pub writers: usize,
@@ -294,6 +314,25 @@ pub struct WorkloadPlan {
     /// Whether an operator rebuilds an additional topic with unclean elections.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unclean_elections: bool,
+    /// Number of group members that pipeline their offset commits and heartbeats.
+    #[serde(default, skip_serializing_if = "is_none")]
+    pub committers: usize,
+    /// The `delete.retention.ms` of a compacted topic whose keys are overwritten and deleted, and which is read into a
+    /// table at every node. 0 if there is no such topic.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub table_retention_ms: u64,
+    /// Probability, in thousandths, that a client sends all its requests to pinned addresses.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub pinned_per_mille: u64,
+    /// The time after which clients close a connection and continue, if it is shorter than the timeouts of the brokers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timeout_ms: Option<u64>,
+    /// Whether transactional producers never crash, retry for long, and pause between the writes of a transaction.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub steady: bool,
+    /// The largest header that some batches have in addition, in bytes.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub padding_bytes: u64,
     /// The progress that probes require during the faults. Set only in liveness mode.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub progress: Option<ProgressPlan>,
@@ -390,7 +429,7 @@ pub enum FaultKind {
         /// The affected links.
         shape: CutShape,
         /// The bandwidth of each.
-        bytes_per_second: u64,
+        bytes_per_second: std::num::NonZeroU64,
     },
     /// A node's syncs and background log tasks take longer, and some of its reads miss the page cache.
     SlowDisk {
@@ -715,14 +754,10 @@ mod tests {
     #[test]
     fn plan_is_reproducible_and_round_trips_through_toml() {
         for seed in 0..200 {
-            let plan = Plan::draw(seed, 60_000);
-            assert_eq!(plan, Plan::draw(seed, 60_000));
+            let plan = Plan::draw_mixed(seed, 60_000);
+            assert_eq!(plan, Plan::draw_mixed(seed, 60_000));
             let text = toml::to_string(&plan).expect("a plan can be serialized");
-            assert_eq!(
-                toml::from_str::<Plan>(&text).expect("a serialized plan can be parsed"),
-                plan,
-                "{text}"
-            );
+            assert_eq!(Plan::from_toml(&text).expect("a serialized plan can be parsed"), plan, "{text}");
         }
     }
 }

@@ -36,6 +36,13 @@ impl Random {
         low + self.below(high.saturating_sub(low) + 1)
     }
 
+    /// Returns a number from `low` to `high`, of which each order of magnitude is about equally likely. `low` must be
+    /// positive.
+    pub fn log_uniform(&mut self, low: u64, high: u64) -> u64 {
+        let from = 1 << self.between(low.ilog2().into(), high.ilog2().into());
+        self.between(from, 2 * from - 1).clamp(low, high)
+    }
+
     /// Returns true with a probability of `per_mille` in 1,000.
     pub fn chance(&mut self, per_mille: u64) -> bool {
         self.below(1_000) < per_mille

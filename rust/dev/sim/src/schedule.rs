@@ -10,6 +10,9 @@
 //! 5. Checks: the history is validated, and the violations found by the auditor and the clients are
 //!    collected.
 //!
+//! If the settings of a plan may prevent progress, the schedule waits only for the clients and the final reads, and
+//! reports only violations of safety.
+//!
 //! If a disk restore may have lost acknowledged records, the checks of phases 3 to 5 are replaced by a check
 //! that diverged replicas stop.
 
@@ -24,6 +27,8 @@ use crate::client::{
     HistoryCheckpoint, Topic, Workload, check_copies, create_topics, create_users, read_all_replicas,
     read_from_every_rack,
 };
+use crate::finding::Finding;
+use crate::node::REQUEST_MS_MAX;
 use crate::plan::Plan;
 use crate::random::Random;
 use crate::simulation::{ClusterSnapshot, RewindStep, Simulation};
@@ -40,13 +45,20 @@ const BACKGROUND_US: u64 = 60_000_000;
 const CONVERGENCE_US: u64 = 15_000_000;
 /// Simulated time for which the nodes must then stay converged, in microseconds.
 const STABLE_US: u64 = 20_000_000;
+/// Simulated time within which a change, such as that of an ISR, reaches the other nodes, in microseconds.
+const ANNOUNCEMENT_US: u64 = 200_000;
 /// Simulated time between two checks of a condition that is expensive to evaluate, in microseconds.
 const POLL_US: u64 = 500_000;
-/// Simulated time within which the final reads must complete, in microseconds.
+/// Simulated time within which the final reads must advance, in microseconds.
 const FINAL_READS_US: u64 = 60_000_000;
 /// Number of round trips between distant nodes that the final reads may take in addition, per replica. The
 /// replicas are read one after another, each with several requests.
 const FINAL_ROUND_TRIPS_PER_REPLICA: u64 = 20;
+
+/// Simulated time between two comparisons of the replicas, in microseconds.
+const COMPARE_US: u64 = 20_000;
+/// The rules that a cluster can break by being slow or unavailable.
+const PROGRESS_RULES: [&str; 4] = ["liveness", "convergence", "endless-request", "late-answer"];
 
 /// The result of running a schedule.
 #[derive(Debug)]
@@ -71,6 +83,8 @@ pub struct Outcome {
     pub faults: SortedMap<&'static str, u64>,
     /// Number of stopped replicas, by stop reason.
     pub stops: SortedMap<String, u64>,
+    /// Whether the final reads have completed. Otherwise a lost record is found only if a client has read past it.
+    pub has_read_all_replicas: bool,
     /// The history of client operations.
     pub history: History,
     /// The HTML page for [`OutputMode::Timeline`]; `None` in other modes, or if the run panicked.
@@ -88,22 +102,6 @@ pub enum OutputMode {
     EventsAndOperations,
     /// Prints nothing, and stores an HTML timeline in the outcome.
     Timeline,
-}
-
-/// A violation of a rule.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Finding {
-    /// The name of the rule: one of the checker's, or "invariant", "complaint" (detected by a client),
-    /// "liveness", "convergence", "divergence" or "panic".
-    pub rule: String,
-    /// A description of what was observed and what was expected.
-    pub text: String,
-}
-
-impl Finding {
-    fn new(rule: &str, text: impl Into<String>) -> Finding {
-        Finding { rule: rule.to_owned(), text: text.into() }
-    }
 }
 
 /// Runs a plan. A panic is caught and reported as a finding.
@@ -129,6 +127,7 @@ pub fn run(plan: &Plan, output_mode: OutputMode) -> Outcome {
                 stops: SortedMap::new(),
                 history: History::default(),
                 timeline: None,
+                has_read_all_replicas: false,
             }
         }
     }
@@ -139,6 +138,7 @@ struct Schedule {
     workload: Rc<Workload>,
     random: Random,
     findings: Vec<Finding>,
+    has_read_all_replicas: bool,
     /// The cluster snapshot and history checkpoint that a `Rewind` fault will restore.
     saved_state: Option<(ClusterSnapshot, HistoryCheckpoint)>,
 }
@@ -146,14 +146,13 @@ struct Schedule {
 impl Schedule {
     fn new(plan: &Plan, output_mode: OutputMode) -> Schedule {
         let simulation = Simulation::new(plan.clone(), output_mode);
-        let slowest = plan.cluster.clock_per_mille.iter().copied().min().unwrap_or(1_000).min(1_000);
-        let workload =
-            Workload::new(&simulation.env, simulation.servers.ids(), plan.workload.clone(), slowest);
+        let workload = Workload::new(&simulation.env, simulation.servers.ids(), plan);
         Schedule {
             simulation,
             workload,
             random: Random::new(plan.seed ^ 0x0063_726f_7764),
             findings: Vec::new(),
+            has_read_all_replicas: false,
             saved_state: None,
         }
     }
@@ -232,7 +231,13 @@ impl Schedule {
         let from_us = self.simulation.env.now_us() + self.simulation.plan.quiet_ms * 1_000 + CONVERGENCE_US;
         for at_us in (from_us..from_us + STABLE_US).step_by(POLL_US as usize) {
             self.simulation.run_until(at_us, |_| false);
-            if self.report_disagreements(&format!("at {} ms, before healing", at_us / 1_000)) {
+            if self
+                .poll(ANNOUNCEMENT_US, ANNOUNCEMENT_US, |simulation| {
+                    simulation.describe_disagreements().pop()
+                })
+                .is_some()
+                && self.report_disagreements(&format!("at {} ms, before healing", at_us / 1_000))
+            {
                 return;
             }
         }
@@ -247,6 +252,7 @@ impl Schedule {
 
     fn heal_and_verify(&mut self, topics: &Rc<[Topic]>) {
         self.simulation.env.print_event(|| "all faults are healed; pending work must complete".to_owned());
+        self.simulation.renew_event_limit();
         self.simulation.end_fault_phase();
         self.workload.request_stop();
         if self.simulation.are_guarantees_void() {
@@ -259,14 +265,13 @@ impl Schedule {
             let text = format!("{active} clients have not finished 30 s after the last fault{state}");
             self.findings.push(Finding::new("liveness", text));
         }
+        self.simulation.renew_event_limit();
         self.check_nodes_restart();
+        if !self.simulation.plan.cluster.allows_progress() {
+            return self.run_final_reads(topics);
+        }
         self.check_membership_changes();
-        let until_us = self.simulation.env.now_us() + LIVENESS_US;
-        if !self
-            .simulation
-            .run_until(until_us, |simulation| simulation.describe_replica_difference().is_none())
-        {
-            let text = self.simulation.describe_replica_difference().unwrap_or_default();
+        if let Some(text) = self.poll(LIVENESS_US, COMPARE_US, Simulation::describe_replica_difference) {
             self.findings
                 .push(Finding::new("liveness", format!("replicas are not equal after 30 s: {text}")));
         }
@@ -285,14 +290,30 @@ impl Schedule {
         {
             self.findings.push(Finding::new("liveness", text));
         }
+        self.await_running_requests();
+    }
+
+    /// Runs until all requests have ended, or are old enough to count as endless on the slowest clock.
+    fn await_running_requests(&mut self) {
+        let slowest = self.simulation.plan.cluster.slowest_clock_per_mille();
+        let until_us = self.simulation.env.now_us() + (REQUEST_MS_MAX + 1) * 1_000_000 / slowest;
+        self.simulation.run_until(until_us, |simulation| simulation.env.running_requests.get() == 0);
     }
 
     /// Runs until `problem` returns `None`. Returns the problem that remains after [`BACKGROUND_US`].
     fn wait_until_resolved(&mut self, problem: fn(&Simulation) -> Option<String>) -> Option<String> {
-        let until_us = self.simulation.env.now_us() + BACKGROUND_US;
-        while self.simulation.env.now_us() < until_us {
+        self.poll(BACKGROUND_US, POLL_US, problem)
+    }
+
+    fn poll(
+        &mut self,
+        for_us: u64,
+        interval_us: u64,
+        problem: fn(&Simulation) -> Option<String>,
+    ) -> Option<String> {
+        for _ in 0..for_us / interval_us {
             problem(&self.simulation)?;
-            self.simulation.run_until(self.simulation.env.now_us() + POLL_US, |_| false);
+            self.simulation.run_until(self.simulation.env.now_us() + interval_us, |_| false);
         }
         problem(&self.simulation)
     }
@@ -312,9 +333,9 @@ impl Schedule {
             simulation.servers.down_nodes().iter().all(|(_, is_corrupt, _)| *is_corrupt)
         });
         for (node, is_corrupt, reason) in self.simulation.servers.down_nodes() {
-            if !is_corrupt {
+            if !is_corrupt && !self.simulation.has_exceeded_event_limit() {
                 let text = format!("node {node} cannot start on an intact disk: {reason}");
-                self.findings.push(Finding::new("liveness", text));
+                self.findings.push(Finding::new("invariant", text));
             }
         }
     }
@@ -335,7 +356,7 @@ impl Schedule {
             .observations
             .record_simulator_event(Operation::Phase(Call::new(PhaseArgs { name: FINAL_PHASE.into() })));
         let partitions =
-            topics.iter().filter(|topic| !topic.is_for_sasl_users()).flat_map(Topic::topic_partitions);
+            topics.iter().filter(|topic| topic.is_in_history()).flat_map(Topic::topic_partitions);
         let replicas: Vec<_> = partitions
             .map(|partition| {
                 let holders = self.simulation.servers.healthy_replica_nodes(partition.partition_key());
@@ -348,13 +369,13 @@ impl Schedule {
         let Plan { cluster, workload, .. } = &self.simulation.plan;
         let retains_all_records =
             cluster.retention_bytes + cluster.retention_ms == 0 && !workload.deletes_records;
-        let should_check_copies = workload.copiers > 0 && retains_all_records;
+        let should_check_copies = workload.copiers > 0 && retains_all_records && cluster.allows_progress();
         let busy_replicas: Vec<_> =
             replicas.iter().filter(|(partition, _)| !partition.is_idle()).cloned().collect();
         let auditing = should_check_copies
             .then(|| check_copies(Rc::clone(&self.workload), busy_replicas.clone(), self.random.fork(3)));
         let round_trip_us = 2 * self.simulation.plan.network.distance_us;
-        let reading_by_rack = (round_trip_us > 0)
+        let reading_by_rack = (round_trip_us > 0 && cluster.allows_progress())
             .then(|| read_from_every_rack(Rc::clone(&self.workload), busy_replicas, self.random.fork(4)));
         let replica_count: u64 = replicas.iter().map(|(_, nodes)| nodes.len() as u64).sum();
         let limit_us = FINAL_READS_US + replica_count * FINAL_ROUND_TRIPS_PER_REPLICA * round_trip_us;
@@ -369,10 +390,16 @@ impl Schedule {
             }
             done_flag.set(true);
         }));
-        let until_us = self.simulation.env.now_us() + limit_us;
-        if !self.simulation.run_until(until_us, |_| done.get()) {
+        // Small fetches among distant nodes take long, so the reads may continue for as long as they advance.
+        let mut advanced = None;
+        while !done.get() && advanced != Some(self.workload.observations.advancing_fetches.get()) {
+            advanced = Some(self.workload.observations.advancing_fetches.get());
+            self.simulation.run_until(self.simulation.env.now_us() + limit_us, |_| done.get());
+        }
+        self.has_read_all_replicas = done.get();
+        if !self.has_read_all_replicas {
             let state = self.simulation.describe_problems();
-            let text = format!("the final reads did not finish within {} s{state}", limit_us / 1_000_000);
+            let text = format!("the final reads did not advance for {} s{state}", limit_us / 1_000_000);
             self.findings.push(Finding::new("liveness", text));
         }
     }
@@ -385,6 +412,9 @@ impl Schedule {
         for text in self.workload.observations.take_violations() {
             self.findings.push(Finding::new("complaint", text));
         }
+        // Dropping the tasks checks the requests that are still running.
+        drop(self.simulation.env.tasks.take());
+        self.findings.extend(self.simulation.env.findings.take());
         self.check_history(history);
     }
 
@@ -392,9 +422,16 @@ impl Schedule {
         if self.simulation.has_exceeded_event_limit() {
             self.findings.push(Finding::new("liveness", "event limit exceeded: endless message loop"));
         }
-        let history = self.workload.observations.take_history();
+        let mut history = self.workload.observations.take_history();
+        // The checker expects every record to be read in the final phase.
+        history
+            .events
+            .retain(|event| self.has_read_all_replicas || !matches!(event.operation, Operation::Phase(_)));
         if !self.simulation.are_guarantees_void() {
             self.check_guarantees(&history);
+        }
+        if !self.simulation.plan.cluster.allows_progress() {
+            self.findings.retain(|finding| !PROGRESS_RULES.contains(&&*finding.rule));
         }
         for finding in &self.findings {
             self.simulation.env.print_event(|| format!("FOUND {}: {}", finding.rule, finding.text));
@@ -420,6 +457,7 @@ impl Schedule {
             faults: self.simulation.fault_counts(),
             stops: self.simulation.servers.auditor.stops.clone(),
             history,
+            has_read_all_replicas: self.has_read_all_replicas,
         }
     }
 }

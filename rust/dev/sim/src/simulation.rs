@@ -40,6 +40,7 @@ use chronik_broker::PeerMessage;
 use chronik_sorted::SortedMap;
 use chronik_wire::types::NodeId;
 
+use crate::auditor::memory;
 use crate::coverage::CoverageCounters;
 use crate::engine::{Tasks, Trace};
 use crate::environment::{Environment, Event, Incarnation, NodeSet, TimerKind};
@@ -60,12 +61,15 @@ pub(crate) use snapshots::{ClusterSnapshot, RewindStep};
 
 /// Maximum number of trace events in one schedule. A one-minute schedule normally has a few hundred thousand.
 const EVENTS_MAX: u64 = 10_000_000;
+/// The same for each phase of a plan whose settings may prevent progress. Some of them make the nodes or clients spin.
+const EVENTS_MAX_WITHOUT_PROGRESS: u64 = 600_000;
 
 /// A simulated cluster.
 pub(crate) struct Simulation {
     pub(crate) plan: Plan,
     pub(crate) env: Rc<Environment>,
     random: SharedRandom,
+    events_max: u64,
     /// The rare paths that the simulator itself has observed.
     coverage: CoverageCounters,
     pub(crate) servers: Servers,
@@ -89,6 +93,7 @@ impl Simulation {
         servers.ids().into_iter().for_each(|id| servers.start(id));
         Simulation {
             links: Links::new(network, &env, &coverage),
+            events_max: if plan.cluster.allows_progress() { EVENTS_MAX } else { EVENTS_MAX_WITHOUT_PROGRESS },
             bottlenecks: Bottlenecks::default(),
             changes: MembershipChanges::new(&env, &random, &coverage),
             faults: FaultState::default(),
@@ -196,9 +201,16 @@ impl Simulation {
         clauses.concat()
     }
 
+    /// Lets the next phase run even if the previous one has used up its events.
+    pub(crate) fn renew_event_limit(&mut self) {
+        if !self.plan.cluster.allows_progress() {
+            self.events_max = self.env.trace.borrow().event_count() + EVENTS_MAX_WITHOUT_PROGRESS;
+        }
+    }
+
     /// Whether the run has exceeded [`EVENTS_MAX`], which indicates an endless exchange of messages.
     pub(crate) fn has_exceeded_event_limit(&self) -> bool {
-        self.env.trace.borrow().event_count() > EVENTS_MAX
+        self.env.trace.borrow().event_count() > self.events_max
     }
 
     /// Runs until `done` returns true, simulated time reaches `until_us`, or the event limit is exceeded.
@@ -206,12 +218,10 @@ impl Simulation {
     pub(crate) fn run_until(&mut self, until_us: u64, done: impl Fn(&Simulation) -> bool) -> bool {
         self.run_ready_work(NodeSet::ALL);
         while !done(self) {
-            let next = self
-                .env
-                .event_queue
-                .borrow_mut()
-                .pop_due(until_us)
-                .filter(|_| !self.has_exceeded_event_limit());
+            if self.has_exceeded_event_limit() {
+                return false;
+            }
+            let next = self.env.event_queue.borrow_mut().pop_due(until_us);
             let Some((at_us, event)) = next else {
                 self.env.set_now_us(until_us);
                 return false;
@@ -283,7 +293,12 @@ impl Simulation {
         let now_us = self.env.now_us();
         match kind {
             TimerKind::Tick => node.tick(now_us),
-            TimerKind::Heartbeat => node.on_heartbeat_timer(now_us),
+            TimerKind::Heartbeat => {
+                node.on_heartbeat_timer(now_us);
+                if let Some(text) = memory::describe_exceeded_share(&node.broker.node().config.memory) {
+                    self.env.findings.report("memory", format!("node {id} {text}"));
+                }
+            }
             TimerKind::Retention => node.shards.iter().for_each(|shard| shard.broker.on_retention_interval()),
             TimerKind::Compaction => {
                 node.shards.iter().for_each(|shard| shard.broker.on_compaction_interval())

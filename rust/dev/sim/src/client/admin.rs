@@ -20,6 +20,7 @@ use super::batches::ValueGenerator;
 use super::copiers::{COPIES_PARTITIONS, COPIES_TOPIC};
 use super::leader_cache::LeaderCache;
 use super::requests::METADATA_VERSION;
+use super::table::TABLE_TOPIC;
 use super::users::GUARDED_TOPIC;
 use super::{Client, TopicPartition, Workload, producer};
 use crate::plan::ClusterPlan;
@@ -29,6 +30,8 @@ const CREATE_VERSION: i16 = 7;
 const DELETE_VERSION: i16 = 6;
 const DELETE_RECORDS_VERSION: i16 = 2;
 const TIMEOUT_MS: i32 = 5_000;
+/// Only closed segments are compacted, so those of the table must fill within a schedule.
+const TABLE_SEGMENT_BYTES_MAX: u64 = 2_000;
 
 /// The topic that is repeatedly deleted and recreated.
 pub(super) const CHURNED_TOPIC: &str = "churned";
@@ -53,6 +56,15 @@ impl Topic {
     /// Whether this is the topic of the authenticated users, whose writes are not recorded in the history.
     pub(crate) fn is_for_sasl_users(&self) -> bool {
         &*self.name == GUARDED_TOPIC
+    }
+
+    /// Whether this is the compacted topic whose keys are overwritten and deleted.
+    pub(super) fn is_table(&self) -> bool {
+        &*self.name == TABLE_TOPIC
+    }
+
+    pub(crate) fn is_in_history(&self) -> bool {
+        !self.is_for_sasl_users() && !self.is_table()
     }
 
     pub(crate) fn topic_partitions(&self) -> impl Iterator<Item = TopicPartition> + '_ {
@@ -83,12 +95,21 @@ pub(crate) async fn create_topics(workload: Rc<Workload>, plan: ClusterPlan, ran
     if workload.plan.users {
         requested.push((Rc::from(GUARDED_TOPIC), 1, vec![("retention.ms", "-1".to_owned())]));
     }
+    if workload.plan.table_retention_ms > 0 {
+        let configs = vec![
+            ("cleanup.policy", "compact".to_owned()),
+            ("delete.retention.ms", workload.plan.table_retention_ms.to_string()),
+            ("internal.segment.bytes", plan.segment_bytes.min(TABLE_SEGMENT_BYTES_MAX).to_string()),
+        ];
+        requested.push((Rc::from(TABLE_TOPIC), 1, configs));
+    }
+    let replicas = plan.replication_factor.unwrap_or(plan.nodes);
     for (name, partitions, mut configs) in requested {
         let consistency = modes.next().unwrap_or_default();
         configs.extend(consistency_config(consistency));
         loop {
             let node = admin.client.random_node();
-            match admin.create_topic(node, &name, partitions, &configs).await {
+            match admin.create_topic(node, &name, partitions, replicas, &configs).await {
                 Ok(id) => {
                     topics.push(Topic { name, id, partitions, consistency });
                     break;
@@ -143,10 +164,11 @@ pub(super) async fn churn_topic(client: Client) {
     let name: Rc<str> = Rc::from(CHURNED_TOPIC);
     let writer = Client::new(&client.workload, "churn-writer", None, client.random.fork(1));
     let mut values = ValueGenerator::default();
+    let replicas = client.workload.bootstrap_node_count() as i32;
     let admin = Admin { client };
     let client = &admin.client;
     while !client.is_closing() {
-        let Ok(id) = admin.create_topic(client.random_node(), &name, 1, &[]).await else {
+        let Ok(id) = admin.create_topic(client.random_node(), &name, 1, replicas, &[]).await else {
             // The topic may exist from an earlier attempt whose response was lost.
             if let Some(id) = admin.fetch_topic_id(client.random_node(), &name).await {
                 admin.delete_topic(client.random_node(), id).await;
@@ -223,6 +245,7 @@ impl Admin {
         node: NodeId,
         name: &Rc<str>,
         partitions: i32,
+        replicas: i32,
         configs: &[(&str, String)],
     ) -> Result<TopicId, ErrorCode> {
         let args = CreateArgs { name: Text::from(&**name), ..CreateArgs::default() };
@@ -236,7 +259,7 @@ impl Admin {
             topics: vec![CreatableTopic {
                 name: name.to_string(),
                 num_partitions: partitions,
-                replication_factor: self.client.workload.bootstrap_node_count() as i16,
+                replication_factor: replicas as i16,
                 configs: configs.collect(),
                 ..CreatableTopic::default()
             }],

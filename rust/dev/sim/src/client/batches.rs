@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use chronik_history::{ACKS_ALL, Call, Operation, Producer, SendArgs, SendResult, Status, Text};
+use chronik_splitmix::mix;
 use chronik_wire::batch::BatchBuilder;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::level::Level;
@@ -10,12 +11,15 @@ use chronik_wire::messages::produce::PartitionProduceResponse;
 use chronik_wire::types::NodeId;
 
 use super::requests::{PRODUCE_VERSION, PRODUCE_VERSION_TRANSACTION_V1, build_produce_request};
-use super::{Client, REQUEST_TIMEOUT_US, TopicPartition};
+use super::{Client, TopicPartition};
+use crate::engine::Trace;
 use crate::sockets::CallError;
 
 /// The usual `timeout_ms` of a Produce request. One request in five has a shorter one.
 const PRODUCE_TIMEOUT_MS: u64 = 2_000;
-const TIMESTAMP_MS: i64 = 1_700_000_000_000;
+pub(super) const TIMESTAMP_MS: i64 = 1_700_000_000_000;
+/// In a plan with padding, one of this many batches has it.
+const PADDED_ONE_IN: u64 = 20;
 
 /// A batch of records to produce.
 pub(super) struct Batch {
@@ -37,7 +41,7 @@ pub(super) struct BatchTransaction {
 }
 
 impl Batch {
-    fn to_batch_builder(&self) -> BatchBuilder {
+    fn to_batch_builder(&self, padding_bytes: u64) -> BatchBuilder {
         let mut builder = BatchBuilder::new();
         if let Some(Producer { id, epoch, sequence }) = self.producer {
             builder = builder.producer(id, epoch, sequence.unwrap_or_default());
@@ -45,9 +49,15 @@ impl Batch {
         if self.transaction.is_some() {
             builder = builder.transactional();
         }
-        self.values.iter().map(|value| value.as_bytes()).fold(builder, |builder, value| {
-            builder.record(TIMESTAMP_MS, self.keyed.then_some(value), Some(value))
-        })
+        for (index, value) in self.values.iter().map(|value| value.as_bytes()).enumerate() {
+            // The padding depends only on the value, so that a retry is identical.
+            let hash = mix(Trace::digest(value));
+            let is_padded = padding_bytes > 0 && index == 0 && hash.is_multiple_of(PADDED_ONE_IN);
+            let padding = is_padded.then(|| vec![0; (hash % padding_bytes) as usize]);
+            let header = padding.as_deref().map(|padding| ("padding", Some(padding)));
+            builder.push(TIMESTAMP_MS, self.keyed.then_some(value), Some(value), header.as_slice());
+        }
+        builder
     }
 
     /// Sends the batch once with `acks=all`, without retries, and records the result in the history.
@@ -86,15 +96,23 @@ impl Batch {
         let pending = client.record_invocation(node, &partition.key, Operation::Send(Call::new(args)));
         let timeout_ms =
             if client.random.chance(200) { 30 + client.random.below(500) } else { PRODUCE_TIMEOUT_MS };
-        let mut request = build_produce_request(partition, self.to_batch_builder(), timeout_ms as i32);
+        let mut request = build_produce_request(
+            partition,
+            self.to_batch_builder(client.workload.plan.padding_bytes),
+            timeout_ms as i32,
+        );
         request.acks = acks;
         request.transactional_id = transaction.map(|transaction| transaction.transactional_id.to_string());
         let keeps_epoch = transaction.is_some_and(|transaction| !transaction.uses_transaction_v2);
         let version = if keeps_epoch { PRODUCE_VERSION_TRANSACTION_V1 } else { PRODUCE_VERSION };
         // Sometimes time out before the broker does, so that a retry arrives while the first attempt is still
         // in flight.
-        let client_timeout_us =
-            if client.random.chance(200) { 1_000 + client.random.below(200_000) } else { REQUEST_TIMEOUT_US };
+        let client_timeout_us = if client.random.chance(200) {
+            1_000 + client.random.below(200_000)
+        } else {
+            client.timeout_us()
+        };
+        let pinned = pinned || client.is_pinned;
         let response = client.send_with_timeout(client_timeout_us, node, pinned, version, &request).await;
         // A response waits for those of the earlier batches on its connection.
         let wait_ms = if self.producer.is_some() { PRODUCE_TIMEOUT_MS } else { timeout_ms };

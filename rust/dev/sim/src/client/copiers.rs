@@ -14,9 +14,7 @@ use super::group_requests::build_txn_offset_commit_request;
 use super::members::{
     AssignmentStatus, GroupMember, commit_status, fetch_committed_offset, history_error_code, is_fenced,
 };
-use super::transactions::{
-    ATTEMPTS_MAX, ProducerIdentity, StepOutcome, TransactionalProducer, is_non_retriable,
-};
+use super::transactions::{ProducerIdentity, StepOutcome, TransactionalProducer, is_non_retriable};
 use super::{Client, TopicPartition, Workload};
 use crate::random::Random;
 
@@ -138,7 +136,7 @@ async fn copy_batch(
         let for_us = member.client.random.below(STALL_US_MAX);
         member.client.sleep(for_us).await;
     }
-    if !member.client.is_closing() && member.client.random.chance(50) {
+    if !member.client.is_closing() && !member.client.workload.plan.steady && member.client.random.chance(50) {
         return false;
     }
     let should_commit = member.client.random.chance(850);
@@ -171,7 +169,7 @@ async fn commit_offset_in_transaction(
     let producer_fields = (&*producer.transactional_id, identity.id, identity.epoch);
     let request =
         build_txn_offset_commit_request(producer_fields, &identity_in_group, topic_partition, offset);
-    for _ in 0..ATTEMPTS_MAX {
+    for _ in 0..producer.attempts_max() {
         let node = member.find_coordinator().await;
         let args = TxnOffsetCommitArgs {
             transaction: name.clone(),
@@ -217,7 +215,7 @@ async fn add_offsets_to_transaction(
         producer_epoch: identity.epoch,
         group_id: member.identity().group.clone(),
     };
-    for _ in 0..ATTEMPTS_MAX {
+    for _ in 0..producer.attempts_max() {
         let node = producer.find_coordinator().await;
         let response = producer.client.send_request(node, false, ADD_OFFSETS_VERSION, &request).await.ok();
         let code = response.map_or(ErrorCode::NETWORK_EXCEPTION, |response| response.error_code);

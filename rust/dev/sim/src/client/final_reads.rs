@@ -1,9 +1,9 @@
 //! The final phase of a schedule, in which every healthy replica is read from its log start offset to its
-//! high watermark. The checker uses these reads to detect lost records.
+//! high watermark. The checker uses these reads to detect lost records, and transactions with the wrong outcome.
 
 use std::rc::Rc;
 
-use chronik_history::EARLIEST;
+use chronik_history::{EARLIEST, Isolation};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::NodeId;
 
@@ -20,12 +20,15 @@ pub(crate) async fn read_all_replicas(
         for node in nodes {
             let name = format!("final-{}-{}", node.0, partition.key);
             let client = Client::new(&workload, &name, Some(*node), random.fork(node.0 as u64));
-            read_replica(&client, partition, *node).await;
+            read_replica(&client, partition, *node, Isolation::ReadUncommitted).await;
+            if workload.plan.transactional_writers + workload.plan.copiers > 0 {
+                read_replica(&client, partition, *node, Isolation::ReadCommitted).await;
+            }
         }
     }
 }
 
-async fn read_replica(client: &Client, partition: &TopicPartition, node: NodeId) {
+async fn read_replica(client: &Client, partition: &TopicPartition, node: NodeId, isolation: Isolation) {
     let mut position = None;
     loop {
         let Some(offset) = position else {
@@ -36,8 +39,10 @@ async fn read_replica(client: &Client, partition: &TopicPartition, node: NodeId)
             }
             continue;
         };
-        match client.fetch(partition, node, offset, 0, "").await {
+        match client.fetch_with_isolation(partition, node, offset, 0, "", isolation).await {
             Ok(fetched) if fetched.next >= fetched.high_watermark => return,
+            // An abandoned transaction is still open.
+            Ok(fetched) if fetched.next == offset && isolation == Isolation::ReadCommitted => return,
             Ok(fetched) => position = Some(fetched.next),
             Err(ErrorCode::OFFSET_OUT_OF_RANGE) => position = None,
             Err(_) => client.back_off().await,

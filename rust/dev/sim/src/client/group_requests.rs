@@ -19,8 +19,6 @@ use chronik_wire::messages::txn_offset_commit::{
 
 use super::TopicPartition;
 
-/// Session timeout of the classic protocol, in milliseconds.
-const SESSION_TIMEOUT_MS: i32 = 1_500;
 /// Time that members have to rejoin during a rebalance, in milliseconds.
 const REBALANCE_TIMEOUT_MS: i32 = 2_000;
 const PROTOCOL_TYPE: &str = "consumer";
@@ -38,10 +36,11 @@ pub(super) struct GroupIdentity {
 pub(super) fn build_join_group_request(
     identity: &GroupIdentity,
     partitions: &[TopicPartition],
+    session_timeout_ms: i32,
 ) -> JoinGroupRequest {
     JoinGroupRequest {
         group_id: identity.group.clone(),
-        session_timeout_ms: SESSION_TIMEOUT_MS,
+        session_timeout_ms,
         rebalance_timeout_ms: REBALANCE_TIMEOUT_MS,
         member_id: identity.member_id.clone(),
         protocol_type: PROTOCOL_TYPE.to_owned(),

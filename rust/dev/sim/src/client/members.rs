@@ -21,6 +21,8 @@ use super::group_requests::{
 };
 use super::{Client, TopicPartition};
 
+/// The usual session timeout of the classic protocol, in milliseconds.
+const SESSION_TIMEOUT_MS: i32 = 1_500;
 const FIND_VERSION: i16 = 4;
 const JOIN_VERSION: i16 = 9;
 const SYNC_VERSION: i16 = 5;
@@ -50,6 +52,7 @@ pub(super) struct GroupMember {
     pub(super) client: Client,
     identity: GroupIdentity,
     uses_consumer_protocol: bool,
+    pub(super) session_timeout_ms: i32,
     /// All partitions that the group subscribes to.
     partitions: Rc<[TopicPartition]>,
     coordinator: Option<NodeId>,
@@ -70,6 +73,7 @@ impl GroupMember {
             client,
             identity,
             uses_consumer_protocol,
+            session_timeout_ms: SESSION_TIMEOUT_MS,
             partitions,
             coordinator: None,
             is_joined: false,
@@ -166,16 +170,21 @@ impl GroupMember {
         }
     }
 
-    async fn send_classic_heartbeat(&mut self) -> bool {
+    /// Sends a heartbeat of the classic protocol, and leaves the handling of an error to the caller.
+    pub(super) async fn send_heartbeat(&self, node: NodeId) -> ErrorCode {
         let request = HeartbeatRequest {
             group_id: self.identity.group.clone(),
             generation_id: self.identity.generation,
             member_id: self.identity.member_id.clone(),
             ..HeartbeatRequest::default()
         };
+        let response = self.client.send_request(node, false, HEARTBEAT_VERSION, &request).await;
+        response.map_or(ErrorCode::NETWORK_EXCEPTION, |response| response.error_code)
+    }
+
+    async fn send_classic_heartbeat(&mut self) -> bool {
         let node = self.find_coordinator().await;
-        let response = self.client.send_request(node, false, HEARTBEAT_VERSION, &request).await.ok();
-        let code = response.map_or(ErrorCode::NETWORK_EXCEPTION, |response| response.error_code);
+        let code = self.send_heartbeat(node).await;
         self.handle_error(code);
         // A member that gets no response keeps reading until the coordinator rejects it.
         self.is_joined && code != ErrorCode::REBALANCE_IN_PROGRESS
@@ -185,7 +194,7 @@ impl GroupMember {
     /// succeeded.
     async fn join(&mut self) -> bool {
         let node = self.find_coordinator().await;
-        let request = build_join_group_request(&self.identity, &self.partitions);
+        let request = build_join_group_request(&self.identity, &self.partitions, self.session_timeout_ms);
         let response = self.client.send_request(node, false, JOIN_VERSION, &request).await.ok();
         let Some(response) = response else {
             self.handle_error(ErrorCode::NETWORK_EXCEPTION);
@@ -284,6 +293,18 @@ impl GroupMember {
         offset: i64,
     ) -> Result<(), ErrorCode> {
         let node = self.find_coordinator().await;
+        let code = self.send_commit(node, topic_partition, offset).await;
+        self.handle_error(code);
+        if code.is_none() { Ok(()) } else { Err(code) }
+    }
+
+    /// Like [`GroupMember::commit_offset`], but leaves the handling of an error to the caller.
+    pub(super) async fn send_commit(
+        &self,
+        node: NodeId,
+        topic_partition: &TopicPartition,
+        offset: i64,
+    ) -> ErrorCode {
         let args = CommitArgs {
             group: Text::from(&*self.identity.group),
             generation: self.identity.generation,
@@ -302,8 +323,7 @@ impl GroupMember {
         if is_fenced(code) {
             self.client.workload.observations.record_rare_path("commits_fenced");
         }
-        self.handle_error(code);
-        if code.is_none() { Ok(()) } else { Err(code) }
+        code
     }
 
     /// Fetches the group's committed offset from the coordinator, or through a random node's pinned address,

@@ -6,12 +6,14 @@
 
 mod admin;
 mod batches;
+mod committers;
 mod connection;
 mod consumer;
 mod copiers;
 mod final_reads;
 mod group_consumers;
 mod group_requests;
+mod join_all;
 mod leader_cache;
 mod members;
 mod observations;
@@ -24,6 +26,8 @@ mod requests;
 mod schema_ledger;
 mod schemas;
 mod sessions;
+mod size_limits;
+mod table;
 mod transactions;
 mod unclean_elections;
 mod users;
@@ -49,8 +53,7 @@ pub(crate) use rack_reads::read_from_every_rack;
 pub(crate) use users::create_users;
 pub(crate) use workload::Workload;
 
-/// Time after which a client stops waiting for a response, in microseconds. It is longer than any broker-side
-/// timeout.
+/// The default timeout of a request, in microseconds.
 const REQUEST_TIMEOUT_US: u64 = 15_000_000;
 /// Time from the start of one idle period to the start of the next, in microseconds. In a plan with
 /// `rest_ms`, all clients except the wide readers and the writers of the idle topic are idle at the same
@@ -103,6 +106,10 @@ pub(crate) struct Client {
     name: Text,
     /// The node to which the client sends all its requests, if it is bound to one.
     home: Option<NodeId>,
+    /// Whether the client knows only the pinned addresses.
+    is_pinned: bool,
+    /// The time after which the client closes a connection and continues, in microseconds.
+    timeout_us: u64,
     random: SharedRandom,
     connections: Connections,
 }
@@ -111,7 +118,29 @@ impl Client {
     fn new(workload: &Rc<Workload>, name: &str, home: Option<NodeId>, random: Random) -> Client {
         let name = Text::from(name);
         let connections = Connections::new(&workload.env, &name);
-        Client { workload: Rc::clone(workload), name, home, random: SharedRandom::new(random), connections }
+        Client {
+            workload: Rc::clone(workload),
+            name,
+            home,
+            is_pinned: false,
+            timeout_us: REQUEST_TIMEOUT_US,
+            random: SharedRandom::new(random),
+            connections,
+        }
+    }
+
+    /// Draws the addresses and the timeout of a client that runs during the faults.
+    fn with_drawn_options(mut self) -> Client {
+        let plan = &self.workload.plan;
+        self.is_pinned = plan.pinned_per_mille > 0 && self.random.chance(plan.pinned_per_mille);
+        self.timeout_us =
+            plan.timeout_ms.map_or(REQUEST_TIMEOUT_US, |ms| self.random.between(ms, 2 * ms) * 1_000);
+        self
+    }
+
+    /// Returns how long to wait for a response. After the faults, the default applies, so that the client can finish.
+    fn timeout_us(&self) -> u64 {
+        if self.is_closing() { REQUEST_TIMEOUT_US } else { self.timeout_us }
     }
 
     fn is_closing(&self) -> bool {
@@ -155,7 +184,7 @@ impl Client {
         version: i16,
         request: &R,
     ) -> Result<R::Response, CallError> {
-        self.send_with_timeout(REQUEST_TIMEOUT_US, node, pinned, version, request).await
+        self.send_with_timeout(self.timeout_us(), node, pinned || self.is_pinned, version, request).await
     }
 
     async fn send_with_timeout<R: Request>(

@@ -23,6 +23,8 @@ pub(crate) struct Observations {
     /// The highest end offset that any response has shown, by partition key.
     observed_end_offsets: RefCell<SortedMap<Text, i64>>,
     acknowledged: Cell<u64>,
+    /// Number of fetches that have moved their client's position.
+    pub(crate) advancing_fetches: Cell<u64>,
     pub(super) schemas: RefCell<SchemaLedger>,
     violations: RefCell<Vec<String>>,
     /// The rare paths that clients have encountered.
@@ -52,6 +54,7 @@ impl Observations {
             history: RefCell::default(),
             observed_end_offsets: RefCell::default(),
             acknowledged: Cell::new(0),
+            advancing_fetches: Cell::new(0),
             schemas: RefCell::default(),
             violations: RefCell::default(),
             coverage: CoverageCounters::default(),

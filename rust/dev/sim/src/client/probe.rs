@@ -4,6 +4,7 @@
 //! offset and changes the metadata, so it depends on the leaders of partitions, on a coordinator and on the controller.
 //! Its operations are not part of the history.
 
+use std::cell::RefCell;
 use std::rc::Rc;
 
 use chronik_history::LATEST;
@@ -33,6 +34,8 @@ const TOPIC_RESOURCE: i8 = 2;
 const TIMESTAMP_MS: i64 = 1_700_000_000_000;
 /// Maximum pause between two rounds, in microseconds. Some pauses are long enough for the groups to hibernate.
 const PAUSE_US_MAX: u64 = 3_000_000;
+/// Maximum pause of a probe that only writes, in microseconds.
+const QUICK_PAUSE_US_MAX: u64 = 10_000;
 
 /// The result of one attempt; the error describes why it failed.
 type Attempt<T> = Result<T, String>;
@@ -53,14 +56,14 @@ impl Probe {
 
     async fn run_rounds(&self) -> Result<(), String> {
         let partitions = self.create_topic().await?;
-        let mut first_leaders = Vec::new();
-        for partition in &partitions {
-            first_leaders
-                .push(self.complete("a Metadata request", async || self.leader_of(partition).await).await?);
-        }
+        let first_leaders = self.check_leaders_are_known(&partitions).await?;
         for (partition, first_leader) in partitions.iter().zip(first_leaders).cycle() {
             if self.client.is_closing() {
                 break;
+            }
+            if self.plan.only_writes {
+                self.write_through_failover(partition, first_leader).await?;
+                continue;
             }
             self.complete("a write", async || self.produce(partition).await).await?;
             let leader = self.complete("a read", async || self.read_log_end(partition).await).await?;
@@ -74,6 +77,49 @@ impl Probe {
             self.complete("a metadata change", async || self.alter_config(partition).await).await?;
             self.client.sleep(self.client.random.below(PAUSE_US_MAX)).await;
         }
+        Ok(())
+    }
+
+    /// Checks that every node knows the leaders of a topic that has just been created (P9), and returns them with their
+    /// epochs. No fault has begun yet.
+    async fn check_leaders_are_known(&self, partitions: &[TopicPartition]) -> Attempt<Vec<(NodeId, i32)>> {
+        let nodes = (1..=self.client.workload.bootstrap_node_count() as i32).map(NodeId);
+        let mut leaders = Vec::new();
+        for partition in partitions {
+            for node in nodes.clone() {
+                let known = self.leader_known_to(node, partition).await;
+                known.map_err(|error| format!("at node {node}, after the topic was created: {error}"))?;
+            }
+            leaders.push(self.leader_of(partition).await?);
+        }
+        Ok(leaders)
+    }
+
+    /// Writes one batch, which may fail at first only if the partition has lost its leader (P10). Like a producer, the probe
+    /// requests metadata only after a failure.
+    async fn write_through_failover(
+        &self,
+        partition: &TopicPartition,
+        first_leader: (NodeId, i32),
+    ) -> Attempt<()> {
+        let last_error = RefCell::new(None);
+        let write = async || {
+            if last_error.borrow().is_some() {
+                return self.produce(partition).await;
+            }
+            let written = self.produce_at(first_leader.0, partition).await;
+            written.inspect_err(|error| drop(last_error.replace(Some(error.clone()))))
+        };
+        self.complete("a write", write).await?;
+        if let Some(error) = last_error.take()
+            && self.leader_of(partition).await == Ok(first_leader)
+        {
+            return Err(format!(
+                "a write to {} failed although its leader kept running: {error}",
+                partition.key
+            ));
+        }
+        self.client.sleep(self.client.random.below(QUICK_PAUSE_US_MAX)).await;
         Ok(())
     }
 
@@ -91,6 +137,7 @@ impl Probe {
             }
             match result {
                 Ok(value) => return Ok(value),
+                Err(()) if self.plan.only_writes => self.client.sleep(QUICK_PAUSE_US_MAX).await,
                 Err(()) => self.client.back_off().await,
             }
         }
@@ -121,7 +168,11 @@ impl Probe {
 
     /// Returns the leader of a partition and its epoch. A client can use a leader only if it is listed as a broker.
     async fn leader_of(&self, partition: &TopicPartition) -> Attempt<(NodeId, i32)> {
-        let response = self.send(self.node, METADATA_VERSION, &build_metadata_request(partition)).await?;
+        self.leader_known_to(self.node, partition).await
+    }
+
+    async fn leader_known_to(&self, node: NodeId, partition: &TopicPartition) -> Attempt<(NodeId, i32)> {
+        let response = self.send(node, METADATA_VERSION, &build_metadata_request(partition)).await?;
         let mut listed = response.topics.iter().flat_map(|topic| &topic.partitions);
         let found = listed.find(|listed| listed.partition_index == partition.index);
         found
@@ -131,7 +182,10 @@ impl Probe {
     }
 
     async fn produce(&self, partition: &TopicPartition) -> Attempt<()> {
-        let (leader, _) = self.leader_of(partition).await?;
+        self.produce_at(self.leader_of(partition).await?.0, partition).await
+    }
+
+    async fn produce_at(&self, leader: NodeId, partition: &TopicPartition) -> Attempt<()> {
         let batch = BatchBuilder::new().record(TIMESTAMP_MS, None, Some(&b"probe"[..]));
         let request = build_produce_request(partition, batch, self.plan.bound_ms as i32);
         let response = self.send(leader, PRODUCE_VERSION, &request).await?;

@@ -97,6 +97,7 @@ impl Client {
             return Err(error);
         }
         self.workload.observations.record_end_offset(partition, data.high_watermark);
+        self.workload.observations.advancing_fetches.update(|count| count + u64::from(next > Some(offset)));
         if preferred.is_none() && data.high_watermark < known_end {
             match consistency {
                 Consistency::Linearizable => {}

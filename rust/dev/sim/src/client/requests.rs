@@ -27,7 +27,7 @@ pub(super) const OFFSET_FOR_LEADER_EPOCH_VERSION: i16 = 4;
 pub(super) const METADATA_VERSION: i16 = 12;
 
 /// The size limit of a fetch and of each of its partitions, in bytes.
-const FETCH_BYTES: i32 = 64 << 10;
+pub(super) const FETCH_BYTES: i32 = 64 << 10;
 
 pub(super) fn build_produce_request(
     topic_partition: &TopicPartition,
@@ -127,7 +127,7 @@ pub(super) fn decode_visible_records(data: &PartitionData, offset: i64) -> (Vec<
         if aborted.should_skip(&batch) {
             continue;
         }
-        for record in batch.records().expect("simulated batches are not compressed") {
+        for record in batch.records().expect("a fetched batch can be decompressed") {
             let record = record.expect("a fetched record can be decoded");
             let value = record.value.as_deref().unwrap_or_default();
             let record_offset = record.offset.0;

@@ -21,6 +21,7 @@ use super::{Client, REQUEST_TIMEOUT_US};
 use crate::registry_endpoint::with_length;
 use crate::sockets::{ClientEnd, Listener};
 
+const REGISTRY_FULL: &str = r#""error_code":42209"#;
 /// Time after which the clients move on to a new subject, in microseconds. It keeps the schemas small.
 const SUBJECT_LIFETIME_US: u64 = 1_000_000;
 /// Clients register only at multiples of this time, in microseconds, so that registrations are often concurrent.
@@ -142,6 +143,8 @@ impl RegistryUser {
                 );
             }
             500 => self.0.workload.observations.record_rare_path("registry_unavailable"),
+            // A low memory limit leaves space for few schemas.
+            _ if body.contains(REGISTRY_FULL) => {}
             _ if expected_errors.contains(&status) => return Some(Err(status)),
             _ => self.0.report_violation(&format!("node {node} responded to {request:?} with {body}")),
         }

@@ -9,7 +9,7 @@ use chronik_sorted::SortedMap;
 use chronik_wire::messages::fetch::{FetchRequest, PartitionData};
 
 use super::observations::PendingOperation;
-use super::requests::{build_fetch_topic, decode_visible_records};
+use super::requests::{self, build_fetch_topic, decode_visible_records};
 use super::{Client, TopicPartition};
 
 /// A Fetch version that uses topic IDs.
@@ -39,7 +39,13 @@ impl SessionPartition {
         client.record_invocation(client.home.unwrap_or_default(), key, Operation::Fetch(Call::new(args)))
     }
 
-    fn record_response(&mut self, client: &Client, pending: &PendingOperation, data: &PartitionData) {
+    fn record_response(
+        &mut self,
+        client: &Client,
+        pending: &PendingOperation,
+        data: &PartitionData,
+        is_full: bool,
+    ) {
         let (records, next) = decode_visible_records(data, self.position);
         let status = if data.error_code.is_none() { Status::Ok } else { Status::Fail };
         let result = FetchResult {
@@ -48,6 +54,7 @@ impl SessionPartition {
             log_start: Some(data.log_start_offset),
             records,
             next,
+            size_limited: is_full && data.records.is_empty(),
             ..FetchResult::default()
         };
         client.record_completion(pending, data.error_code.0, status, |operation| {
@@ -63,7 +70,7 @@ impl SessionPartition {
         }
     }
 
-    fn record_omitted_from_response(&self, client: &Client, pending: &PendingOperation) {
+    fn record_omitted_from_response(&self, client: &Client, pending: &PendingOperation, is_full: bool) {
         let Some((hw, lso, log_start)) = self.watermarks else {
             // After an error there are no previous watermarks to repeat.
             return client.record_completion(pending, 0, Status::Info, |_| ());
@@ -72,6 +79,7 @@ impl SessionPartition {
             hw: Some(hw),
             lso: Some(lso),
             log_start: Some(log_start),
+            size_limited: is_full,
             ..FetchResult::default()
         };
         client.record_completion(pending, 0, Status::Ok, |operation| {
@@ -128,11 +136,17 @@ pub(super) async fn poll_with_fetch_session(client: Client, partitions: Rc<[Topi
                 topic.partitions.into_iter().map(move |data| ((id, data.partition_index), data))
             })
             .collect();
+        let record_bytes = returned.values().map(|data| data.records.len()).sum();
+        let is_full = client.workload.size_limits.may_exclude_batch(
+            record_bytes,
+            FETCH_BYTES as usize,
+            requests::FETCH_BYTES as usize,
+        );
         for (state, pending) in states.iter_mut().zip(&pending) {
             state.sent_position = Some(state.position);
             match returned.remove(&(state.partition.topic_id.0, state.partition.index)) {
-                Some(data) => state.record_response(&client, pending, &data),
-                None => state.record_omitted_from_response(&client, pending),
+                Some(data) => state.record_response(&client, pending, &data, is_full),
+                None => state.record_omitted_from_response(&client, pending, is_full),
             }
         }
         client.pause_between_requests().await;

@@ -26,10 +26,15 @@ const END_VERSIONS: (i16, i16) = (3, 5);
 /// schedule.
 const TRANSACTION_TIMEOUT_MS: i32 = 4_000;
 /// Number of attempts at one request before a producer gives up its transaction.
-pub(super) const ATTEMPTS_MAX: u64 = 8;
+const ATTEMPTS_MAX: u64 = 8;
+/// The same for a steady producer. Kafka's producers retry for a minute by default.
+const STEADY_ATTEMPTS_MAX: u64 = 200;
 /// Maximum pause before a producer initializes again after it was fenced, failed or abandoned a transaction,
 /// in microseconds.
 const FENCED_PAUSE_US: u64 = 4_000_000;
+
+/// Maximum time for which a steady producer works between two writes, in microseconds.
+const WORK_US_MAX: u64 = 200_000;
 
 /// A producer ID, its epoch, and the next sequence number for each partition.
 pub(super) struct ProducerIdentity {
@@ -95,6 +100,11 @@ impl TransactionalProducer {
             transactions: 0,
             values: ValueGenerator::default(),
         }
+    }
+
+    /// Returns how often the producer tries one request.
+    pub(super) fn attempts_max(&self) -> u64 {
+        if self.client.workload.plan.steady { STEADY_ATTEMPTS_MAX } else { ATTEMPTS_MAX }
     }
 
     /// Returns the cached coordinator, or else sends FindCoordinator to a random node. Falls back to that
@@ -183,8 +193,11 @@ impl TransactionalProducer {
                 all_written = false;
                 break;
             }
+            if self.client.workload.plan.steady {
+                self.client.sleep(self.client.random.below(WORK_US_MAX)).await;
+            }
         }
-        if !self.client.is_closing() && self.client.random.chance(80) {
+        if !self.client.is_closing() && !self.client.workload.plan.steady && self.client.random.chance(80) {
             return false;
         }
         let commit = all_written && self.client.random.chance(700);
@@ -227,7 +240,7 @@ impl TransactionalProducer {
         let count = values.len() as i32;
         let batch = Batch { values, producer: Some(producer), transaction: Some(transaction), keyed: false };
         let mut leader = LeaderCache::default();
-        for _ in 0..ATTEMPTS_MAX {
+        for _ in 0..self.attempts_max() {
             let node = leader.get(&self.client, partition).await;
             match batch.send(&self.client, partition, node, false).await {
                 Ok(()) => {
@@ -266,7 +279,7 @@ impl TransactionalProducer {
             }],
             ..AddPartitionsToTxnRequest::default()
         };
-        for _ in 0..ATTEMPTS_MAX {
+        for _ in 0..self.attempts_max() {
             let node = self.find_coordinator().await;
             let response = self.client.send_request(node, false, ADD_VERSION, &request).await.ok();
             let result = response
@@ -285,7 +298,7 @@ impl TransactionalProducer {
         StepOutcome::Failed
     }
 
-    /// Commits or aborts a transaction, with up to [`ATTEMPTS_MAX`] attempts. Returns false if none succeeds,
+    /// Commits or aborts a transaction, with retries. Returns false if no attempt succeeds,
     /// in which case the producer must be initialized again.
     pub(super) async fn end_transaction(
         &mut self,
@@ -300,7 +313,7 @@ impl TransactionalProducer {
             committed: commit,
         };
         let version = if self.uses_transaction_v2 { END_VERSIONS.1 } else { END_VERSIONS.0 };
-        for _ in 0..ATTEMPTS_MAX {
+        for _ in 0..self.attempts_max() {
             let node = self.find_coordinator().await;
             let args = EndArgs { transaction: name.clone(), commit, bound_ms: None };
             let pending =

@@ -13,14 +13,16 @@ use super::group_consumers::{self, CLASSIC_GROUP, CONSUMER_PROTOCOL_GROUP};
 use super::members::GroupMember;
 use super::observations::{HistoryCheckpoint, Observations};
 use super::probe::Probe;
+use super::size_limits::SizeLimits;
+use super::table::{self, Table};
 use super::transactions::{self, TransactionalProducer};
 use super::users::{self, User, UserWrites};
 use super::{
-    Client, Topic, TopicPartition, admin, consumer, producer, readers, schemas, sessions, unclean_elections,
-    wide,
+    Client, Topic, TopicPartition, admin, committers, consumer, producer, readers, schemas, sessions,
+    unclean_elections, wide,
 };
 use crate::environment::Environment;
-use crate::plan::WorkloadPlan;
+use crate::plan::{Plan, WorkloadPlan};
 use crate::random::Random;
 
 /// Number of idle partitions per producer that writes to them.
@@ -30,6 +32,7 @@ const IDLE_PARTITIONS_PER_WRITER: usize = 6;
 pub(crate) struct Workload {
     pub(super) env: Rc<Environment>,
     pub(super) plan: WorkloadPlan,
+    pub(super) size_limits: SizeLimits,
     pub(crate) observations: Observations,
     /// The nodes that clients know at the start.
     bootstrap_nodes: Vec<NodeId>,
@@ -44,18 +47,13 @@ pub(crate) struct Workload {
 }
 
 impl Workload {
-    /// Creates a workload without clients. `slowest_clock_per_mille` is the rate of the slowest node clock,
-    /// where 1,000 is simulated time.
-    pub(crate) fn new(
-        env: &Rc<Environment>,
-        bootstrap_nodes: Vec<NodeId>,
-        plan: WorkloadPlan,
-        slowest_clock_per_mille: u64,
-    ) -> Rc<Workload> {
+    /// Creates a workload without clients.
+    pub(crate) fn new(env: &Rc<Environment>, bootstrap_nodes: Vec<NodeId>, plan: &Plan) -> Rc<Workload> {
         Rc::new(Workload {
             env: Rc::clone(env),
-            plan,
-            observations: Observations::new(env, slowest_clock_per_mille),
+            plan: plan.workload.clone(),
+            size_limits: SizeLimits::of(plan),
+            observations: Observations::new(env, plan.cluster.slowest_clock_per_mille()),
             known_nodes: RefCell::new(bootstrap_nodes.clone()),
             bootstrap_nodes,
             closing: Cell::new(false),
@@ -69,7 +67,7 @@ impl Workload {
         let partitions_where = |is_for_copies: bool| {
             topics
                 .iter()
-                .filter(move |topic| topic.is_copier_output() == is_for_copies && !topic.is_for_sasl_users())
+                .filter(move |topic| topic.is_copier_output() == is_for_copies && topic.is_in_history())
                 .flat_map(Topic::topic_partitions)
         };
         let all_partitions: Rc<[TopicPartition]> = partitions_where(false).collect();
@@ -84,6 +82,7 @@ impl Workload {
                 suffix => format!("-again{suffix}"),
             };
             Client::new(self, &format!("{name}-{number}{suffix}"), home, random.fork(number))
+                .with_drawn_options()
         };
         for _ in 0..self.plan.writers {
             self.spawn_client(producer::produce_without_retries(
@@ -164,7 +163,7 @@ impl Workload {
         }
         for number in 0..self.plan.copiers {
             let reader = client("copier", None);
-            let writer = Client::new(self, &reader.name, None, reader.random.fork(1));
+            let writer = Client::new(self, &reader.name, None, reader.random.fork(1)).with_drawn_options();
             let member =
                 GroupMember::new(reader, COPIERS_GROUP, self.plan.newer_copiers, Rc::clone(&partitions));
             let producer = TransactionalProducer::new(
@@ -203,6 +202,23 @@ impl Workload {
                 client("leader-ack-writer", None),
                 Rc::clone(&partitions),
             ));
+        }
+        for _ in 0..self.plan.committers {
+            self.spawn_client(committers::commit_asynchronously(
+                client("committer", None),
+                partitions[0].clone(),
+            ));
+        }
+        for table in
+            topics.iter().filter(|topic| topic.is_table()).flat_map(Topic::topic_partitions).map(Table::new)
+        {
+            for node in &self.bootstrap_nodes {
+                self.spawn_client(table::read_table_repeatedly(
+                    client("table-reader", Some(*node)),
+                    Rc::clone(&table),
+                ));
+            }
+            self.spawn_client(table::write_table(client("table-writer", None), table));
         }
     }
 

@@ -1,7 +1,7 @@
 //! The `meta` command, which checks that the simulation is deterministic: the same seed must produce the same
 //! trace.
 
-use chronik_sim::{OutputMode, Plan, run};
+use chronik_sim::{Mode, OutputMode, run};
 
 use super::silence_panics;
 
@@ -24,7 +24,7 @@ impl Meta {
         silence_panics();
         let mut different = 0;
         for seed in self.from..self.from + self.seeds {
-            let plan = Plan::draw(seed, self.seconds * 1_000);
+            let plan = Mode::Mixed.generator()(seed, self.seconds * 1_000);
             let (first, second) = (run(&plan, OutputMode::Quiet), run(&plan, OutputMode::Quiet));
             if (first.trace_hash, first.trace_events) != (second.trace_hash, second.trace_events) {
                 println!(

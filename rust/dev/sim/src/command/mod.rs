@@ -2,13 +2,16 @@
 #![allow(clippy::print_stdout, reason = "printing is what commands are for")]
 
 mod meta;
+mod minimise;
 #[cfg(feature = "mutants")]
 mod mutants;
 mod replay;
 mod report;
 mod run;
+mod source;
 
 pub(crate) use meta::Meta;
+pub(crate) use minimise::Minimise;
 #[cfg(feature = "mutants")]
 pub(crate) use mutants::Mutants;
 pub(crate) use replay::Replay;

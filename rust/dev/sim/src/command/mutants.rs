@@ -82,7 +82,7 @@ impl Mutants {
         let started = Instant::now();
         let totals = self.build_campaign(self.seeds, 1).run(|| inject(mutant), |_, _| ());
         let first_failure = totals.failures.iter().next();
-        let first_finding = first_failure.and_then(|(seed, outcome)| Some((seed, outcome.findings.first()?)));
+        let first_finding = first_failure.and_then(|(seed, findings)| Some((seed, findings.first()?)));
         let seconds = started.elapsed().as_secs_f64();
         match first_finding {
             Some((seed, finding)) => println!(

@@ -2,28 +2,16 @@
 
 use std::path::PathBuf;
 
-use chronik_sim::{OutputMode, Plan, run};
+use chronik_sim::{OutputMode, run};
 
-use super::report::{read_plan, rerun_and_save_timeline, save_history};
+use super::report::{rerun_and_save_timeline, save_history};
+use super::source::PlanSource;
 
 /// Run one schedule and print its events.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Replay {
-    /// The seed of the schedule.
-    #[arg(long, required_unless_present = "plan")]
-    seed: Option<u64>,
-    /// Run a saved plan file instead of a seed.
-    #[arg(long, conflicts_with = "seed")]
-    plan: Option<PathBuf>,
-    /// Duration of the fault phase, in simulated seconds.
-    #[arg(long, default_value_t = 60)]
-    seconds: u64,
-    /// Use the plan that the seed has in liveness mode.
-    #[arg(long, conflicts_with = "plan")]
-    liveness: bool,
-    /// Use the plan that the seed has in convergence mode.
-    #[arg(long, conflicts_with_all = ["plan", "liveness"])]
-    convergence: bool,
+    #[command(flatten)]
+    source: PlanSource,
     /// Also print every client operation.
     #[arg(long)]
     operations: bool,
@@ -44,14 +32,7 @@ pub(crate) struct Replay {
 
 impl Replay {
     pub(crate) fn execute(&self) -> Result<bool, String> {
-        let plan = match &self.plan {
-            Some(path) => read_plan(path)?,
-            None if self.liveness => Plan::draw_liveness(self.seed.unwrap_or_default(), self.seconds * 1_000),
-            None if self.convergence => {
-                Plan::draw_convergence(self.seed.unwrap_or_default(), self.seconds * 1_000)
-            }
-            None => Plan::draw(self.seed.unwrap_or_default(), self.seconds * 1_000),
-        };
+        let plan = self.source.load()?;
         if self.show_plan {
             println!("{}", toml::to_string(&plan).map_err(|error| error.to_string())?);
         }

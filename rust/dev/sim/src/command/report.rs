@@ -4,17 +4,24 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use chronik_sim::{Outcome, OutputMode, Plan, Totals, run};
+use chronik_sorted::SortedSet;
 
-/// Maximum number of findings printed per schedule.
-const FINDINGS_SHOWN: usize = 3;
-
-/// Prints the first findings of a schedule.
+/// Prints the first finding of each rule that a schedule has broken.
 pub(super) fn print_findings(outcome: &Outcome) {
-    for finding in outcome.findings.iter().take(FINDINGS_SHOWN) {
+    let mut rules = SortedSet::new();
+    for finding in outcome.findings.iter().filter(|finding| rules.insert(&finding.rule)) {
         println!("  {}: {}", finding.rule, finding.text.replace('\n', "\n    "));
     }
-    if outcome.findings.len() > FINDINGS_SHOWN {
-        println!("  and {} more", outcome.findings.len() - FINDINGS_SHOWN);
+    if outcome.findings.len() > rules.len() {
+        println!("  and {} more", outcome.findings.len() - rules.len());
+    }
+}
+
+/// Prints how often and how soon each rule was broken.
+pub(super) fn print_rules(totals: &Totals) {
+    for (rule, found) in &totals.rules {
+        let (count, seconds, seed) = (found.schedules, found.first_after.as_secs(), found.first_seed);
+        println!("  {count:>9}  {rule}, first after {seconds} s with seed {seed}");
     }
 }
 
@@ -24,12 +31,13 @@ pub(super) fn print_totals(totals: &Totals) {
     let simulated = totals.simulated_us as f64 / 1e6;
     println!(
         "{} schedules of {simulated:.0} simulated seconds in {seconds:.0} s ({:.0} times real time): {} operations, {} \
-         acknowledged sends, {} events, {} schedules failed",
+         acknowledged sends, {} events, {} schedules without final reads, {} schedules failed",
         totals.schedules,
         simulated / seconds.max(0.001),
         totals.operations,
         totals.acknowledged,
         totals.events,
+        totals.without_final_reads,
         totals.failures.len(),
     );
 }
@@ -94,5 +102,5 @@ pub(super) fn rerun_and_save_timeline(plan: &Plan, path: &Path) -> Result<(), St
 pub(super) fn read_plan(path: &Path) -> Result<Plan, String> {
     let text =
         fs::read_to_string(path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
-    toml::from_str(&text).map_err(|error| format!("{} is not a valid plan: {error}", path.display()))
+    Plan::from_toml(&text).map_err(|error| format!("{} is not a valid plan: {error}", path.display()))
 }

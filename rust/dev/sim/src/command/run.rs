@@ -1,47 +1,42 @@
 //! The `run` command, which runs many schedules and fails if any of them has a finding.
 
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use chronik_sim::{Campaign, OutputMode, Plan, minimise};
+use chronik_sim::{Campaign, Mode, OutputMode};
 
+use super::minimise::minimise_and_save;
 use super::report::{
-    print_and_check_coverage, print_faults, print_findings, print_totals, read_plan, rerun_and_save_timeline,
-    save_history, save_plan,
+    print_and_check_coverage, print_faults, print_findings, print_rules, print_totals, read_plan,
 };
+use super::source::Generator;
 use super::{available_cores, silence_panics};
 
+/// Number of schedules of a run without a time budget.
+const DEFAULT_SEEDS: u64 = 100;
+/// Number of schedules from which a run can be expected to take every rare path.
+const COVERAGE_SCHEDULES_MIN: u64 = 2_000;
 /// Number of schedules between two progress lines.
 const PROGRESS_EVERY: u64 = 100;
-/// Maximum number of failed schedules that are minimised and saved.
-const MINIMISED_MAX: usize = 3;
 
 /// Run many schedules.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Run {
-    /// Number of seeds.
-    #[arg(long, default_value_t = 100)]
-    seeds: u64,
+    /// Number of seeds; by default 100, or as many as fit in `--minutes`.
+    #[arg(long)]
+    seeds: Option<u64>,
     /// The first seed.
     #[arg(long, default_value_t = 1)]
     from: u64,
     /// Start no further schedule after this many minutes.
     #[arg(long)]
     minutes: Option<f64>,
-    /// Duration of the fault phase, in simulated seconds.
-    #[arg(long, default_value_t = 60)]
-    seconds: u64,
-    /// Use liveness mode: the faults are permanent, and the cluster must make progress during them.
-    #[arg(long)]
-    liveness: bool,
-    /// Use convergence mode: after long cuts, the nodes must agree with the replicas without any client traffic.
-    #[arg(long, conflicts_with = "liveness")]
-    convergence: bool,
+    #[command(flatten)]
+    generator: Generator,
     /// Number of schedules to run in parallel; by default one per core.
     #[arg(long)]
     threads: Option<usize>,
-    /// Fail unless every rare path was taken at least this many times.
+    /// Fail unless every rare path was taken at least this many times. It applies from 2,000 mixed schedules on.
     #[arg(long)]
     coverage: Option<u64>,
     /// Directory of saved plans to run first.
@@ -51,8 +46,11 @@ pub(crate) struct Run {
     #[arg(long, default_value = "target/sim")]
     keep: PathBuf,
     /// Stop after this many failed schedules.
-    #[arg(long, default_value_t = 5)]
-    failures: usize,
+    #[arg(long)]
+    failures: Option<usize>,
+    /// Minimise the first failure of this many rules, beginning with the rarest.
+    #[arg(long, default_value_t = 3)]
+    minimise: usize,
     /// Enable this mutant (injected bug).
     #[cfg(feature = "mutants")]
     #[arg(long)]
@@ -61,67 +59,53 @@ pub(crate) struct Run {
 
 impl Run {
     pub(crate) fn execute(&self) -> Result<bool, String> {
+        let limit = self.minutes.map(|minutes| Duration::try_from_secs_f64(minutes * 60.0)).transpose();
+        let limit = limit.map_err(|error| format!("invalid --minutes: {error}"))?;
         silence_panics();
         let mut passed = self.run_regressions()?;
         let campaign = Campaign {
-            draw: if self.liveness {
-                Plan::draw_liveness
-            } else if self.convergence {
-                Plan::draw_convergence
-            } else {
-                Plan::draw
-            },
+            draw: self.generator.mode.generator(),
             from: self.from,
-            seeds: self.seeds,
-            duration_ms: self.seconds * 1_000,
-            limit: self.minutes.map(|minutes| Duration::from_secs_f64(minutes * 60.0)),
+            seeds: self.seeds.unwrap_or(if self.minutes.is_some() { u64::MAX } else { DEFAULT_SEEDS }),
+            duration_ms: self.generator.seconds * 1_000,
+            limit,
             threads: self.threads.unwrap_or_else(available_cores),
-            failures_max: self.failures,
+            failures_max: self.failures.unwrap_or(usize::MAX),
         };
-        let completed = AtomicU64::new(0);
+        println!("running the seeds from {} on, with {} threads", campaign.from, campaign.threads);
         #[cfg(feature = "mutants")]
         let mutant = super::mutants::parse_mutant(self.mutant.as_deref())?;
         let init_thread = || {
             #[cfg(feature = "mutants")]
             return mutant.map(chronik_mutants::inject);
         };
-        let totals = campaign.run(init_thread, |outcome, _| {
-            let completed = completed.fetch_add(1, Ordering::Relaxed) + 1;
+        let started = Instant::now();
+        let totals = campaign.run(init_thread, |outcome, totals| {
+            let completed = totals.schedules + 1;
             if !outcome.findings.is_empty() {
-                println!("seed {} FAILED:", outcome.plan.seed);
+                println!("seed {} FAILED after {} s:", outcome.plan.seed, started.elapsed().as_secs());
                 print_findings(outcome);
             }
             if completed.is_multiple_of(PROGRESS_EVERY) {
                 println!("{completed} schedules");
             }
         });
-        print_totals(&totals);
         print_faults(&totals);
-        let covered = print_and_check_coverage(&totals, self.coverage.unwrap_or(0));
-        for outcome in totals.failures.values().take(MINIMISED_MAX) {
-            self.save_failure(outcome)?;
+        let can_cover_all = totals.schedules >= COVERAGE_SCHEDULES_MIN && self.generator.mode == Mode::Mixed;
+        passed &= print_and_check_coverage(&totals, self.coverage.filter(|_| can_cover_all).unwrap_or(0));
+        if self.coverage.is_some() && !can_cover_all {
+            println!(
+                "coverage is not enforced, because that needs {COVERAGE_SCHEDULES_MIN} schedules of mixed mode"
+            );
         }
-        passed &= totals.failures.is_empty() && covered;
-        Ok(passed)
-    }
-
-    fn save_failure(&self, outcome: &chronik_sim::Outcome) -> Result<(), String> {
-        let rule = outcome.findings.first().map_or("unknown", |finding| &finding.rule);
-        let plan = minimise(outcome);
-        let path = save_plan(&plan, &self.keep, rule)?;
-        save_history(outcome, &path.with_extension("jsonl"))?;
-        rerun_and_save_timeline(&plan, &path.with_extension("html"))?;
-        println!(
-            "seed {}: {rule} reproduces with {} of {} faults and {} of {} ms; replay it with\n  cargo run \
-             --release -p chronik-sim -- replay --plan {}",
-            plan.seed,
-            plan.faults.len(),
-            outcome.plan.faults.len(),
-            plan.duration_ms,
-            outcome.plan.duration_ms,
-            path.display()
-        );
-        Ok(())
+        print_totals(&totals);
+        print_rules(&totals);
+        let mut rules: Vec<_> = totals.rules.iter().collect();
+        rules.sort_by_key(|(_, found)| found.schedules);
+        for (rule, found) in rules.into_iter().take(self.minimise) {
+            minimise_and_save(&self.generator.draw(found.first_seed), rule, &self.keep)?;
+        }
+        Ok(passed && totals.failures.is_empty())
     }
 
     /// Runs the saved plans of schedules that failed in the past. Returns whether all of them pass.

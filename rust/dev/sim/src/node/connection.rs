@@ -12,6 +12,7 @@ use chronik_broker::security::{Mechanism, SaslSettings};
 use chronik_sorted::SortedMap;
 use chronik_transport::connection::{BrokerService, DisconnectReason, Driver, PerConnectionLimits, serve};
 
+use super::request_watch::RunningRequest;
 use super::{Node, NodeClock};
 use crate::engine::TaskOwner;
 use crate::environment::{Environment, Event};
@@ -36,7 +37,11 @@ impl Node {
         let connection =
             if listener == Listener::Sasl { connection.with_sasl(sasl_settings()) } else { connection };
         let limits = PerConnectionLimits::from(&broker.node().settings().connections);
-        let service = BrokerService::new(broker, connection, |_: &Rc<Connection>, _: &Bytes| ());
+        let (watch_env, clock) = (Rc::clone(&env), Rc::clone(&self.clock));
+        let watch = move |connection: &Rc<Connection>, frame: &Bytes| {
+            RunningRequest::start(&watch_env, &clock, node, connection.pinned, frame)
+        };
+        let service = BrokerService::new(broker, connection, watch);
         let driver = SimDriver { env: Rc::clone(&env), clock: Rc::clone(&self.clock), wakes_at_us: 0 };
         let serving = serve(stream, service, driver, Rc::clone(&shard.budget), limits);
         let task = async move {

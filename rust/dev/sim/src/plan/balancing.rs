@@ -58,7 +58,7 @@ impl Plan {
     }
 }
 
-fn needs_unchanged_cluster(kind: &FaultKind) -> bool {
+pub(super) fn needs_unchanged_cluster(kind: &FaultKind) -> bool {
     matches!(
         kind,
         FaultKind::Rewind

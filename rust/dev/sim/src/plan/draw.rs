@@ -36,7 +36,8 @@ pub(super) fn draw_plan(seed: u64, duration_ms: u64) -> Plan {
     conditions::maybe_limit_memory(&mut cluster, &mut random.fork(11));
     conditions::maybe_use_journal(&mut cluster, &mut random.fork(13));
     let faults = operators::with_operator_actions(faults, &mut random.fork(12), &mut cluster, duration_ms);
-    let mut plan = Plan { seed, duration_ms, quiet_ms: 0, cluster, network, workload, faults };
+    let mut plan =
+        Plan { expected_rule: None, seed, duration_ms, quiet_ms: 0, cluster, network, workload, faults };
     if duration_ms >= LOST_MAJORITIES_MS_MIN && random.fork(20).chance(100) {
         plan.add_lost_majorities();
     } else {
@@ -65,6 +66,7 @@ fn draw_cluster(random: &mut Random) -> ClusterPlan {
     ClusterPlan {
         nodes,
         topics,
+        replication_factor: None,
         idle_partitions: 0,
         consistency: Vec::new(),
         server_timers: false,
@@ -128,12 +130,10 @@ fn draw_workload(random: &mut Random, cluster: &ClusterPlan) -> WorkloadPlan {
     let plan = WorkloadPlan {
         writers: random.between(1, 2) as usize,
         idempotent_writers: random.between(0, 2) as usize,
-        leader_ack_writers: 0,
         pipeline: random.between(1, 5) as usize,
         batch_records: random.between(1, 4),
         end_readers: 1,
         session_readers: usize::from(random.chance(300)),
-        wide_readers: 0,
         scanners: if cluster.nodes > 3 { 0 } else { usize::from(random.chance(500)) },
         consumers: random.between(0, 2) as usize,
         pinned_writes: random.chance(200),
@@ -143,15 +143,7 @@ fn draw_workload(random: &mut Random, cluster: &ClusterPlan) -> WorkloadPlan {
         transactional_writers: if random.chance(500) { random.between(1, 2) as usize } else { 0 },
         rivals: random.chance(300),
         keyed: cluster.compacted,
-        deletes_records: false,
-        members: 0,
-        newer_members: 0,
-        copiers: 0,
-        newer_copiers: false,
-        users: false,
-        registry_clients: 0,
-        unclean_elections: false,
-        progress: None,
+        ..WorkloadPlan::default()
     };
     // Compacted topics get no transactional writers: compaction removes the records of aborted transactions,
     // which the checker would report as lost.
@@ -304,7 +296,7 @@ fn draw_mostly_short_ms(random: &mut Random, min_ms: u64, short_ms: u64, long_ms
 }
 
 /// Draws the target of a fault. Most faults target a leader, where they do the most harm.
-fn draw_target(random: &mut Random, cluster: &ClusterPlan) -> Target {
+pub(super) fn draw_target(random: &mut Random, cluster: &ClusterPlan) -> Target {
     if random.chance(600) {
         Target::LeaderOf(random.below(4) as usize)
     } else {
@@ -312,7 +304,7 @@ fn draw_target(random: &mut Random, cluster: &ClusterPlan) -> Target {
     }
 }
 
-fn draw_node_id(random: &mut Random, cluster: &ClusterPlan) -> i32 {
+pub(super) fn draw_node_id(random: &mut Random, cluster: &ClusterPlan) -> i32 {
     random.between(1, cluster.nodes as u64) as i32
 }
 

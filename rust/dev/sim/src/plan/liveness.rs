@@ -5,6 +5,7 @@
 //! that can work. A probe at each node of that majority must complete every operation within a bound (see
 //! `client::probe`).
 
+use chronik_broker::Profile;
 use serde::{Deserialize, Serialize};
 
 use super::draw::draw_plan;
@@ -23,6 +24,11 @@ const REQUEST_TIMEOUT_MS: u64 = 1_500;
 /// The number of slow syncs for which a probe waits for a response in addition.
 const REQUEST_SYNCS: u64 = 4;
 
+/// The time within which a test cluster accepts a write after a crash (P10), in milliseconds.
+const FAILOVER_MS: u64 = 500;
+/// The time after which a client of such a cluster notices that a node has stopped silently, in milliseconds.
+const FAILOVER_REQUEST_TIMEOUT_MS: u64 = 100;
+
 /// The progress that the cluster must make during the faults.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProgressPlan {
@@ -34,6 +40,9 @@ pub struct ProgressPlan {
     pub request_timeout_ms: u64,
     /// Whether the faults are no reason for an election, so that every partition must keep its leader.
     pub keeps_leaders: bool,
+    /// Whether the probes only write, without a pause, and a write may fail only if its leader changes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub only_writes: bool,
 }
 
 impl Plan {
@@ -67,12 +76,34 @@ impl Plan {
             bound_ms: BOUND_MS + BOUND_SYNCS * sync_ms,
             request_timeout_ms: REQUEST_TIMEOUT_MS + REQUEST_SYNCS * sync_ms,
             keeps_leaders: matches!(kinds[..], [FaultKind::SlowDisks { .. }]),
+            only_writes: false,
         });
         let mut at_ms = WARM_UP_MS;
         for kind in kinds {
             at_ms += random.below(4_000);
             plan.faults.push(Fault { at_ms, for_ms: duration_ms, kind });
         }
+        plan
+    }
+
+    /// Generates a plan in which one node of a test cluster crashes. The plan ends soon after, whatever the duration.
+    pub fn draw_failover(seed: u64, _duration_ms: u64) -> Plan {
+        let mut random = Random::new(seed ^ 0x6661_696c_6f76_6572);
+        let at_ms = WARM_UP_MS + random.below(1_000);
+        let mut plan = draw_healthy_plan(seed, at_ms + 4 * FAILOVER_MS);
+        let cluster = &mut plan.cluster;
+        (cluster.durability, cluster.server_timers) = (SyncPlan::FsyncInline, false);
+        (cluster.tick_ms, cluster.turn_us, plan.network.latency_us) = (Profile::TEST.tick_ms, 50, 30);
+        let crashed = random.between(1, cluster.nodes as u64) as i32;
+        plan.workload.progress = Some(ProgressPlan {
+            nodes: (1..=cluster.nodes).filter(|node| *node != crashed).collect(),
+            bound_ms: FAILOVER_MS,
+            request_timeout_ms: FAILOVER_REQUEST_TIMEOUT_MS,
+            keeps_leaders: false,
+            only_writes: true,
+        });
+        let kind = crash(Target::Node(crashed), &mut random);
+        plan.faults.push(Fault { at_ms, for_ms: plan.duration_ms, kind });
         plan
     }
 
@@ -105,6 +136,7 @@ pub(super) fn draw_healthy_plan(seed: u64, duration_ms: u64) -> Plan {
     cluster.min_insync = cluster.min_insync.min(cluster.nodes / 2 + 1);
     (cluster.previous_release, cluster.previous_level, cluster.scrubs) = (false, None, false);
     (network.noise, network.ordered) = (Noise::default(), true);
+    cluster.maybe_add_shards(&mut Random::new(seed ^ 0x7368_6172_6473));
     workload.unclean_elections = false;
     faults.clear();
     plan

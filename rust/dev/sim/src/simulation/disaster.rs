@@ -117,8 +117,7 @@ fn draw_plan(disaster: Disaster, seed: u64) -> Plan {
 
 impl Simulation {
     fn new_workload(&self) -> Rc<Workload> {
-        let slowest = self.plan.cluster.clock_per_mille.iter().copied().fold(1_000, u64::min);
-        Workload::new(&self.env, self.servers.ids(), self.plan.workload.clone(), slowest)
+        Workload::new(&self.env, self.servers.ids(), &self.plan)
     }
 
     fn run_for(&mut self, duration_us: u64) {

@@ -16,7 +16,7 @@ pub(super) fn describe_replica_difference(servers: &Servers) -> Option<String> {
     let mut keys = servers.partitions();
     keys.retain(|key| !servers.is_left_over_on_corrupt_disks(*key));
     keys.push(PartitionKey::META);
-    // This runs after every event, so compare the entries only once all log positions match.
+    // This runs often, so compare the entries only once all log positions match.
     let ends = keys.iter().find_map(|key| describe_log_position_difference(servers, *key));
     ends.or_else(|| {
         keys.iter().find_map(|key| {

@@ -146,7 +146,7 @@ impl Simulation {
             }
             FaultKind::Bottleneck { shape, bytes_per_second } => {
                 let links = targets::links_to_cut(*shape, victims, &servers.ids());
-                self.bottlenecks.limit(number, &links, *bytes_per_second)
+                self.bottlenecks.limit(number, &links, bytes_per_second.get())
             }
             FaultKind::SlowDisk { sync_us, .. } => {
                 servers.update_each(victims, |server| server.disk.slow_down(*sync_us))

@@ -45,7 +45,7 @@ impl Links {
             return;
         }
         let frame = Bytes::from(message.encode().concat());
-        if self.network.lead_astray(frame[0], &mut arrivals) {
+        if self.network.apply_strays(frame[0], &mut arrivals) {
             self.coverage.record_rare_path("stray_messages");
         }
         for at_us in arrivals {

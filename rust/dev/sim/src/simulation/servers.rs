@@ -10,7 +10,7 @@ use chronik_sorted::SortedMap;
 use chronik_wire::types::NodeId;
 
 use super::server::Server;
-use crate::auditor::Auditor;
+use crate::auditor::{Auditor, memory};
 use crate::environment::{Environment, Event, Incarnation, ShardId};
 use crate::node::Node;
 use crate::plan::ClusterPlan;
@@ -155,6 +155,9 @@ impl Servers {
         let age_ms = (self.env.now_us() / 1_000) as i64;
         let elected = self.auditor.check_after_turn(shard_id, node, age_ms);
         self.auditor.check_stopped_replicas(server.disk.has_ever_failed());
+        if let Some(text) = memory::describe_oversized_turn(&node.broker.node().config.memory, &output) {
+            self.env.findings.report("memory", format!("node {id} {text}"));
+        }
         for deleted in self.auditor.last_copies.take_deleted(id, node, server.disk.files()) {
             // A stale image may still have a topic whose other replicas are already deleted.
             let image = node.broker.node().image();

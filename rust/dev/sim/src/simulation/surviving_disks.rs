@@ -30,7 +30,7 @@ fn stale_and_recent_disks() -> [MemDisk; 2] {
     (workload.members, workload.newer_members, workload.copiers, workload.rest_ms) = (0, 0, 0, 0);
     (workload.transactional_writers, workload.registry_clients) = (0, 0);
     let mut simulation = Simulation::new(plan.clone(), OutputMode::Quiet);
-    let workload = Workload::new(&simulation.env, simulation.servers.ids(), plan.workload, 500);
+    let workload = Workload::new(&simulation.env, simulation.servers.ids(), &plan);
     let topics = Rc::new(RefCell::new(None));
     let (slot, creating) =
         (Rc::clone(&topics), create_topics(Rc::clone(&workload), plan.cluster, Random::new(1)));

@@ -9,8 +9,7 @@ fn nodes_converge_without_client_traffic() {
     let totals =
         Campaign { draw, from: 9, seeds: 8, duration_ms: 12_000, limit: None, threads: 2, failures_max: 1 }
             .run(|| (), |_, _| ());
-    let findings: Vec<_> = totals.failures.iter().map(|(seed, outcome)| (seed, &outcome.findings)).collect();
-    assert!(findings.is_empty(), "{findings:?}");
+    assert!(totals.failures.is_empty(), "{:?}", totals.failures);
     for fault in ["node joins", "power failure without syncs", "cut: one way", "wiped disk"] {
         assert!(totals.faults.contains_key(fault), "no schedule had the fault {fault:?}");
     }

@@ -1,6 +1,6 @@
 //! Tests that the seed fully determines a run.
 
-use chronik_sim::{OutputMode, Plan, run};
+use chronik_sim::{Mode, OutputMode, Plan, run};
 
 /// Duration of the fault phase, in simulated milliseconds.
 const DURATION_MS: u64 = 2_000;
@@ -13,14 +13,13 @@ fn same_seed_produces_same_trace() {
 #[test]
 #[ignore = "long; `make test-rust-long` runs it"]
 fn same_seed_produces_same_trace_for_20_seeds() {
-    // `make sim` compares 100 longer schedules.
     assert_deterministic(20);
 }
 
 fn assert_deterministic(seeds: u64) {
     let mut traces = chronik_sorted::SortedSet::new();
     for seed in 0..seeds {
-        let plan = Plan::draw(seed, DURATION_MS);
+        let plan = Mode::Swarm.generator()(seed, DURATION_MS);
         let (first, second) = (run(&plan, OutputMode::Quiet), run(&plan, OutputMode::Quiet));
         assert_eq!(
             (first.trace_hash, first.trace_events, &first.history),

@@ -24,11 +24,7 @@ fn assert_schedules_pass(seeds: u64) -> Totals {
         failures_max: usize::MAX,
     };
     let totals = campaign.run(|| (), |_, _| ());
-    assert!(
-        totals.failures.is_empty(),
-        "{}",
-        totals.failures.values().map(describe_findings).collect::<String>()
-    );
+    assert!(totals.failures.is_empty(), "{:?}", totals.failures);
     assert_eq!(totals.schedules, seeds);
     assert!(totals.acknowledged > seeds * 50, "too few acknowledged batches: {}", totals.acknowledged);
     totals
@@ -91,20 +87,13 @@ fn clusters_balance_themselves_and_repairs_overtake_throttled_moves() {
 #[test]
 #[ignore = "long; `make test-rust-long` runs it"]
 fn regression_schedules_pass() {
-    let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("regressions");
-    let paths: Vec<_> = std::fs::read_dir(folder)
-        .expect("the regressions directory exists")
-        .map(|entry| entry.expect("an entry").path())
-        .filter(|path| path.extension().is_some_and(|extension| extension == "toml"))
-        .collect();
-    assert!(!paths.is_empty(), "no regression plans found");
+    let plans = crate::read_plans("regressions");
+    assert!(!plans.is_empty(), "no regression plans found");
     std::thread::scope(|threads| {
-        for path in &paths {
+        for (name, plan) in &plans {
             threads.spawn(move || {
-                let plan: Plan =
-                    toml::from_str(&std::fs::read_to_string(path).expect("a text")).expect("a plan");
-                let outcome = run(&plan, OutputMode::Quiet);
-                assert!(outcome.findings.is_empty(), "{}: {}", path.display(), describe_findings(&outcome));
+                let outcome = run(plan, OutputMode::Quiet);
+                assert!(outcome.findings.is_empty(), "{name}: {}", describe_findings(&outcome));
             });
         }
     });

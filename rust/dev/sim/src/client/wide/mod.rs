@@ -150,7 +150,8 @@ impl<'a> WideReader<'a> {
         sent_us: u64,
     ) {
         let (client, node, options) = (self.client, self.node, &self.options);
-        let response = WideResponse::new(request, response, options, &self.assigned);
+        let response =
+            WideResponse::new(request, response, options, &self.assigned, client.workload.size_limits);
         // After a restart, a replica may have applied less than it last reported.
         let is_same_process = !client.workload.env.was_impaired_since(node, self.last_sent_us);
         let backlogs: Vec<bool> = self
@@ -174,7 +175,8 @@ impl<'a> WideReader<'a> {
                 bound_ms: client.workload.observations.latency_bound_ms(pending, wait_ms),
             };
             state.record_result(client, pending, &result, options.isolation);
-            if options.uses_session {
+            // A broker without a free slot grants no session, and then does not rotate the partitions.
+            if request.session_epoch > 0 {
                 state.check_not_starved(client, partition_count);
             }
             let mut watch = client.workload.env.replica_watch.borrow_mut();

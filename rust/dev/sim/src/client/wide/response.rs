@@ -7,9 +7,7 @@ use chronik_wire::messages::fetch::{FetchRequest, FetchResponse, PartitionData};
 use super::partition::{AssignedPartition, Watermarks};
 use super::request::FetchOptions;
 use crate::client::TopicPartition;
-
-/// An upper bound of the size of a batch from a simulated producer, in bytes.
-const BATCH_BYTES_MAX: usize = 4 << 10;
+use crate::client::size_limits::SizeLimits;
 
 /// One assigned partition in a response.
 struct Entry {
@@ -41,6 +39,7 @@ pub(super) struct WideResponse {
     record_bytes: usize,
     max_bytes: usize,
     partition_max_bytes: usize,
+    limits: SizeLimits,
 }
 
 impl WideResponse {
@@ -49,6 +48,7 @@ impl WideResponse {
         response: FetchResponse,
         options: &FetchOptions,
         assigned: &[AssignedPartition],
+        limits: SizeLimits,
     ) -> WideResponse {
         let is_incremental = request.session_epoch > 0;
         let mut entries: Vec<Entry> = assigned
@@ -89,6 +89,7 @@ impl WideResponse {
             entries,
             unexpected,
             is_incremental,
+            limits,
             max_bytes: options.max_bytes as usize,
             partition_max_bytes: options.partition_max_bytes as usize,
         }
@@ -103,11 +104,10 @@ impl WideResponse {
         self.entries.get(index).is_some_and(|entry| entry.record_bytes() > 0)
     }
 
-    /// Whether a partition may lack records because of the size limits. Only the first batch of a response is
-    /// returned regardless of its size.
+    /// Whether a partition may lack records because of the size limits.
     pub(super) fn is_size_limited(&self, index: usize) -> bool {
-        let available_bytes = self.max_bytes.saturating_sub(self.record_bytes).min(self.partition_max_bytes);
-        self.record_bytes > 0 && !self.has_records(index) && available_bytes < BATCH_BYTES_MAX
+        !self.has_records(index)
+            && self.limits.may_exclude_batch(self.record_bytes, self.max_bytes, self.partition_max_bytes)
     }
 
     /// Describes the rules that the response violates. `backlogs` has, for each partition, whether the node had
