@@ -327,7 +327,8 @@ pub struct WorkloadPlan {
     /// The time after which clients close a connection and continue, if it is shorter than the timeouts of the brokers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeout_ms: Option<u64>,
-    /// Whether transactional producers never crash, retry for long, and pause between the writes of a transaction.
+    /// Whether transactional producers never crash, retry for long, pause between the writes of a transaction, and
+    /// read its partitions before they end it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub steady: bool,
     /// The largest header that some batches have in addition, in bytes.

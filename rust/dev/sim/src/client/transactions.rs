@@ -4,7 +4,9 @@
 
 use std::rc::Rc;
 
-use chronik_history::{BeginArgs, Call, EndArgs, InitArgs, InitResult, Operation, Producer, Status, Text};
+use chronik_history::{
+    BeginArgs, Call, EndArgs, InitArgs, InitResult, Isolation, Operation, Producer, Status, Text,
+};
 use chronik_sorted::SortedMap;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::add_partitions_to_txn::{AddPartitionsToTxnRequest, AddPartitionsToTxnTopic};
@@ -186,9 +188,11 @@ impl TransactionalProducer {
     async fn run_transaction(&mut self, identity: &mut ProducerIdentity) -> bool {
         let name = self.begin_transaction();
         let mut all_written = true;
-        let mut added = Vec::new();
+        let (mut added, mut starts) = (Vec::new(), SortedMap::new());
         for _ in 0..1 + self.client.random.below(4) {
             let Some(partition) = self.client.random.pick(&self.partitions).cloned() else { return false };
+            let end = self.client.workload.observations.observed_end_offset(&partition);
+            starts.entry(partition.key.clone()).or_insert((partition.clone(), end));
             if let StepOutcome::Failed = self.write(identity, &name, &partition, &mut added).await {
                 all_written = false;
                 break;
@@ -199,6 +203,14 @@ impl TransactionalProducer {
         }
         if !self.client.is_closing() && !self.client.workload.plan.steady && self.client.random.chance(80) {
             return false;
+        }
+        // Few readers happen to look at a transaction while it is open. The history checker validates these reads.
+        for (partition, start) in starts.values().filter(|_| self.client.workload.plan.steady) {
+            let node = self.client.random_node();
+            _ = self
+                .client
+                .fetch_with_isolation(partition, node, *start, 0, "", Isolation::ReadCommitted)
+                .await;
         }
         let commit = all_written && self.client.random.chance(700);
         self.end_transaction(identity, &name, commit).await && all_written
