@@ -86,6 +86,10 @@ impl ClusterPlan {
         self.drawn_settings().all(|(name, _)| has_prefix(name, HARMLESS))
     }
 
+    pub(super) fn keep_harmless_settings(&mut self) {
+        self.settings.retain(|setting| has_prefix(setting, HARMLESS));
+    }
+
     /// Returns the reason why a node would not start with the settings, if there is one.
     pub(crate) fn check_settings(&self) -> Result<(), String> {
         if let Some(setting) = self.settings.iter().find(|setting| !setting.contains('=')) {

@@ -47,6 +47,9 @@ impl Plan {
             plan.stretch();
         }
         if has_one_kind {
+            // Background noise and obstructive settings are faults too.
+            plan.network.noise = Noise::default();
+            plan.cluster.keep_harmless_settings();
             let draw = *random.pick(&KINDS).unwrap_or(&KINDS[0]);
             plan.add_faults(draw, 1_000, &mut random);
         } else {
