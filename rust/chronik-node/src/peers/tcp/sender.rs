@@ -70,7 +70,7 @@ impl Sender {
         let queue = self.queue.borrow();
         let expects_more_appends =
             || self.last_append_times.get().0.elapsed() < 2 * limits::PEER_APPEND_LINGER;
-        if queue.len() > 0 {
+        if !queue.is_empty() {
             if has_lingered || !queue.can_linger() || !expects_more_appends() {
                 return Poll::Ready(());
             }
