@@ -37,7 +37,8 @@ pub(super) async fn commit_asynchronously(client: Client, partition: TopicPartit
             let address = if *is_pinned { "pinned" } else { "normal" };
             let (env, at_ms) = (&workload.env, workload.env.now_us() / 1_000);
             let text = format!(
-                "{name} at {address} addresses: at {at_ms} ms, the committed offset went back from {acknowledged} to {stored}"
+                "{name} at {address} addresses: at {at_ms} ms, the committed offset went back \
+                 from {acknowledged} to {stored}"
             );
             return env.findings.report(Rule::OffsetRegress.name(), text);
         }
