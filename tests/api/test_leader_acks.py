@@ -51,7 +51,7 @@ def test_a_snapshot_is_taken_after_the_commit(cluster):
 @slow("each wait gives up after five seconds")
 def test_a_wait_that_a_fault_defeats_warns(cluster):
     write_with_late_commit(cluster, {"retention.ms": 3_600_000}, lag_ms=600_000)
-    with pytest.warns(chronik.ChronikWarning, match=r"snapshot\(\) timed out .* acks=1.* in effect: delay of 600000"):
+    with pytest.warns(chronik.ChronikWarning, match=r"snapshot\(\) timed out .* acks=1.*\(in effect: delay of 600000"):
         cluster.snapshot()
     with pytest.warns(chronik.ChronikWarning, match=r"advance\(\) timed out") as caught:
         cluster.advance(7_200)
