@@ -44,7 +44,7 @@ HISTORIES = sorted(DATA_DIR.glob("*/history.jsonl.xz"))
 RELEASES = sorted({path.parent for path in ARCHIVES})
 SLOW_ARCHIVES = set(ARCHIVES) - {RELEASES[0] / "cluster-stopped.tar.xz", RELEASES[-1] / "cluster-killed.tar.xz"}
 SLOW_REASON = "reads a whole data set through every node"
-LATEST_LEVEL = 7
+LATEST_LEVEL = 8
 
 
 def releases_since(first: str) -> list[str]:

@@ -80,7 +80,7 @@ def test_metrics_count_client_activity_once_and_are_all_documented(tmp_path):
     for name in ("read_gate_wait_seconds_sum", "disk_sync_seconds_sum", "disk_free_bytes", "raft_elections_won_total"):
         assert found.sum(f"chronik_{name}") > 0
     assert found.sum("chronik_shard_longest_turn_seconds", shard=0) > 0
-    assert found.values("chronik_cluster_level") == found.values("chronik_max_supported_level") == [7, 7, 7]
+    assert found.values("chronik_cluster_level") == found.values("chronik_max_supported_level") == [8, 8, 8]
     served = {family.name + "_total" * (family.type == "counter") for family in found.families}
     assert served == set(re.findall(r"`((?:kafka|chronik)_\w+)`", (ROOT / "docs" / "reference/metrics.md").read_text()))
 

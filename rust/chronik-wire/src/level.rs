@@ -24,8 +24,10 @@ impl Level {
     pub const V6: Level = Level(6);
     /// The formats that release 0.7 added.
     pub const V7: Level = Level(7);
+    /// The formats that release 0.8 added.
+    pub const V8: Level = Level(8);
     /// The highest level that this build supports. A new cluster starts at it.
-    pub const LATEST: Level = Level::V7;
+    pub const LATEST: Level = Level::V8;
 }
 
 impl fmt::Display for Level {
@@ -108,7 +110,7 @@ mod tests {
     use super::*;
 
     /// The major and minor version that introduced each level.
-    const INTRODUCED: [(Level, (u16, u16)); 7] = [
+    const INTRODUCED: [(Level, (u16, u16)); 8] = [
         (Level::V1, (0, 1)),
         (Level::V2, (0, 2)),
         (Level::V3, (0, 3)),
@@ -116,6 +118,7 @@ mod tests {
         (Level::V5, (0, 5)),
         (Level::V6, (0, 6)),
         (Level::V7, (0, 7)),
+        (Level::V8, (0, 8)),
     ];
 
     #[test]

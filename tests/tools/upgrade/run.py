@@ -15,7 +15,7 @@ from .admin import Admin
 from .load import Load
 from .servers import TIMEOUT_SECONDS, SecuredServers
 
-LATEST_LEVEL = 7
+LATEST_LEVEL = 8
 
 
 def run(folder: Path, *, old: Path, new: Path) -> None:
