@@ -30,7 +30,7 @@ fn finalized_features_match_the_advertised_apis_and_cannot_be_changed() {
         .map(|feature| (feature.name.as_str(), feature.max_version_level))
         .collect();
     let expected = [
-        ("chronik.level", 7, true),
+        ("chronik.level", 8, true),
         ("group.version", 1, is_advertised(68)),
         ("metadata.version", 33, true),
         ("share.version", 2, is_advertised(76)),
@@ -66,7 +66,7 @@ fn cluster_level_feature_can_be_raised_but_not_downgraded() {
     let described = |cluster: &mut TestCluster| {
         let versions = cluster.call(NodeId(3), 4, &ApiVersionsRequest::from_software("test"));
         let (supported, finalized) = (&versions.supported_features[0], &versions.finalized_features[0]);
-        assert_eq!((&*supported.name, supported.min_version, supported.max_version), ("chronik.level", 1, 7));
+        assert_eq!((&*supported.name, supported.min_version, supported.max_version), ("chronik.level", 1, 8));
         (finalized.max_version_level, versions.finalized_features_epoch)
     };
     let rejection = |cluster: &mut TestCluster, request: &UpdateFeaturesRequest| {
@@ -77,7 +77,7 @@ fn cluster_level_feature_can_be_raised_but_not_downgraded() {
     let raise = update_request("chronik.level", 2);
     let validate = UpdateFeaturesRequest { validate_only: true, ..raise.clone() };
     assert_eq!(cluster.call(NODE, 2, &validate).error_code, ErrorCode::NONE);
-    assert!(rejection(&mut cluster, &update_request("chronik.level", 8)).contains("supports levels 1 to 7"));
+    assert!(rejection(&mut cluster, &update_request("chronik.level", 9)).contains("supports levels 1 to 8"));
     let mut with_another = raise.clone();
     with_another.feature_updates.extend(update_request("no.such", 1).feature_updates);
     assert!(rejection(&mut cluster, &with_another).contains("no.such"));
