@@ -155,6 +155,11 @@ impl Broker {
         dispatch::handle(Rc::clone(&self.parts), connection, frame)
     }
 
+    /// Records that a connection is open and has nothing more to read, so that its client has not given up any request yet.
+    pub fn on_client_present(&self, connection: &Connection) {
+        self.parts.node.fences.on_client_present(&connection.requester, connection.pinned);
+    }
+
     /// Ends the fetch sessions of a connection.
     pub fn on_connection_closed(&self, connection: &Connection) {
         self.parts.fetch_sessions.borrow_mut().on_connection_closed(connection.id);
@@ -350,6 +355,7 @@ impl Broker {
         self.parts.reassignment_reports.report_completed();
         let BrokerParts { node, runtime, cluster, hosts, .. } = &*self.parts;
         let (mut changes, image) = (hosts.own_host().borrow_mut().take_leader_changes(), node.image());
+        node.fences.on_leader_changes(&changes);
         // Every node removes a deleted partition from its view by itself.
         let is_deleted = |key| key != PartitionKey::META && image.assignment(key).is_none();
         for ended in changes.extract_if(.., |change| change.leader.is_none() && is_deleted(change.key)) {
@@ -369,11 +375,11 @@ impl Broker {
 /// Returns the callback that dispatches forwarded requests to this broker's handlers. The callback yields
 /// `None` once the broker has been dropped.
 fn local_dispatcher(parts: Weak<BrokerParts>) -> LocalRequestHandler {
-    Box::new(move |client, frame| {
+    Box::new(move |connection, frame| {
         let parts = parts.upgrade();
         Box::pin(async move {
             let memory = Arc::clone(&parts.as_ref()?.node.config.memory);
-            let result = dispatch::handle(parts?, &Connection::for_forwarded_request(client), frame).await;
+            let result = dispatch::handle(parts?, &connection, frame).await;
             let frame = Bytes::from(result.ok()??.concat());
             // The response counts until it has been written to the node that forwarded the request.
             let charge = response_memory::charge(&memory, frame.len());

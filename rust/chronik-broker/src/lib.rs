@@ -65,7 +65,9 @@ pub use state::interception::registry::{InterceptedRequest, Interception, Interc
 pub use state::interception::rule::{Chance, InterceptionAction, InterceptionError, InterceptionRule};
 pub use state::interception::schema_registry::RegistryFaults;
 pub use state::internal_rpc::level_report::LevelReport;
-pub use state::internal_rpc::message::{ForwardedClient, NodeCondition, NodeMessage, PeerMessage};
+pub use state::internal_rpc::message::{
+    ForwardedClient, LogicalTime, NodeCondition, NodeMessage, PeerMessage, RequestFence,
+};
 pub use state::internal_rpc::node_rpc::NodeRpc;
 pub use state::metadata::MetadataState;
 pub use state::node_state::NodeState;

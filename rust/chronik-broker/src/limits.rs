@@ -61,7 +61,7 @@ pub const GATE_WAIT_MS_MIN: u64 = 250;
 /// partitioned.
 pub const METADATA_GATE_PEER_TIMEOUTS: u64 = 6;
 /// Time for which a request keeps waiting after the deadline of a read gate. The gate normally responds by its
-/// deadline, so this only limits the wait for a stalled shard, or for the node to which a read was forwarded.
+/// deadline, so this only limits the wait for a stalled shard.
 pub const GATE_GRACE_MS: u64 = 500;
 /// Maximum bytes of records that a forwarded fetch requests from one node. Other forwarded requests queue behind its
 /// response.
@@ -114,6 +114,9 @@ pub const PRODUCER_ID_TIMEOUT_MS: u64 = 2_000;
 pub const PENDING_CALLS_MAX: usize = 10_000;
 /// Number of forwarded requests that a node remembers, so that it does not serve a duplicate.
 pub const FORWARDS_REMEMBERED_MAX: usize = 4_096;
+/// Number of subjects whose last request a node remembers at least, and half of the most (see `state/fences`). A request
+/// that is older than all of these needs a new fence.
+pub const FENCED_SUBJECTS_MAX: usize = 7_000;
 /// Delay before a call to the controller or another node is resent if it got no response. Also the maximum
 /// backoff after a failed attempt to call the controller.
 pub const CALL_RESEND_MS: u64 = 500;
@@ -157,6 +160,9 @@ pub const COORDINATOR_SEARCH_MS: u64 = 5_000;
 /// retriable error. No longer than [`PRODUCER_ID_TIMEOUT_MS`], because InitProducerId is one of these
 /// requests.
 pub const COORDINATOR_START_MS: u64 = 2_000;
+/// Maximum time for which a request waits for its coordinator's reply, unless it waits for other members of a group. It is half
+/// of the clients' default request timeout.
+pub const COORDINATOR_REPLY_MS: u64 = 15_000;
 /// How long the record that completes a transaction waits to share the sync of another record.
 pub const COORDINATOR_LINGER_MS: u64 = 20;
 /// Capacity of one coordinator's inbox. A request that finds it full fails with a retriable error.

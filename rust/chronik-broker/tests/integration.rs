@@ -24,6 +24,7 @@ mod health;
 mod holding;
 mod interception;
 mod last_copies;
+mod late_requests;
 mod leader_acks;
 mod levels;
 mod log_lifecycle;

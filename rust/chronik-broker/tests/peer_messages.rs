@@ -2,7 +2,9 @@
 //! messages, so a recorded line never changes. A new kind adds a line.
 
 use bytes::Bytes;
-use chronik_broker::{ForwardedClient, LevelReport, NodeCondition, NodeMessage, PeerMessage};
+use chronik_broker::{
+    ForwardedClient, LevelReport, LogicalTime, NodeCondition, NodeMessage, PeerMessage, RequestFence,
+};
 use chronik_log::{DiskEpoch, EntryAddress, Index, Lineage, StoredLevels, Term};
 use chronik_replica::{
     Checkpoint, ChecksumComparison, LeaderChange, PrefixPosition, ReadIndexOutcome, ReplicaMessage,
@@ -25,21 +27,23 @@ fn node_messages() -> Vec<NodeMessage> {
     let client = |address| Some(ForwardedClient { principal: "User:a".to_owned(), address });
     let checked = DiskEpoch { rollbacks: 1, start: 2, token: 3, step: 4 };
     let condition = Some(NodeCondition { disk_latency_ms: 306, needs_detour: true, is_isolated: false });
+    let time = LogicalTime { incarnation, tick: 307 };
+    let fence = |connection| Some(RequestFence { connection, sequence: 308, time });
     let mut lineage = Lineage::default();
     lineage.record_start(305);
     vec![
-        Heartbeat { incarnation, leadership_version: 4, levels: None, condition: None },
-        Heartbeat { incarnation, leadership_version: 4, levels, condition: None },
+        Heartbeat { incarnation, leadership_version: 4, levels: None, condition: None, time: None },
+        Heartbeat { incarnation, leadership_version: 4, levels, condition: None, time: None },
         LeadershipRequest,
-        Leadership { from_version: 1, to_version: 2, changes, incarnation: None },
-        ControllerCall { call_id, command: PAYLOAD },
+        Leadership { from_version: 1, to_version: 2, changes, incarnation: None, time: None },
+        ControllerCall { call_id, fence: None, command: PAYLOAD },
         ControllerReply { call_id, reply: None },
         ControllerReply { call_id, reply: Some(PAYLOAD) },
         AwaitTopics { call_id, applied, topics: vec![TopicId(1), TopicId(2)] },
         AwaitTopicsReply { call_id },
-        ForwardRequest { call_id, client: None, frame: PAYLOAD },
-        ForwardRequest { call_id, client: client([192, 0, 2, 1].into()), frame: PAYLOAD },
-        ForwardRequest { call_id, client: client([1_u16; 8].into()), frame: PAYLOAD },
+        ForwardRequest { call_id, fence: None, client: None, frame: PAYLOAD },
+        ForwardRequest { call_id, fence: None, client: client([192, 0, 2, 1].into()), frame: PAYLOAD },
+        ForwardRequest { call_id, fence: None, client: client([1_u16; 8].into()), frame: PAYLOAD },
         ForwardReply { call_id, frame: None },
         ForwardReply { call_id, frame: Some(Bytes::new()) },
         ForwardReply { call_id, frame: Some(PAYLOAD) },
@@ -52,7 +56,7 @@ fn node_messages() -> Vec<NodeMessage> {
         DiskHistoryReply { incarnation, checked, missing: None },
         DiskHistoryReply { incarnation, checked, missing: Some(DiskEpoch { step: 5, ..checked }) },
         RegistryRead { call_id, from: applied },
-        RegistryWrite { call_id, command: PAYLOAD },
+        RegistryWrite { call_id, fence: None, command: PAYLOAD },
         RegistryReply { call_id, reply: Some(PAYLOAD) },
         SurveyRequest { call_id, applied, partitions: vec![KEY] },
         SurveyReply { call_id, reply: Some(PAYLOAD) },
@@ -65,12 +69,30 @@ fn node_messages() -> Vec<NodeMessage> {
             address: EntryAddress::Compacted { prefix: (Offset(1), Offset(2)), number: 3, position: 4 },
         },
         ReplicaReply { call_id, reply: Some(PAYLOAD) },
-        Heartbeat { incarnation, leadership_version: 4, levels, condition },
+        Heartbeat { incarnation, leadership_version: 4, levels, condition, time: None },
         Relayed { from: NodeId(1), to: NodeId(2), message: PAYLOAD },
         DetourProbe { incarnation, leadership_version: 4, is_response: true },
         ClockRequest { call_id },
         Stopping { incarnation },
-        Leadership { from_version: 0, to_version: 2, changes: vec![], incarnation: Some(incarnation) },
+        Leadership {
+            from_version: 0,
+            to_version: 2,
+            changes: vec![],
+            incarnation: Some(incarnation),
+            time: None,
+        },
+        Heartbeat { incarnation, leadership_version: 4, levels, condition, time: Some(time) },
+        Leadership {
+            from_version: 0,
+            to_version: 2,
+            changes: vec![],
+            incarnation: Some(incarnation),
+            time: Some(time),
+        },
+        ForwardRequest { call_id, fence: fence(Some(309)), client: None, frame: PAYLOAD },
+        ControllerCall { call_id, fence: fence(None), command: PAYLOAD },
+        RegistryWrite { call_id, fence: fence(None), command: PAYLOAD },
+        StaleFence { call_id, time },
     ]
 }
 

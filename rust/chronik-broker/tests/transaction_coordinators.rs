@@ -26,7 +26,7 @@ use chronik_wire::messages::txn_offset_commit::{
 };
 use chronik_wire::types::{NodeId, PartitionIndex, PartitionKey};
 
-const TRANSACTIONAL_ID: &str = "payments";
+pub(crate) const TRANSACTIONAL_ID: &str = "payments";
 const GROUP_ID: &str = "copier";
 const RETRIABLE_ERRORS: [ErrorCode; 5] = [
     ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,
@@ -47,9 +47,9 @@ fn cluster_with_topic() -> TestCluster {
 /// The client-side state of a transactional producer, with the next sequence number for each partition of
 /// `t`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Producer {
-    id: i64,
-    epoch: i16,
+pub(crate) struct Producer {
+    pub(crate) id: i64,
+    pub(crate) epoch: i16,
     sequences: [i32; 2],
 }
 
@@ -60,7 +60,7 @@ impl TestCluster {
     }
 
     /// Sends FindCoordinator until it returns a running node, and returns that node.
-    fn find_coordinator(&mut self, key_type: i8, key: &str) -> NodeId {
+    pub(crate) fn find_coordinator(&mut self, key_type: i8, key: &str) -> NodeId {
         let request =
             FindCoordinatorRequest { key_type, coordinator_keys: vec![key.to_owned()], ..Default::default() };
         for _ in 0..1_000 {
@@ -92,7 +92,7 @@ impl TestCluster {
         panic!("timed out retrying the request");
     }
 
-    fn init_producer(&mut self) -> Producer {
+    pub(crate) fn init_producer(&mut self) -> Producer {
         self.init_producer_from(None)
     }
 
@@ -112,7 +112,7 @@ impl TestCluster {
         Producer { id: response.producer_id, epoch: response.producer_epoch, sequences: [0; 2] }
     }
 
-    fn add_partitions(&mut self, producer: &Producer, partitions: &[i32]) -> ErrorCode {
+    pub(crate) fn add_partitions(&mut self, producer: &Producer, partitions: &[i32]) -> ErrorCode {
         let request = AddPartitionsToTxnRequest {
             v3_and_below_transactional_id: TRANSACTIONAL_ID.to_owned(),
             v3_and_below_producer_id: producer.id,
@@ -130,7 +130,12 @@ impl TestCluster {
         result.0
     }
 
-    fn produce_in_transaction(&mut self, producer: &mut Producer, partition: i32, value: &str) -> ErrorCode {
+    pub(crate) fn produce_in_transaction(
+        &mut self,
+        producer: &mut Producer,
+        partition: i32,
+        value: &str,
+    ) -> ErrorCode {
         let sequence = producer.sequences[partition as usize];
         producer.sequences[partition as usize] += 1;
         for _ in 0..1_000 {
@@ -161,7 +166,7 @@ impl TestCluster {
         PartitionKey::new(image.topic("t").expect("the topic is known").id, PartitionIndex(partition))
     }
 
-    fn end_transaction(&mut self, producer: &Producer, committed: bool) -> ErrorCode {
+    pub(crate) fn end_transaction(&mut self, producer: &Producer, committed: bool) -> ErrorCode {
         let request = EndTxnRequest {
             transactional_id: TRANSACTIONAL_ID.to_owned(),
             producer_id: producer.id,
@@ -185,7 +190,7 @@ impl TestCluster {
         (response.last_stable_offset, response.aborted_transactions.map_or(0, |aborted| aborted.len()))
     }
 
-    fn stable_state_at_every_node(&mut self, partition: i32) -> Vec<(i64, usize)> {
+    pub(crate) fn stable_state_at_every_node(&mut self, partition: i32) -> Vec<(i64, usize)> {
         let nodes: Vec<NodeId> = self.nodes.keys().copied().collect();
         nodes.into_iter().map(|node| self.last_stable_offset_and_aborted_count(node, partition)).collect()
     }
@@ -380,7 +385,7 @@ fn transactional_offsets_become_visible_only_if_the_transaction_commits() {
     }
 }
 
-fn txn_offset_commit_request(producer: &Producer, group: &str) -> TxnOffsetCommitRequest {
+pub(crate) fn txn_offset_commit_request(producer: &Producer, group: &str) -> TxnOffsetCommitRequest {
     TxnOffsetCommitRequest {
         transactional_id: TRANSACTIONAL_ID.to_owned(),
         group_id: group.to_owned(),

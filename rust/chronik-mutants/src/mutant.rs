@@ -391,6 +391,31 @@ MissingVoterHibernates = "missing-voter-hibernates",
     /// by: consecutive versions that are incompatible.
     RegistrationBasisIgnored = "registration-basis-ignored",
 
+    // Late requests.
+    /// A request runs after a later one of its sender. Caught by: a committed offset that goes back.
+    OvertakenRequestRuns = "overtaken-request-runs",
+    /// A request runs although another sender has changed its subject since. Caught by: a committed offset that
+    /// goes back.
+    StaleRequestRuns = "stale-request-runs",
+    /// A leader accepts a fence from before its election. Caught by: a committed offset that goes back.
+    FenceOutlivesLeader = "fence-outlives-leader",
+    /// The requests of a closed connection get new fences. Caught by: a committed offset that goes back.
+    ClosedConnectionRenewsFence = "closed-connection-renews-fence",
+    /// A late transaction marker is written. Caught by: an aborted transaction that is committed.
+    MarkerUnfenced = "marker-unfenced",
+    /// A late batch from another node is appended. Caught by: records out of order.
+    BatchUnfenced = "batch-unfenced",
+    /// A late DeleteRecords request runs. Caught by: the loss of later records.
+    DeletionUnfenced = "deletion-unfenced",
+    /// A late EndTxn request runs. Caught by: the commit of the next transaction.
+    TransactionRequestUnfenced = "transaction-request-unfenced",
+    /// A late request changes the state of a share-partition. Caught by: a start offset that is lost.
+    ShareStateUnfenced = "share-state-unfenced",
+    /// A late command changes the Schema Registry. Caught by: a setting that goes back.
+    RegistryWriteUnfenced = "registry-write-unfenced",
+    /// A late command changes the metadata. Caught by: the deletion of a topic that was created again.
+    ControllerCommandUnfenced = "controller-command-unfenced",
+
     // Topic ids.
     /// A recreated topic gets the id of the deleted one, and so inherits its files, read gate and fetch
     /// sessions. Caught by: `garbage`, `inconsistent-offset`.
@@ -475,6 +500,17 @@ impl Mutant {
                 | Mutant::IndexFileUnverified
                 | Mutant::SegmentsDeletedEarly
                 | Mutant::CompactedAbortsReported
+                | Mutant::OvertakenRequestRuns
+                | Mutant::StaleRequestRuns
+                | Mutant::FenceOutlivesLeader
+                | Mutant::ClosedConnectionRenewsFence
+                | Mutant::MarkerUnfenced
+                | Mutant::BatchUnfenced
+                | Mutant::DeletionUnfenced
+                | Mutant::TransactionRequestUnfenced
+                | Mutant::ShareStateUnfenced
+                | Mutant::RegistryWriteUnfenced
+                | Mutant::ControllerCommandUnfenced
         )
     }
 }

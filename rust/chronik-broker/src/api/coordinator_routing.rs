@@ -13,21 +13,24 @@ use chronik_metadata::{Endpoint, Topic};
 use chronik_sorted::SortedMap;
 use chronik_wire::api::Request;
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::error_response::TopicNameOrId;
+use chronik_wire::error_response::{ErrorResponse, TopicNameOrId};
 use chronik_wire::types::{NodeId, PartitionKey};
 
-use crate::api::request::{Context, HandlerResult};
+use crate::api::request::{Context, HandlerResult, is_read};
 use crate::limits;
 use crate::shard::coordinators::finder::NoCoordinator;
 use crate::shard::coordinators::kinds::CoordinatorKind;
 use crate::shard::coordinators::topics;
+use crate::shard::internal_rpc::leader_calls::Leader;
 use crate::shard::internal_rpc::peer_requests::RequestOrigin;
 use crate::shard::metadata::lookup::PartitionLookupError;
 use crate::shard::metadata::topics::find_topic;
 use crate::state::connection::CloseReason;
 use crate::state::coordinators::VerifiedTransaction;
 use crate::state::counters::increment;
+use crate::state::fences::subject::Subject;
 use crate::state::internal_rpc::message::ForwardedClient;
+use crate::state::runtime::timeout_at;
 use crate::state::subscriptions::Subscriptions;
 
 const UNEXPECTED_REPLY: CloseReason = CloseReason::CannotRespond("unexpected response type from coordinator");
@@ -49,7 +52,11 @@ impl Context {
             principal: self.broker.node.access.forwarded_principal(&self.connection.auth).to_owned(),
             address: self.connection.peer.ip(),
         });
-        RequestOrigin { client_id: self.client_id.clone(), client }
+        RequestOrigin {
+            client_id: self.client_id.clone(),
+            client,
+            requester: self.connection.requester.clone(),
+        }
     }
 
     /// Returns the coordinator partition for `name` if its coordinator is active on this node. Waits for a
@@ -66,6 +73,25 @@ impl Context {
 
     fn coordinator_start_deadline_ms(&self) -> u64 {
         self.arrived_ms + limits::COORDINATOR_START_MS
+    }
+
+    fn coordinator_deadline_ms(&self) -> u64 {
+        self.broker.runtime.now_ms() + self.rebalance_wait_ms + limits::COORDINATOR_REPLY_MS
+    }
+
+    /// Lets the connection's next write start.
+    fn release_write_order(&self) {
+        drop(self.write_order.as_ref().and_then(|guard| guard.take()));
+    }
+
+    /// Whether this request's connection is closed, and its client has since sent this node another request for the coordinator
+    /// of `name`, or for the controller. This protects the requests that reach their log without the client's fence.
+    pub(super) fn is_superseded(&self, name: Option<&str>) -> bool {
+        let Context { connection, client_id, .. } = self;
+        let subject =
+            Subject::Client { address: connection.peer.ip(), client_id: client_id.as_deref(), name };
+        connection.is_client()
+            && self.broker.node.fences.is_superseded(&connection.requester, connection.is_closed(), subject)
     }
 
     /// Calls the coordinator of `group`. Returns an error reply if the coordinator is not active on this node
@@ -132,10 +158,14 @@ impl Context {
         match self.await_local_coordinator::<K>(name).await {
             Ok(key) => {
                 let error_reply = K::error_reply(&request, ErrorCode::NOT_COORDINATOR);
-                // The call below queues the request before it first suspends.
-                drop(self.write_order.as_ref().and_then(|guard| guard.take()));
-                let reply = self.broker.coordinators.call_in_transaction::<K>(key, request, verified);
-                reply.await.unwrap_or(error_reply)
+                let reply = async {
+                    let requester = &self.connection.requester;
+                    let reply = self.broker.coordinators.submit::<K>(key, request, verified, requester).await;
+                    self.release_write_order();
+                    reply?.await.ok()
+                };
+                let reply = timeout_at(&*self.broker.runtime, self.coordinator_deadline_ms(), reply).await;
+                reply.flatten().unwrap_or(error_reply)
             }
             Err(error) => {
                 increment(&self.broker.node.counters.coordinator_refusals);
@@ -163,7 +193,8 @@ impl Context {
             }
             if coordinator == Some(local_node) {
                 self.broker.coordinators.await_started::<K>(key, self.coordinator_start_deadline_ms()).await;
-                let reply = self.broker.coordinators.call::<K>(key, request()).await;
+                let reply =
+                    self.broker.coordinators.call::<K>(key, request(), self.coordinator_deadline_ms()).await;
                 replies.push(reply.ok_or(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)?);
             }
         }
@@ -205,7 +236,7 @@ impl Context {
     /// the pinned address, a group whose coordinator is on another node is forwarded there:
     /// `single_group_request` builds the request and `groups_of_response` takes the description from the
     /// response.
-    pub(crate) async fn describe_groups<Q: Request, G>(
+    pub(crate) async fn describe_groups<Q: ErrorResponse + Clone, G>(
         &self,
         group_ids: Vec<String>,
         single_group_request: impl Fn(String) -> Q,
@@ -265,20 +296,31 @@ impl Context {
             }
         }
         let mut responses = Vec::with_capacity(others.len());
-        for other in others {
-            responses.push(
-                self.broker
-                    .coordinators
-                    .forward(other, self.version, self.forwarding_origin(), request)
-                    .await,
-            );
+        for (node, key) in others {
+            responses.push(self.forward_to_coordinator(Leader::of(key, node), request).await);
         }
         responses
     }
 
+    /// Returns `None` if the request's result is unknown.
+    async fn forward_to_coordinator<Q: Request>(
+        &self,
+        coordinator: Leader,
+        request: &Q,
+    ) -> Option<Q::Response> {
+        let (origin, deadline_ms) = (self.forwarding_origin(), self.coordinator_deadline_ms());
+        let response =
+            self.broker.peers.call_leader(coordinator, origin, (self.version, request), deadline_ms);
+        // The fence keeps the order, so the next commit need not wait for this response.
+        if self.broker.node.rpc.sends_fences() {
+            self.release_write_order();
+        }
+        response.await.inspect(|_| increment(&self.broker.node.counters.coordinator_forwards))
+    }
+
     /// Handles a request for one group at the local coordinator or, on the pinned address, by forwarding it
     /// to the coordinator's node.
-    pub(crate) async fn handle_group_request<Q: Request>(
+    pub(crate) async fn handle_group_request<Q: ErrorResponse + Clone>(
         self,
         group: String,
         request: Q,
@@ -293,13 +335,14 @@ impl Context {
 
     /// Like [`Context::handle_group_request`], for a request that waits for other members. That wait ends when the client
     /// disconnects, so that a LeaveGroup request behind it can run.
-    pub(crate) async fn handle_rebalance_request<Q: Request>(
-        self,
+    pub(crate) async fn handle_rebalance_request<Q: ErrorResponse + Clone>(
+        mut self,
         group: String,
         request: Q,
         call: impl FnOnce(Q) -> GroupCall,
         extract: impl FnOnce(GroupReply) -> Option<Q::Response>,
     ) -> HandlerResult<Q::Response> {
+        self.rebalance_wait_ms = self.rebalance_wait_ms.max(limits::REQUEST_TIMEOUT_MS_MAX);
         // After this wait, the first poll below passes the request to its coordinator.
         let _ = self.await_local_coordinator::<Groups>(&group).await;
         let connection = self.connection.clone();
@@ -311,9 +354,11 @@ impl Context {
     }
 
     /// Forwards a request that arrived on the pinned address to the coordinator for `name` on another node.
-    /// Returns `None` if the connection is not pinned, if no other node is known as the coordinator, or if
-    /// that node does not respond.
-    pub(crate) async fn forward_if_pinned<K: CoordinatorKind, Q: Request>(
+    /// Returns `None` if the connection is not pinned, or if no other node is known as the coordinator.
+    ///
+    /// If the result is unknown, the response has COORDINATOR_NOT_AVAILABLE, as when a write times out at Kafka's
+    /// coordinator. Only the client may send the request again.
+    pub(crate) async fn forward_if_pinned<K: CoordinatorKind, Q: ErrorResponse + Clone>(
         &self,
         name: &str,
         request: &Q,
@@ -321,14 +366,15 @@ impl Context {
         if !self.connection.pinned {
             return None;
         }
-        match self.await_local_coordinator::<K>(name).await {
-            Err(NoCoordinator::Elsewhere(node, key)) => {
-                self.broker
-                    .coordinators
-                    .forward((node, key), self.version, self.forwarding_origin(), request)
-                    .await
-            }
-            _ => None,
-        }
+        let Err(NoCoordinator::Elsewhere(node, key)) = self.await_local_coordinator::<K>(name).await else {
+            return None;
+        };
+        let is_late =
+            !self.broker.node.rpc.sends_fences() && !is_read(Q::KEY) && self.is_superseded(Some(name));
+        let response =
+            if is_late { None } else { self.forward_to_coordinator(Leader::of(key, node), request).await };
+        response.or_else(|| {
+            Some(request.clone().error_response(self.version, ErrorCode::COORDINATOR_NOT_AVAILABLE))
+        })
     }
 }

@@ -18,7 +18,7 @@ use crate::api::interception::check_reachable;
 use crate::api::limit_errors;
 use crate::api::parts::BrokerParts;
 use crate::api::permissions::Permissions;
-use crate::api::request::{Context, DispatchResult};
+use crate::api::request::{Context, DispatchResult, is_read};
 use crate::api::versions::apis_for_unsupported_version;
 use crate::state::connection::{CloseReason, Connection, RequestClass};
 use crate::state::counters::{BrokerCounters, increment};
@@ -179,12 +179,14 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
         version: header.version,
         client_id: header.client_id.clone(),
         arrived_ms,
+        rebalance_wait_ms: 0,
         frame_bytes,
         trace,
         hold: hold.clone(),
         write_order,
     };
     let mut encoded = match check_reachable(&context, api.key) {
+        Ok(()) if changes_metadata(api.key) && context.is_superseded(None) => Err(CloseReason::Abandoned),
         Ok(()) if is_offered => (api.run)(context, header, reader).await,
         // The presented Kafka release lacks this API version, so close the connection, as Kafka does. Doing
         // so this late records the request and the reason on the timeline.
@@ -255,11 +257,25 @@ fn is_lookup_or_setup_api(api: ApiKey) -> bool {
         )
 }
 
-/// Whether a request only reads data. Metadata and FindCoordinator can create topics.
-fn is_read(api: ApiKey) -> bool {
-    matches!(api, ApiKey::Fetch | ApiKey::OffsetFetch | ApiKey::OffsetForLeaderEpoch)
-        || api.name().starts_with("List")
-        || api.name().contains("Describe")
+/// Whether a request makes the controller replace something that another request may have changed.
+fn changes_metadata(api: ApiKey) -> bool {
+    use ApiKey::*;
+    matches!(
+        api,
+        CreateTopics
+            | DeleteTopics
+            | CreatePartitions
+            | AlterPartitionReassignments
+            | UnregisterBroker
+            | AlterConfigs
+            | IncrementalAlterConfigs
+            | AlterClientQuotas
+            | CreateAcls
+            | DeleteAcls
+            | AlterUserScramCredentials
+            | RenewDelegationToken
+            | ExpireDelegationToken
+    )
 }
 
 /// Waits until the node has applied all changes to users and ACLs from before its start. With older metadata

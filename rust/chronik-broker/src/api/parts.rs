@@ -108,13 +108,7 @@ impl BrokerParts {
         let controller = ControllerClient::new(context.clone());
         let replica_queries = ReplicaQueries::new(context.clone());
         let cluster = Cluster::new(context.clone(), Rc::clone(&replica_queries));
-        let peers = Rc::new(PeerRequests::new(
-            node.config.node,
-            Arc::clone(&node.view),
-            Arc::clone(&node.rpc),
-            Rc::clone(&runtime),
-            local_dispatcher,
-        ));
+        let peers = Rc::new(PeerRequests::new(&context, local_dispatcher));
         let topics = Rc::new(TopicAdmin::new(
             Arc::clone(&node.config),
             Arc::clone(&node.metadata),
@@ -123,14 +117,9 @@ impl BrokerParts {
             Rc::clone(&runtime),
         ));
         let logs = Rc::new(LogReader::new(&node, hosts.clone(), Rc::clone(&runtime)));
-        let coordinators = Rc::new(CoordinatorFinder::new(
-            context.clone(),
-            Rc::clone(&controller),
-            Rc::clone(&topics),
-            Rc::clone(&peers),
-        ));
+        let coordinators =
+            Rc::new(CoordinatorFinder::new(context.clone(), Rc::clone(&controller), Rc::clone(&topics)));
         let share_states = Rc::new(ShareCoordinatorClient::new(
-            Arc::clone(&node.view),
             Rc::clone(&runtime),
             Rc::clone(&coordinators),
             Rc::clone(&peers),

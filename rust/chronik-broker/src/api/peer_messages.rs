@@ -14,7 +14,8 @@ use crate::state::internal_rpc::message::NodeMessage;
 pub(crate) fn dispatch_node_message(broker: &Rc<BrokerParts>, from: NodeId, message: NodeMessage) {
     let BrokerParts { node, runtime, cluster, controller, peers, removal, replica_queries, .. } = &**broker;
     match message {
-        NodeMessage::Heartbeat { incarnation, leadership_version, levels, condition } => {
+        NodeMessage::Heartbeat { incarnation, leadership_version, levels, condition, time } => {
+            node.fences.on_peer_time(from, time);
             cluster.on_level_report(from, levels);
             cluster.on_peer_condition(from, condition.unwrap_or_default());
             cluster.on_heartbeat(from, incarnation, leadership_version);
@@ -39,11 +40,13 @@ pub(crate) fn dispatch_node_message(broker: &Rc<BrokerParts>, from: NodeId, mess
         }
         NodeMessage::Stopping { incarnation } => node.view.with(|view| view.on_stopping(from, incarnation)),
         NodeMessage::LeadershipRequest => cluster.send_leaderships(from),
-        NodeMessage::Leadership { from_version, to_version, changes, incarnation } => {
+        NodeMessage::Leadership { from_version, to_version, changes, incarnation, time } => {
+            node.fences.on_peer_time(from, time);
             cluster.on_leadership_announcement(from, incarnation, from_version, to_version, &changes);
         }
-        NodeMessage::ControllerCall { call_id, command } => {
-            runtime.spawn(Box::pin(Rc::clone(controller).handle_call(from, call_id, command)));
+        NodeMessage::ControllerCall { call_id, fence, command } => {
+            let requester = node.fences.on_call(from, call_id, fence);
+            runtime.spawn(Box::pin(Rc::clone(controller).handle_call(from, call_id, requester, command)));
         }
         NodeMessage::AwaitTopics { call_id, applied, topics } => {
             let broker = Rc::clone(broker);
@@ -58,8 +61,8 @@ pub(crate) fn dispatch_node_message(broker: &Rc<BrokerParts>, from: NodeId, mess
             let has_reached_target = removal.has_metadata_group_reached_target(applied);
             node.rpc.send(from, NodeMessage::QuorumStatusReply { call_id, has_reached_target });
         }
-        NodeMessage::ForwardRequest { call_id, client, frame } => {
-            peers.on_forwarded_request(from, call_id, client, frame)
+        NodeMessage::ForwardRequest { call_id, fence, client, frame } => {
+            peers.on_forwarded_request(from, call_id, fence, client, frame)
         }
         NodeMessage::SurveyRequest { call_id, applied, partitions } => {
             let subject = SurveySubject::AssignedReplica;
@@ -87,11 +90,17 @@ pub(crate) fn dispatch_node_message(broker: &Rc<BrokerParts>, from: NodeId, mess
         NodeMessage::RegistryRead { call_id, from: offset } => {
             runtime.spawn(Box::pin(Rc::clone(&broker.schemas).serve_read(from, call_id, offset)));
         }
-        NodeMessage::RegistryWrite { call_id, command } => {
-            // A duplicate deletion could delete a version that was registered after the original.
+        NodeMessage::RegistryWrite { call_id, fence, command } => {
             if peers.is_first_delivery(from, call_id) {
-                runtime.spawn(Box::pin(Rc::clone(&broker.schemas).serve_write(from, call_id, command)));
+                let requester = node.fences.on_call(from, call_id, fence);
+                runtime.spawn(Box::pin(
+                    Rc::clone(&broker.schemas).serve_write(from, call_id, requester, command),
+                ));
             }
+        }
+        NodeMessage::StaleFence { call_id, time } => {
+            node.fences.on_peer_time(from, Some(time));
+            node.rpc.calls.complete(call_id, CallResponse::StaleFence);
         }
         NodeMessage::AwaitTopicsReply { call_id } => node.rpc.calls.complete(call_id, CallResponse::Done),
         NodeMessage::QuorumStatusReply { call_id, has_reached_target } => {

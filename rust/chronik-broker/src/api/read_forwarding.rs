@@ -20,9 +20,9 @@ use chronik_wire::types::{NodeId, PartitionKey};
 use futures_util::future::join_all;
 
 use crate::api::request::{Context, HandlerResult};
-use crate::limits;
+use crate::shard::internal_rpc::peer_requests::decode_call_response;
 use crate::shard::metadata::lookup::find_partition;
-use crate::state::runtime::{LocalFuture, timeout_at};
+use crate::state::runtime::LocalFuture;
 
 /// A request whose partitions are independent, so that different nodes can serve them.
 pub(crate) trait PartitionLookups: ErrorResponse + 'static {
@@ -100,13 +100,12 @@ impl Context {
         request: &Q,
         deadline_ms: u64,
     ) -> LocalFuture<Option<Q::Response>> {
-        let (peers, runtime) = (Rc::clone(&self.broker.peers), Rc::clone(&self.broker.runtime));
-        let view = self.broker.node.view.clone();
+        let peers = Rc::clone(&self.broker.peers);
         let sent = peers.send_on_behalf_of(self.forwarding_origin(), to, version, request);
         Box::pin(async move {
-            let is_reachable = || view.with(|view| view.is_reachable(to));
-            let response = peers.await_response_while(sent?, &is_reachable);
-            timeout_at(&*runtime, deadline_ms + limits::GATE_GRACE_MS, response).await?
+            let response =
+                peers.await_response_unless(sent?, deadline_ms, &|view| !view.is_reachable(to)).await;
+            decode_call_response::<Q>(response?, version)
         })
     }
 

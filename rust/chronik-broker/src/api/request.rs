@@ -5,6 +5,7 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use chronik_replica::GateDeadline;
+use chronik_wire::api::ApiKey;
 use tokio::sync::OwnedMutexGuard;
 
 use crate::api::holding::Hold;
@@ -30,6 +31,8 @@ pub(crate) struct Context {
     pub(crate) client_id: Option<String>,
     /// The monotonic arrival time, from which the request's deadlines are computed.
     pub(crate) arrived_ms: u64,
+    /// How long the request may wait for the other members of its group.
+    pub(crate) rebalance_wait_ms: u64,
     /// The size of the request, including its header.
     pub(crate) frame_bytes: usize,
     /// The request's trace, if the request is recorded on a timeline (a test cluster's event history).
@@ -46,6 +49,13 @@ pub(crate) type DispatchResult = Result<Option<Vec<Bytes>>, CloseReason>;
 
 /// The result of a handler: a response, no response (`acks=0`), or a reason to close the connection.
 pub(crate) type HandlerResult<T> = Result<Option<T>, CloseReason>;
+
+/// Whether a request only reads data. Metadata and FindCoordinator can create topics.
+pub(super) fn is_read(api: ApiKey) -> bool {
+    matches!(api, ApiKey::Fetch | ApiKey::OffsetFetch | ApiKey::OffsetForLeaderEpoch)
+        || api.name().starts_with("List")
+        || api.name().contains("Describe")
+}
 
 impl Context {
     /// Returns the Kafka release that the node presents to the sender of this request.

@@ -10,6 +10,7 @@ use chronik_wire::api::ApiKey;
 use tokio::sync::{Mutex, OwnedMutexGuard, watch};
 
 use crate::state::authentication::state::AuthenticationState;
+use crate::state::fences::requester::Requester;
 use crate::state::internal_rpc::message::ForwardedClient;
 use crate::state::runtime::Runtime;
 use crate::state::share_groups::connection_sessions::ConnectionShareSessions;
@@ -32,9 +33,11 @@ pub struct Connection {
     /// Whether authorization is skipped, because the request comes from the process that runs the node, or
     /// from a node that has already authorized it.
     pub(crate) is_trusted: bool,
+    /// The source of the fences of this connection's requests.
+    pub(crate) requester: Requester,
     /// Held by the Produce request or commit that is about to append. The lock is fair, so requests append in arrival
     /// order.
-    write_order: Arc<Mutex<()>>,
+    pub(crate) write_order: Arc<Mutex<()>>,
     mute: Arc<MuteState>,
     is_disconnected: watch::Sender<bool>,
     /// The authentication state, including the client's principal.
@@ -64,6 +67,7 @@ impl Connection {
             listener: None,
             is_forwarded: false,
             is_trusted: false,
+            requester: Requester::client(id),
             write_order: Arc::default(),
             mute: Arc::default(),
             is_disconnected: watch::Sender::new(false),
@@ -96,7 +100,11 @@ impl Connection {
     /// Creates the connection for requests from the process that runs the node. They have all permissions.
     pub fn in_process() -> Connection {
         let unspecified_address = SocketAddr::from(([0, 0, 0, 0], 0));
-        Connection { is_trusted: true, ..Connection::new(0, unspecified_address, false) }
+        Connection {
+            is_trusted: true,
+            requester: Requester::ThisNode,
+            ..Connection::new(0, unspecified_address, false)
+        }
     }
 
     /// Creates the placeholder connection for a forwarded request. The request is authorized as `client`;
@@ -106,13 +114,17 @@ impl Connection {
             let auth = Arc::new(AuthenticationState::authenticated(&client.principal, false));
             Connection { auth, ..Connection::new(0, SocketAddr::new(client.address, 0), false) }
         });
-        Connection { is_forwarded: true, ..connection }
+        Connection { is_forwarded: true, requester: Requester::ThisNode, ..connection }
     }
 
-    /// Records that the client has closed the connection. Its remaining requests make their changes, but do not wait
-    /// for records or for other clients.
+    /// Records that the client has closed the connection. Its remaining requests make their changes unless a later
+    /// request has come first (see `state::fences`), and do not wait for records or for other clients.
     pub fn on_disconnect(&self) {
         self.is_disconnected.send_replace(true);
+    }
+
+    pub(crate) fn is_closed(&self) -> bool {
+        *self.is_disconnected.borrow()
     }
 
     /// Completes once the client has closed the connection.

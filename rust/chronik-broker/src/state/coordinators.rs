@@ -8,7 +8,7 @@ use chronik_coordinator::share::ShareCoordinator;
 use chronik_coordinator::transactions::TransactionCoordinator;
 use chronik_replica::VerificationGuard;
 use chronik_sorted::SortedMap;
-use chronik_wire::types::PartitionKey;
+use chronik_wire::types::{LeaderEpoch, PartitionKey};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
@@ -33,9 +33,13 @@ pub(crate) struct VerifiedTransaction {
 }
 
 /// The active coordinators of one kind on all shards of a node.
-pub(crate) struct ActiveCoordinators<K: Coordinator>(
-    Mutex<SortedMap<PartitionKey, mpsc::Sender<QueuedRequest<K>>>>,
-);
+pub(crate) struct ActiveCoordinators<K: Coordinator>(Mutex<SortedMap<PartitionKey, Inbox<K>>>);
+
+struct Inbox<K: Coordinator> {
+    /// The leader epoch in which the coordinator is active.
+    epoch: LeaderEpoch,
+    sender: mpsc::Sender<QueuedRequest<K>>,
+}
 
 impl<K: Coordinator> Default for ActiveCoordinators<K> {
     fn default() -> Self {
@@ -44,8 +48,13 @@ impl<K: Coordinator> Default for ActiveCoordinators<K> {
 }
 
 impl<K: Coordinator> ActiveCoordinators<K> {
-    pub(crate) fn register(&self, key: PartitionKey, sender: mpsc::Sender<QueuedRequest<K>>) {
-        self.0.lock().insert(key, sender);
+    pub(crate) fn register(
+        &self,
+        key: PartitionKey,
+        epoch: LeaderEpoch,
+        sender: mpsc::Sender<QueuedRequest<K>>,
+    ) {
+        self.0.lock().insert(key, Inbox { epoch, sender });
     }
 
     /// Stops a coordinator by dropping its sender. The coordinator exits when it finds its inbox closed.
@@ -54,22 +63,31 @@ impl<K: Coordinator> ActiveCoordinators<K> {
     }
 
     pub(crate) fn sender(&self, key: PartitionKey) -> Option<mpsc::Sender<QueuedRequest<K>>> {
-        self.0.lock().get(&key).cloned()
+        self.0.lock().get(&key).map(|inbox| inbox.sender.clone())
     }
 
-    /// Sends a request to the coordinator of a partition and waits for the reply. Returns `None` if the
-    /// coordinator is not active, is overloaded, drops the request, or stops before it replies.
-    pub(crate) async fn call(
+    /// Queues a request if `admit` accepts it for the coordinator's epoch, and otherwise returns it. No other request can
+    /// come between the two steps. The request is dropped if the coordinator is not active or is overloaded.
+    pub(crate) fn enqueue_if(
         &self,
         key: PartitionKey,
-        request: K::Request,
-        verified: Option<VerifiedTransaction>,
-    ) -> Option<K::Reply> {
-        let sender = self.sender(key)?;
+        request: QueuedRequest<K>,
+        admit: &dyn Fn(LeaderEpoch) -> bool,
+    ) -> Option<QueuedRequest<K>> {
+        let inboxes = self.0.lock();
+        let inbox = inboxes.get(&key)?;
+        if !admit(inbox.epoch) {
+            return Some(request);
+        }
+        let _ = inbox.sender.try_send(request);
+        None
+    }
+
+    /// Sends a request without a fence and waits for the reply. Returns `None` if the coordinator is not active, is
+    /// overloaded, drops the request, or stops before it replies.
+    pub(crate) async fn call(&self, key: PartitionKey, request: K::Request) -> Option<K::Reply> {
         let (reply, reply_receiver) = oneshot::channel();
-        sender.try_send(QueuedRequest { request, verified, reply }).ok()?;
-        // The coordinator stops when its last sender is dropped, so do not hold one while waiting.
-        drop(sender);
+        self.enqueue_if(key, QueuedRequest { request, verified: None, reply }, &|_| true);
         reply_receiver.await.ok()
     }
 }

@@ -15,6 +15,7 @@ pub(crate) mod connection;
 pub(crate) mod coordinators;
 pub(crate) mod counters;
 pub(crate) mod fair_budget;
+pub(crate) mod fences;
 pub(crate) mod hosts;
 pub(crate) mod interception;
 pub(crate) mod internal_rpc;

@@ -26,6 +26,7 @@ use crate::state::config::BrokerConfig;
 use crate::state::connection::Connection;
 use crate::state::coordinators::NodeCoordinators;
 use crate::state::counters::BrokerCounters;
+use crate::state::fences::Fences;
 use crate::state::internal_rpc::node_rpc::NodeRpc;
 use crate::state::local_replicas::LocalReplicas;
 use crate::state::metadata::MetadataState;
@@ -74,6 +75,7 @@ pub struct NodeState {
     pub(crate) view: Arc<SharedView>,
     pub(crate) replicas: Arc<LocalReplicas>,
     pub(crate) coordinators: Arc<NodeCoordinators>,
+    pub(crate) fences: Arc<Fences>,
     pub(crate) share: Arc<ShareTable>,
     pub(crate) credentials: CredentialStore,
     pub(crate) backup_pause: BackupPause,
@@ -116,6 +118,7 @@ impl NodeState {
             replicas: Arc::new(LocalReplicas::new(config.shards, Arc::clone(&view), wake)),
             coordinators: Arc::default(),
             schemas: Arc::new(NodeSchemas::new(&config.memory)),
+            fences: Arc::new(Fences::new(config.node, config.incarnation)),
             share: Arc::default(),
             readiness: ReadinessState::new(),
             credentials: CredentialStore::new(Arc::clone(&config), Arc::clone(&metadata)),

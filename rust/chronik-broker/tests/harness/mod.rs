@@ -363,6 +363,25 @@ impl TestCluster {
         self.nodes.get_mut(&to).expect("the node runs").inbox.extend(released);
     }
 
+    /// Removes the messages held from `from` to `to` that match `predicate`, and returns them.
+    pub fn take_held_messages(
+        &mut self,
+        from: NodeId,
+        to: NodeId,
+        predicate: impl Fn(&PeerMessage) -> bool,
+    ) -> VecDeque<PeerMessage> {
+        let held = self.held_links.get_mut(&(from, to)).expect("the link is held");
+        let (taken, kept) = held.drain(..).partition(predicate);
+        *held = kept;
+        taken
+    }
+
+    /// Delivers messages to `to` as if they had just arrived from `from`.
+    pub fn deliver(&mut self, from: NodeId, to: NodeId, messages: VecDeque<PeerMessage>) {
+        let inbox = &mut self.nodes.get_mut(&to).expect("the node runs").inbox;
+        inbox.extend(messages.into_iter().map(|message| (from, message)));
+    }
+
     /// Returns the number of messages held from `from` to `to` that match `predicate`.
     pub fn count_held_messages(
         &self,

@@ -184,6 +184,7 @@ mod tests {
                 leadership_version: 1,
                 levels: None,
                 condition: None,
+                time: None,
             };
             ShardEvent::Deliver(NodeId(1), NodeId(2), PeerMessage::Node(heartbeat))
         };

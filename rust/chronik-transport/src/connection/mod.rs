@@ -3,7 +3,8 @@
 //! A single task does all three and advances whichever can make progress, so a blocked write does not stop
 //! reads (up to the buffer limits), and a blocked read does not stop writes. The connection ends when the
 //! client disconnects, violates the protocol or exceeds a timeout. After a disconnect, reads such as
-//! long-polling fetches are cancelled, and all other complete requests still run in order.
+//! long-polling fetches are cancelled, and all other complete requests still run in order. The broker's fences keep
+//! those from replacing the changes of the client's next connection.
 
 mod budget;
 mod frame_pool;
@@ -340,6 +341,10 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service, D: Driver> Session<T, S, D> 
         match self.input.poll_read(context, &mut self.stream) {
             Poll::Pending => {
                 self.read_blocked_since = blocked_since.or(Some(self.now));
+                // Tokio also suspends the read of a task that has used up its turn, even if the client has gone.
+                if self.writable && tokio::task::coop::has_budget_remaining() {
+                    self.service.on_client_present();
+                }
                 false
             }
             Poll::Ready(Ok(0)) => {

@@ -19,6 +19,8 @@ pub trait Service {
     }
     /// Returns a future that executes one request.
     fn execute(&self, frame: Bytes) -> RequestFuture;
+    /// Reports that the connection is open and has nothing more to read.
+    fn on_client_present(&self) {}
     /// Reports that the client has disconnected, so that its requests stop waiting.
     fn on_disconnect(&self) {}
 }
@@ -33,6 +35,7 @@ pub struct BrokerService<F> {
 impl<F: Fn(&Rc<Connection>, &Bytes) -> G, G: 'static> BrokerService<F> {
     /// `observe` is called when a request starts. Its result is dropped when the request ends or is cancelled.
     pub fn new(broker: Rc<Broker>, connection: Connection, observe: F) -> BrokerService<F> {
+        broker.on_client_present(&connection);
         BrokerService { broker, connection: Rc::new(connection), observe }
     }
 }
@@ -59,6 +62,10 @@ impl<F: Fn(&Rc<Connection>, &Bytes) -> G, G: 'static> Service for BrokerService<
             let _observation = observation;
             broker.handle(&connection, frame).await
         })
+    }
+
+    fn on_client_present(&self) {
+        self.broker.on_client_present(&self.connection);
     }
 
     fn on_disconnect(&self) {

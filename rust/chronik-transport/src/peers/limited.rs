@@ -147,6 +147,7 @@ mod tests {
     fn message() -> PeerMessage {
         PeerMessage::Node(NodeMessage::ForwardRequest {
             call_id: 1,
+            fence: None,
             client: None,
             frame: vec![0; 991].into(),
         })

@@ -305,6 +305,7 @@ mod tests {
     fn large_message() -> PeerMessage {
         PeerMessage::Node(NodeMessage::ForwardRequest {
             call_id: 1,
+            fence: None,
             client: None,
             frame: Bytes::from(vec![7; 200 << 10]),
         })
@@ -316,6 +317,7 @@ mod tests {
             leadership_version: 2,
             levels: None,
             condition: None,
+            time: None,
         })
     }
 

@@ -33,11 +33,13 @@ use tokio::sync::oneshot;
 
 use super::{Context, HandlerResult};
 use crate::limits;
-use crate::shard::internal_rpc::peer_requests::PeerRequest;
+use crate::shard::internal_rpc::leader_calls::Leader;
+use crate::shard::internal_rpc::peer_requests::RequestOrigin;
 use crate::shard::metadata::lookup::{PartitionLookupError, ResolvedPartition};
 use crate::state::connection::CloseReason;
+use crate::state::fences::subject::Subject;
 use crate::state::hosts::HostReply;
-use crate::state::runtime::timeout_at;
+use crate::state::runtime::{LocalFuture, timeout_at};
 
 /// The requested offset that means "delete up to the high watermark".
 const HIGH_WATERMARK: i64 = -1;
@@ -115,7 +117,7 @@ enum StartedDeletion {
     /// Waiting at the local replica's read gate, with the requested offset.
     Local(PartitionKey, i64, PendingGate),
     /// Forwarded to the leader for a client of the pinned address.
-    Forwarded(PeerRequest<DeleteRecordsRequest>),
+    Forwarded(LocalFuture<Option<DeleteRecordsResponse>>),
     Rejected(ErrorCode),
 }
 
@@ -123,7 +125,7 @@ enum StartedDeletion {
 /// forwarded.
 enum ProposedDeletion {
     Local(PartitionKey, Offset),
-    Forwarded(PeerRequest<DeleteRecordsRequest>),
+    Forwarded(LocalFuture<Option<DeleteRecordsResponse>>),
 }
 
 fn start_deletion(
@@ -152,15 +154,11 @@ fn start_deletion(
         .filter(should_forward_to)
     {
         let remaining_ms = deadline_ms.saturating_sub(broker.runtime.now_ms());
-        let sent = broker.peers.send(
-            leader,
-            FORWARD_VERSION,
-            &single_partition_request(target, offset, remaining_ms),
-        );
-        return sent.map_or(
-            StartedDeletion::Rejected(ErrorCode::NOT_LEADER_OR_FOLLOWER),
-            StartedDeletion::Forwarded,
-        );
+        let request = (FORWARD_VERSION, &single_partition_request(target, offset, remaining_ms));
+        let origin =
+            RequestOrigin { requester: context.connection.requester.clone(), ..RequestOrigin::default() };
+        let response = broker.peers.call_leader(Leader::of(key, leader), origin, request, deadline_ms);
+        return StartedDeletion::Forwarded(Box::pin(response));
     }
     let gate_ms = deadline_ms.min(context.gate_deadline_ms());
     StartedDeletion::Local(
@@ -200,11 +198,25 @@ async fn propose_deletion(
             let deadline = GateDeadline::at(deadline_ms.min(context.gate_deadline_ms()));
             context.broker.hosts.await_acknowledged(key, pass, deadline).await.map_err(|_| not_leader)?;
             let moved =
-                context.broker.hosts.run_on_host(key, move |host| move_log_start(host, key, offset)).await;
-            moved
-                .map_err(|_| not_leader)?
-                .map(|new_start| ProposedDeletion::Local(key, new_start))
-                .map_err(|error| to_error_code(&error))
+                timeout_at(&*context.broker.runtime, deadline_ms, move_unless_late(context, key, offset));
+            Ok(ProposedDeletion::Local(key, moved.await.ok_or(ErrorCode::REQUEST_TIMED_OUT)??))
+        }
+    }
+}
+
+/// Checks the request's fence, because a late request for the high watermark would delete later records.
+async fn move_unless_late(context: &Context, key: PartitionKey, offset: i64) -> Result<Offset, ErrorCode> {
+    loop {
+        let (fences, requester) =
+            (Arc::clone(&context.broker.node.fences), context.connection.requester.clone());
+        let moved = context.broker.hosts.run_on_host(key, move |host| {
+            let admitted = fences.admit_to_replica((host, key), &requester, &Subject::LogStart.into());
+            admitted.map(|()| move_log_start(host, key, offset))
+        });
+        match moved.await {
+            Ok(Ok(moved)) => return moved.map_err(|error| to_error_code(&error)),
+            Ok(Err(_late)) if context.connection.requester.renew_fence().await => {}
+            Ok(Err(_)) | Err(_) => return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
         }
     }
 }
@@ -231,10 +243,7 @@ async fn wait_for_deletion(
     let broker = &context.broker;
     let (key, new_start) = match proposed {
         ProposedDeletion::Local(key, new_start) => (key, new_start),
-        ProposedDeletion::Forwarded(sent) => {
-            let response = broker.peers.await_response(sent, deadline_ms).await;
-            return low_watermark_from_response(response);
-        }
+        ProposedDeletion::Forwarded(response) => return low_watermark_from_response(response.await),
     };
     let mut watch = Watch::new(&broker.node.statuses);
     watch.add(key);

@@ -20,7 +20,11 @@ use chronik_wire::messages::join_group::{JoinGroupRequest, JoinGroupResponse};
 
 use super::{Context, HandlerResult};
 
-pub(crate) async fn handle(context: Context, request: JoinGroupRequest) -> HandlerResult<JoinGroupResponse> {
+pub(crate) async fn handle(
+    mut context: Context,
+    request: JoinGroupRequest,
+) -> HandlerResult<JoinGroupResponse> {
+    context.rebalance_wait_ms = u64::try_from(request.rebalance_timeout_ms).unwrap_or(0);
     let group = request.group_id.clone();
     let extract = |reply| match reply {
         GroupReply::Join(response) => Some(response),

@@ -142,7 +142,11 @@ pub(crate) async fn handle(mut context: Context, request: ProduceRequest) -> Han
         return Err(CloseReason::TooManyItems("too many partitions in Produce request"));
     }
     let pending = start_appends(&context, &partitions, &mut records, &options).await;
-    drop(order_guard);
+    // A leader accepts any sequence number from an unknown producer, so the second batch would take the place of a first
+    // one that is lost between the nodes. Later requests therefore wait for the result of a forwarded first batch.
+    let _order_guard = order_guard.filter(|_| {
+        pending.iter().any(|batch_state| matches!(batch_state, PendingBatch::Forwarded(.., Some(_))))
+    });
     match pending.iter().find(|batch_state| !matches!(batch_state, PendingBatch::Rejected(_))) {
         Some(PendingBatch::Forwarded(..)) => context.add_trace_step("is forwarded to the leader"),
         Some(_) if acks == Acks::All => context.add_trace_step("waits for a majority of the replicas"),
@@ -276,11 +280,12 @@ fn admit(
         allows_zstd: context.version >= ZSTD_FROM,
         wall_ms: node.clock.now_ms(&*context.broker.runtime),
     };
-    // A forwarded batch takes no detour around a cut link, so the leader must be connected.
+    // Without a fence, a forwarded batch takes no detour around a cut link, so the leader must be connected.
     let remote_leader = || {
+        let takes_detours = node.rpc.sends_fences();
         node.with_cluster_view(|view| {
             let (leader, _) = view.live_leader(target.key)?;
-            (leader != node.config.node && view.is_alive(leader)).then_some(leader)
+            (leader != node.config.node && (takes_detours || view.is_alive(leader))).then_some(leader)
         })
     };
     let forward_to = context.connection.pinned.then(remote_leader).flatten();
@@ -320,9 +325,12 @@ fn route(
         transaction: options.transaction.clone(),
         batch: batch.freeze(),
         acks: options.acks,
+        connection: context.connection.id,
     };
     match forwarded.send(&context.broker.peers, leader, now_ms, options.deadline_ms) {
-        Some(forwarded) => PendingBatch::Forwarded(target, forwarded),
+        Some(forwarded) => {
+            PendingBatch::Forwarded(target, forwarded, position.filter(|_| header.base_sequence == 0))
+        }
         None => PendingBatch::Rejected(ErrorCode::NOT_LEADER_OR_FOLLOWER.into()),
     }
 }
@@ -404,7 +412,16 @@ fn submit(
     let records_and_bytes = (usize::try_from(header.record_count).unwrap_or(0), batch.len());
     let (now_ms, delay_ms) = (context.broker.runtime.now_ms(), options.faults.total_delay_ms());
     let ordering = position.map(|position| (position, Arc::clone(&context.broker.node.rejected_batches)));
+    let requester = &context.connection.requester;
+    let fence = requester
+        .batch_subject()
+        .map(|subject| (Arc::clone(&context.broker.node.fences), requester.clone(), subject));
     let reply = context.broker.hosts.run_on_host(key, move |host| {
+        if let Some((fences, requester, subject)) = fence
+            && fences.admit_to_replica((host, key), &requester, &subject.into()).is_err()
+        {
+            return AppendStart::Late;
+        }
         // This runs on the replica's shard, so that the replica cannot be opened between the check and the append.
         if let Some((position, rejected)) = ordering {
             if host.replica(key).is_none() {
@@ -441,9 +458,14 @@ async fn finish_append(
             counters.count_partition_error(rejection.code);
             return error_result(partition, rejection);
         }
-        PendingBatch::Forwarded(target, forwarded) => {
+        PendingBatch::Forwarded(target, forwarded, first_batch) => {
             increment(&counters.produces_forwarded);
-            return forwarded.wait_for_result(&context.broker.peers, target.key).await;
+            let result = forwarded.wait_for_result(&context.broker.peers, target.key).await;
+            if let Some(position) = first_batch {
+                let now_ms = context.broker.runtime.now_ms();
+                context.broker.node.rejected_batches.remember(position, result.error_code, now_ms);
+            }
+            return result;
         }
         PendingBatch::Appending { target, reply, records_and_bytes, append_time_ms } => {
             (target, reply, records_and_bytes, append_time_ms)
@@ -456,6 +478,7 @@ async fn finish_append(
         Ok(AppendStart::Unverified(_, unverified)) => {
             Err(AppendError::Unverified { producer: unverified.producer })
         }
+        Ok(AppendStart::Late) => return error_result(partition, ErrorCode::NOT_LEADER_OR_FOLLOWER.into()),
         Err(_) => Err(AppendError::TimedOut),
     };
     match outcome {

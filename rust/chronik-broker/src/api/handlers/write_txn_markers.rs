@@ -38,7 +38,7 @@ pub(crate) async fn handle(
     // Start all writes before awaiting any, so that they proceed concurrently.
     let started = broker.lookup.resolve_partitions(deadline_ms, &partitions, |index, _, target| {
         let marker = *markers.get(index)?;
-        Some(write_marker(&broker.hosts, &broker.node.counters, target.key, marker, deadline_ms))
+        Some(write_marker(&context, target.key, marker, deadline_ms))
     });
     let mut codes = Vec::with_capacity(partitions.len());
     for started in started.await {

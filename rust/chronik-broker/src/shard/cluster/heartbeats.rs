@@ -80,6 +80,7 @@ impl Cluster {
     /// Applies leadership changes of local replicas to the view, and announces them to all peers.
     pub(crate) fn announce_leader_changes(&self, changes: &[LeaderChange]) {
         let (peers, incarnation) = (self.peers(), Some(self.config.incarnation));
+        let time = Some(self.fences.now());
         // Send under the lock, so that the announcements of different shards leave in the order of their versions.
         self.view.with(|view| {
             let from_version = view.own_announcement_version() + 1;
@@ -87,8 +88,10 @@ impl Cluster {
             let to_version = view.own_announcement_version();
             for peer in peers {
                 let changes = changes.to_vec();
-                self.rpc
-                    .send(peer, NodeMessage::Leadership { from_version, to_version, changes, incarnation });
+                self.rpc.send(
+                    peer,
+                    NodeMessage::Leadership { from_version, to_version, changes, incarnation, time },
+                );
             }
         });
         self.publish_changed_leaders();
@@ -121,8 +124,11 @@ impl Cluster {
     pub(crate) fn send_leaderships(&self, to: NodeId) {
         self.view.with(|view| {
             let (to_version, changes) = view.own_leaderships();
-            let incarnation = Some(self.config.incarnation);
-            self.rpc.send(to, NodeMessage::Leadership { from_version: 0, to_version, changes, incarnation });
+            let (incarnation, time) = (Some(self.config.incarnation), Some(self.fences.now()));
+            self.rpc.send(
+                to,
+                NodeMessage::Leadership { from_version: 0, to_version, changes, incarnation, time },
+            );
         });
     }
 
@@ -144,11 +150,11 @@ impl Cluster {
         let (leadership_version, needs_detour, is_isolated) =
             self.view.with(|view| (view.own_announcement_version(), view.has_detours(), view.is_isolated()));
         let (incarnation, levels) = (self.config.incarnation, self.membership.level_report());
-        // The condition is encoded after the levels, so it cannot be sent without them.
-        let condition =
-            Some(NodeCondition { disk_latency_ms: self.disk.latency().ms, needs_detour, is_isolated })
-                .filter(|condition| levels.is_some() && *condition != NodeCondition::default());
-        self.rpc.send(to, NodeMessage::Heartbeat { incarnation, leadership_version, levels, condition });
+        let condition = NodeCondition { disk_latency_ms: self.disk.latency().ms, needs_detour, is_isolated };
+        // These are encoded after the levels, so they cannot be sent without them.
+        let (condition, time) = levels.map(|_| (condition, self.fences.now())).unzip();
+        self.rpc
+            .send(to, NodeMessage::Heartbeat { incarnation, leadership_version, levels, condition, time });
     }
 
     fn on_peer_down(&self, node: NodeId, certain: bool) {

@@ -27,6 +27,7 @@ use crate::state::cluster::node_membership::NodeMembership;
 use crate::state::cluster::shared_view::SharedView;
 use crate::state::config::BrokerConfig;
 use crate::state::counters::BrokerCounters;
+use crate::state::fences::Fences;
 use crate::state::hosts::Hosts;
 use crate::state::internal_rpc::node_rpc::NodeRpc;
 use crate::state::metadata::MetadataState;
@@ -41,6 +42,7 @@ pub(crate) struct Cluster {
     view: Arc<SharedView>,
     membership: Arc<NodeMembership>,
     rpc: Arc<NodeRpc>,
+    fences: Arc<Fences>,
     disk: Arc<DiskMonitor>,
     replica_queries: Rc<ReplicaQueries>,
     hosts: Hosts,
@@ -67,6 +69,7 @@ impl Cluster {
             view: Arc::clone(&node.view),
             membership: Arc::clone(&node.membership),
             rpc: Arc::clone(&node.rpc),
+            fences: Arc::clone(&node.fences),
             disk: Arc::clone(&node.disk),
             replica_queries,
             hosts,

@@ -4,21 +4,22 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use chronik_wire::api::Request;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{NodeId, PartitionKey};
+use tokio::sync::oneshot;
 
 use super::kinds::CoordinatorKind;
 use super::topics::{self, InternalTopic, InternalTopics};
 use crate::shard::admin::topics::TopicAdmin;
 use crate::shard::context::ShardContext;
 use crate::shard::internal_rpc::controller::ControllerClient;
-use crate::shard::internal_rpc::peer_requests::{PeerRequests, RequestOrigin};
+use crate::shard::internal_rpc::leader_calls::Leader;
 use crate::state::cluster::node_membership::NodeMembership;
 use crate::state::cluster::shared_view::SharedView;
 use crate::state::config::BrokerConfig;
-use crate::state::coordinators::{NodeCoordinators, VerifiedTransaction};
-use crate::state::counters::{BrokerCounters, increment};
+use crate::state::coordinators::{NodeCoordinators, QueuedRequest, VerifiedTransaction};
+use crate::state::fences::Fences;
+use crate::state::fences::requester::Requester;
 use crate::state::metadata::MetadataState;
 use crate::state::runtime::{Runtime, timeout_at};
 
@@ -46,17 +47,16 @@ impl NoCoordinator {
     }
 }
 
-/// Finds coordinators, calls local ones and forwards requests to remote ones.
+/// Finds coordinators, and calls local ones.
 pub(crate) struct CoordinatorFinder {
     config: Arc<BrokerConfig>,
-    counters: Arc<BrokerCounters>,
     metadata: Arc<MetadataState>,
     view: Arc<SharedView>,
     membership: Arc<NodeMembership>,
     active: Arc<NodeCoordinators>,
     runtime: Rc<dyn Runtime>,
     internal_topics: InternalTopics,
-    peers: Rc<PeerRequests>,
+    fences: Arc<Fences>,
 }
 
 impl CoordinatorFinder {
@@ -64,7 +64,6 @@ impl CoordinatorFinder {
         context: ShardContext,
         controller: Rc<ControllerClient>,
         topics: Rc<TopicAdmin>,
-        peers: Rc<PeerRequests>,
     ) -> CoordinatorFinder {
         let ShardContext { node, runtime, .. } = context;
         let internal_topics = InternalTopics {
@@ -75,14 +74,13 @@ impl CoordinatorFinder {
         };
         CoordinatorFinder {
             config: Arc::clone(&node.config),
-            counters: Arc::clone(&node.counters),
             metadata: Arc::clone(&node.metadata),
             view: Arc::clone(&node.view),
             membership: Arc::clone(&node.membership),
             active: Arc::clone(&node.coordinators),
             runtime,
             internal_topics,
-            peers,
+            fences: Arc::clone(&node.fences),
         }
     }
 
@@ -161,53 +159,47 @@ impl CoordinatorFinder {
         }
     }
 
-    /// Calls the local coordinator of a partition. Returns `None` if the coordinator stopped before it
-    /// replied, could not confirm its leadership, or is overloaded.
+    /// Calls the local coordinator of a partition on behalf of this node. Returns `None` if the coordinator stopped before
+    /// it replied, could not confirm its leadership, is overloaded, or has not replied by the deadline.
     pub(crate) async fn call<K: CoordinatorKind>(
         &self,
         key: PartitionKey,
         request: K::Request,
+        deadline_ms: u64,
     ) -> Option<K::Reply> {
-        self.call_in_transaction::<K>(key, request, None).await
+        let reply = self.submit::<K>(key, request, None, &Requester::ThisNode).await?;
+        timeout_at(&*self.runtime, deadline_ms, reply).await?.ok()
     }
 
-    /// Like [`CoordinatorFinder::call`], for a request that is part of a transaction. Also returns `None` if
-    /// a transaction marker has arrived since the transaction was verified.
-    pub(crate) async fn call_in_transaction<K: CoordinatorKind>(
+    /// Checks a request's fence and queues the request at the local coordinator of a partition. Returns `None` if the request
+    /// is late. The coordinator drops a `verified` request if a transaction marker has arrived since the verification.
+    pub(crate) async fn submit<K: CoordinatorKind>(
         &self,
         key: PartitionKey,
         request: K::Request,
         verified: Option<VerifiedTransaction>,
-    ) -> Option<K::Reply> {
-        K::active(&self.active).call(key, request, verified).await
+        requester: &Requester,
+    ) -> Option<oneshot::Receiver<K::Reply>> {
+        let subjects = K::SUBJECTS(&request);
+        let admit = |epoch| self.fences.admit_to_coordinator((key, epoch), requester, &subjects).is_ok();
+        let (reply, reply_receiver) = oneshot::channel();
+        let mut queued = QueuedRequest { request, verified, reply };
+        while let Some(rejected) = K::active(&self.active).enqueue_if(key, queued, &admit) {
+            queued = requester.renew_fence().await.then_some(rejected)?;
+        }
+        Some(reply_receiver)
     }
 
     /// Returns the node that coordinates a transactional id. The producer may have learned of a new
     /// `__transaction_state` before this node did, so a missing topic is confirmed at the metadata read gate.
-    pub(crate) async fn find_transaction_coordinator(&self, id: &str, deadline_ms: u64) -> Option<NodeId> {
+    pub(crate) async fn find_transaction_coordinator(&self, id: &str, deadline_ms: u64) -> Option<Leader> {
         let partition =
             || topics::coordinator_partition_of(&self.metadata.image(), InternalTopic::TransactionState, id);
         if partition().is_none() {
             self.internal_topics.controller.pass_metadata_gate(deadline_ms).await.ok()?;
         }
-        self.await_leader(partition()?, deadline_ms).await
-    }
-
-    /// Forwards a request to the coordinator on `node` and returns its response. Returns `None` if the
-    /// request cannot be sent, if the node rejects it, or if the node stops leading partition `key` before it
-    /// responds.
-    pub(crate) async fn forward<Q: Request>(
-        &self,
-        (node, key): (NodeId, PartitionKey),
-        version: i16,
-        origin: RequestOrigin,
-        request: &Q,
-    ) -> Option<Q::Response> {
-        let sent = self.peers.send_on_behalf_of(origin, node, version, request)?;
-        let is_coordinator = || self.leader_of(key) == Some(node);
-        let response = self.peers.await_response_while(sent, &is_coordinator).await?;
-        increment(&self.counters.coordinator_forwards);
-        Some(response)
+        let key = partition()?;
+        Some(Leader::of(key, self.await_leader(key, deadline_ms).await?))
     }
 
     /// Returns the coordinator partition for `name`. Creates the internal topic if it does not exist.

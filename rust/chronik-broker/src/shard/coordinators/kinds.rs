@@ -20,6 +20,7 @@ use super::partition::CoordinatorPartitions;
 use super::topics::InternalTopic;
 use crate::state::config::BrokerConfig;
 use crate::state::coordinators::{ActiveCoordinators, NodeCoordinators};
+use crate::state::fences::subject::Subjects;
 use crate::state::release::Release;
 
 /// A kind of coordinator that the broker can run.
@@ -31,6 +32,9 @@ pub(crate) trait CoordinatorKind:
 
     /// Extracts from one of the coordinator's records the change to show on the timeline, if any.
     const TIMELINE_CHANGE: fn(&CoordinatorRecord) -> Option<CoordinatorChange>;
+
+    /// Returns what a request changes, for its fence.
+    const SUBJECTS: fn(&Self::Request) -> Subjects;
 
     /// Returns one shard's coordinator partitions of this kind.
     fn partitions(shard: &Coordinators) -> &CoordinatorPartitions<Self::State>;
@@ -54,6 +58,7 @@ pub(crate) trait CoordinatorKind:
 
 impl CoordinatorKind for Groups {
     const TOPIC: InternalTopic = InternalTopic::ConsumerOffsets;
+    const SUBJECTS: fn(&GroupRequest) -> Subjects = Subjects::of_group_request;
     const TIMELINE_CHANGE: fn(&CoordinatorRecord) -> Option<CoordinatorChange> =
         CoordinatorChange::from_group_record;
 
@@ -86,6 +91,7 @@ impl CoordinatorKind for Groups {
 
 impl CoordinatorKind for TransactionCoordinator {
     const TOPIC: InternalTopic = InternalTopic::TransactionState;
+    const SUBJECTS: fn(&TransactionRequest) -> Subjects = Subjects::of_transaction_request;
     const TIMELINE_CHANGE: fn(&CoordinatorRecord) -> Option<CoordinatorChange> =
         CoordinatorChange::from_transaction_record;
 
@@ -121,6 +127,7 @@ impl CoordinatorKind for TransactionCoordinator {
 
 impl CoordinatorKind for ShareCoordinator {
     const TOPIC: InternalTopic = InternalTopic::ShareGroupState;
+    const SUBJECTS: fn(&ShareRequest) -> Subjects = Subjects::of_share_request;
     const TIMELINE_CHANGE: fn(&CoordinatorRecord) -> Option<CoordinatorChange> = |_| None;
 
     fn partitions(shard: &Coordinators) -> &CoordinatorPartitions<Self::State> {
@@ -149,6 +156,7 @@ impl CoordinatorKind for ShareCoordinator {
 
 impl CoordinatorKind for RegistryCoordinator {
     const TOPIC: InternalTopic = InternalTopic::Schemas;
+    const SUBJECTS: fn(&Command) -> Subjects = Subjects::of_registry_command;
     const TIMELINE_CHANGE: fn(&CoordinatorRecord) -> Option<CoordinatorChange> =
         CoordinatorChange::from_registry_record;
 

@@ -122,10 +122,10 @@ impl LocalCoordinator {
 
     async fn call_group_coordinator(&self, call: GroupCall) -> Option<GroupReply> {
         let request = GroupRequest { call, caller: Caller::default() };
-        self.node.coordinators.groups.call(self.key, request, None).await
+        self.node.coordinators.groups.call(self.key, request).await
     }
 
     async fn call_transaction_coordinator(&self, request: TransactionRequest) -> Option<TransactionReply> {
-        self.node.coordinators.transactions.call(self.key, request, None).await
+        self.node.coordinators.transactions.call(self.key, request).await
     }
 }

@@ -1,9 +1,9 @@
 //! Writes the commit or abort markers that the transaction coordinator requests, by sending WriteTxnMarkers
 //! to the leader of every partition of the transaction.
 //!
-//! The write is retried until every partition has its marker; a duplicate marker is harmless. Retries for a
-//! partition stop if its leader reports that a newer producer or coordinator has fenced this one. All retries
-//! stop when the coordinator does, and the next coordinator requests the markers again.
+//! The write is retried until every partition has its marker. An attempt that arrives after its retry could end the
+//! producer's next transaction, so each has a fence (see `state/fences`). Retries for a partition stop if its leader reports
+//! a newer producer or coordinator. All retries stop when the coordinator does, and the next one requests the markers again.
 
 use std::rc::Rc;
 
@@ -14,11 +14,13 @@ use chronik_wire::messages::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
 };
 use chronik_wire::types::{LeaderEpoch, NodeId, PartitionIndex, PartitionKey};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 
 use super::Coordinators;
 use super::kinds::CoordinatorKind;
 use crate::limits;
+use crate::shard::internal_rpc::leader_calls::Leader;
+use crate::shard::internal_rpc::peer_requests::RequestOrigin;
 use crate::state::coordinators::QueuedRequest;
 use crate::state::counters::increment;
 
@@ -29,17 +31,26 @@ type TopicPartition = (String, PartitionIndex);
 
 impl Coordinators {
     /// Spawns a task that writes the requested markers and reports its progress to the coordinator of
-    /// partition `key`.
+    /// partition `key`. The task is cancelled when the sender of `stopped` is dropped, because a later attempt would get a
+    /// new fence although another coordinator may have completed the transaction.
     pub(super) fn spawn_marker_writer<K: CoordinatorKind>(
         self: &Rc<Self>,
         key: PartitionKey,
         epoch: LeaderEpoch,
         marker_request: MarkerRequest,
+        mut stopped: watch::Receiver<()>,
     ) {
         let Some(sender) = K::active(&self.active).sender(key) else { return };
         // Hold only a weak sender, because a strong one would keep the coordinator from stopping.
         let sender = sender.downgrade();
-        self.runtime.spawn(Box::pin(write_markers::<K>(Rc::clone(self), epoch, marker_request, sender)));
+        let writing = write_markers::<K>(Rc::clone(self), epoch, marker_request, sender);
+        self.runtime.spawn(Box::pin(async move {
+            tokio::select! {
+                biased;
+                _ = stopped.changed() => {}
+                () = writing => {}
+            }
+        }));
     }
 }
 
@@ -51,9 +62,8 @@ async fn write_markers<K: CoordinatorKind>(
 ) {
     let mut missing: Vec<TopicPartition> =
         marker_request.partitions.iter().map(|(topic, partition)| (topic.to_string(), *partition)).collect();
-    let mut view_changes = shard.view.subscribe();
-    loop {
-        view_changes.borrow_and_update();
+    let mut attempts = shard.peers.leaders.attempts(limits::MARKER_RETRY_MS, u64::MAX);
+    while attempts.next().await {
         let written = try_write_markers(&shard, epoch, &marker_request, &missing).await;
         missing.retain(|topic_partition| !written.contains(topic_partition));
         let Some(sender) = sender.upgrade() else { return };
@@ -71,8 +81,6 @@ async fn write_markers<K: CoordinatorKind>(
             return;
         }
         increment(&shard.counters.marker_retries);
-        let retry_at_ms = shard.runtime.now_ms() + limits::MARKER_RETRY_MS;
-        crate::state::runtime::timeout_at(&*shard.runtime, retry_at_ms, view_changes.changed()).await;
     }
 }
 
@@ -84,7 +92,7 @@ async fn try_write_markers(
     missing: &[TopicPartition],
 ) -> Vec<TopicPartition> {
     let mut done = Vec::new();
-    let mut by_leader: SortedMap<NodeId, Vec<TopicPartition>> = SortedMap::new();
+    let mut by_leader: SortedMap<NodeId, Vec<(PartitionKey, TopicPartition)>> = SortedMap::new();
     let mut unknown = Vec::new();
     let image = shard.metadata.image();
     for topic_partition in missing {
@@ -95,7 +103,7 @@ async fn try_write_markers(
             Some(topic) => {
                 let key = PartitionKey::new(topic.id, topic_partition.1);
                 if let Some((leader, _)) = shard.view.with(|view| view.live_leader(key)) {
-                    by_leader.entry(leader).or_default().push(topic_partition.clone());
+                    by_leader.entry(leader).or_default().push((key, topic_partition.clone()));
                 }
             }
             None => unknown.push(topic_partition.clone()),
@@ -112,9 +120,11 @@ async fn try_write_markers(
         }));
     }
     let deadline_ms = shard.runtime.now_ms() + limits::MARKER_CALL_MS;
-    let calls = by_leader.into_iter().map(|(leader, partitions)| async move {
+    let calls = by_leader.into_iter().map(|(node, partitions)| {
+        let (logs, partitions): (Vec<_>, Vec<_>) = partitions.into_iter().unzip();
         let request = build_write_txn_markers_request(epoch, marker_request, &partitions);
-        shard.peers.call_node(leader, WRITE_TXN_MARKERS_VERSION, &request, deadline_ms).await
+        let request = (WRITE_TXN_MARKERS_VERSION, &request);
+        shard.peers.call_leader(Leader { node, logs }, RequestOrigin::default(), request, deadline_ms)
     });
     for response in futures_util::future::join_all(calls).await.into_iter().flatten() {
         let results = response.markers.into_iter().flat_map(|marker| marker.topics);

@@ -193,6 +193,8 @@ struct CoordinatorRunner<K: CoordinatorKind> {
     /// How many of the pending outputs must be confirmed before that step. Steps would otherwise pile up behind a slow sync, and
     /// then be applied in one turn.
     pending_before_cleanup: usize,
+    /// Dropping this cancels the marker writers.
+    running: watch::Sender<()>,
 }
 
 impl<K: CoordinatorKind> CoordinatorRunner<K> {
@@ -236,7 +238,7 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
             shard.sample_clocks_and_random(),
         );
         let (sender, inbox) = mpsc::channel(limits::COORDINATOR_REQUESTS_QUEUED_MAX);
-        K::active(&shard.active).register(key, sender);
+        K::active(&shard.active).register(key, epoch, sender);
         // Wakes the requests that wait for this coordinator to start.
         shard.view.notify();
         Some(CoordinatorRunner {
@@ -255,6 +257,7 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
             deferred: None,
             next_cleanup_ms: 0,
             pending_before_cleanup: 0,
+            running: watch::Sender::new(()),
         })
     }
 
@@ -270,6 +273,7 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
         self.lingering.clear();
         self.deferred = None;
         self.inbox.close();
+        drop(self.running);
         // Appends in flight may still commit. Wait for them, so that the next coordinator does not start from
         // a state that lacks them.
         for pending in self.pending {
@@ -468,7 +472,7 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
             };
             increment(&self.shard.counters.coordinator_batches);
             // No deadline: after a timeout, the state machine could not know whether its records are in the
-            // log.
+            // log. Each request has a deadline for its reply instead.
             let outcome = self.host().append(self.key, bytes, Acks::All, u64::MAX);
             let confirmation = Confirmation::Append(outcome);
             self.pending.push_back(PendingOutput {
@@ -528,7 +532,12 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
 
     fn spawn_marker_writers(&self, marker_requests: Vec<MarkerRequest>) {
         for marker_request in marker_requests {
-            self.shard.spawn_marker_writer::<K>(self.key, self.epoch, marker_request);
+            self.shard.spawn_marker_writer::<K>(
+                self.key,
+                self.epoch,
+                marker_request,
+                self.running.subscribe(),
+            );
         }
     }
 

@@ -1,33 +1,37 @@
 //! Sends commands to the controller, which is the leader of the metadata group, and retries until it replies
 //! or the deadline passes.
 //!
-//! Retries are idempotent, because each command has an id and the controller caches its replies. The client
+//! Retries are idempotent, because each command has an id and the controller caches its replies. The command's fence
+//! rejects a copy that arrives after its reply has left that cache (see `state/fences`). The client
 //! follows leader changes itself, so callers never see a NOT_CONTROLLER error.
 
 use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use chronik_metadata::{Action, Command, CommandId, CommandReply, ItemError, ReplyBody};
+use chronik_metadata::{Action, Command, CommandReply, ItemError, ReplyBody};
 use chronik_replica::{Acks, AppendError, DiskMonitor, Role};
 use chronik_wire::batch::BatchBuilder;
 use chronik_wire::codec::EncodeError;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{NodeId, PartitionKey};
 
+use super::leader_calls::{Leader, LeaderCalls};
 use crate::limits;
 use crate::shard::context::ShardContext;
 use crate::state::cluster::node_membership::NodeMembership;
 use crate::state::cluster::shared_view::SharedView;
 use crate::state::config::BrokerConfig;
 use crate::state::counters::{BrokerCounters, increment};
+use crate::state::fences::requester::Requester;
+use crate::state::fences::subject::Subjects;
 use crate::state::hosts::Hosts;
 use crate::state::internal_rpc::calls::CallResponse;
 use crate::state::internal_rpc::message::NodeMessage;
 use crate::state::internal_rpc::node_rpc::{NodeRpc, TooManyCalls};
 use crate::state::local_replicas::LocalReplicas;
 use crate::state::metadata::MetadataState;
-use crate::state::runtime::{Runtime, timeout_at};
+use crate::state::runtime::Runtime;
 
 /// Why a controller call failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -52,6 +56,12 @@ pub enum ControllerError {
     Rejected(ItemError),
 }
 
+impl From<TooManyCalls> for ControllerError {
+    fn from(_: TooManyCalls) -> ControllerError {
+        ControllerError::Overloaded(limits::PENDING_CALLS_MAX)
+    }
+}
+
 impl ControllerError {
     /// Converts a reply that is not of the expected type into an error, using the rejection in it if there is
     /// one.
@@ -71,6 +81,7 @@ pub(crate) struct ControllerClient {
     pub(super) view: Arc<SharedView>,
     membership: Arc<NodeMembership>,
     pub(super) rpc: Arc<NodeRpc>,
+    leaders: LeaderCalls,
     pub(super) replicas: Arc<LocalReplicas>,
     pub(super) disk: Arc<DiskMonitor>,
     pub(super) hosts: Hosts,
@@ -79,6 +90,7 @@ pub(crate) struct ControllerClient {
 
 impl ControllerClient {
     pub(crate) fn new(context: ShardContext) -> Rc<ControllerClient> {
+        let leaders = LeaderCalls::new(&context);
         let ShardContext { node, hosts, runtime } = context;
         Rc::new(ControllerClient {
             config: Arc::clone(&node.config),
@@ -89,6 +101,7 @@ impl ControllerClient {
             rpc: Arc::clone(&node.rpc),
             replicas: Arc::clone(&node.replicas),
             disk: Arc::clone(&node.disk),
+            leaders,
             hosts,
             runtime,
         })
@@ -109,20 +122,16 @@ impl ControllerClient {
             action.check_level(level).map_err(ControllerError::Rejected)?;
         }
         let started_ms = self.runtime.now_ms();
-        let id = self.rpc.next_command_id();
-        let bytes =
-            Command { id, action }.encode().map_err(|error| ControllerError::TooLarge(error.to_string()))?;
-        let mut view_changes = self.view.subscribe();
-        for attempt in 0.. {
-            let now_ms = self.runtime.now_ms();
-            if now_ms >= deadline_ms {
-                break;
-            }
-            view_changes.borrow_and_update();
+        let command = Command { id: self.rpc.next_command_id(), action };
+        let bytes = command.encode().map_err(|error| ControllerError::TooLarge(error.to_string()))?;
+        let (mut attempts, mut attempt) = (self.leaders.attempts(limits::CALL_RESEND_MS, deadline_ms), 0);
+        while attempts.next().await {
             let target = self.controller_node().await.or_else(|| self.choose_relay_node(attempt));
             match target {
                 Some(node) if node == self.config.node => {
-                    if let Some(reply) = self.apply_locally(id, bytes.clone(), deadline_ms).await {
+                    if let Some(reply) =
+                        self.apply_locally((&command, &bytes), Requester::ThisNode, deadline_ms).await
+                    {
                         return Ok(reply);
                     }
                 }
@@ -135,13 +144,10 @@ impl ControllerClient {
             }
             // A reply that is too large for a message is not sent. This node computes it when it applies the
             // command itself.
-            if let Some(reply) = self.metadata.cached_reply(id) {
+            if let Some(reply) = self.metadata.cached_reply(command.id) {
                 return Ok(reply);
             }
-            // This attempt failed. Retry as soon as this node's view of live nodes and leaders changes, or
-            // after a backoff.
-            let pause_ms = deadline_ms.min(self.runtime.now_ms() + limits::CALL_RESEND_MS);
-            timeout_at(&*self.runtime, pause_ms, view_changes.changed()).await;
+            attempt += 1;
         }
         Err(ControllerError::TimedOut { waited_ms: self.runtime.now_ms() - started_ms })
     }
@@ -185,25 +191,27 @@ impl ControllerClient {
     }
 
     /// Appends a command to the local metadata log and returns its reply. Returns `None` if this node is not
-    /// the leader, or if the command was not applied in time.
-    async fn apply_locally(&self, id: CommandId, command: Bytes, deadline_ms: u64) -> Option<CommandReply> {
+    /// the leader, if the command is late, or if it was not applied in time.
+    async fn apply_locally(
+        &self,
+        (command, bytes): (&Command, &Bytes),
+        requester: Requester,
+        deadline_ms: u64,
+    ) -> Option<CommandReply> {
+        let id = command.id;
         if let Some(reply) = self.metadata.cached_reply(id) {
             return Some(reply);
         }
-        if let Some(rejection) = self.reject_if_metadata_full(&command) {
+        if let Some(rejection) = self.reject_if_metadata_full(&command.action) {
             return Some(rejection);
         }
-        let batch = build_command_batch(&command, self.runtime.wall_ms())?;
-        let appended = self
-            .hosts
-            .run_on_host(PartitionKey::META, move |host| {
-                host.append(PartitionKey::META, batch, Acks::All, deadline_ms)
-            })
-            .await
-            .ok()?
-            .await
-            .ok()?;
-        match appended {
+        let batch = build_command_batch(bytes, self.runtime.wall_ms())?;
+        let (fences, subjects) = (Arc::clone(&self.leaders.fences), Subjects::of_controller_command(command));
+        let queued = self.hosts.run_on_host(PartitionKey::META, move |host| {
+            fences.admit_to_replica((host, PartitionKey::META), &requester, &subjects).ok()?;
+            Some(host.append(PartitionKey::META, batch, Acks::All, deadline_ms))
+        });
+        match queued.await.ok()??.await.ok()? {
             Ok(_) => self.metadata.cached_reply(id),
             Err(AppendError::TimedOut | AppendError::NotEnoughReplicasAfterAppend) => {
                 self.metadata.cached_reply(id)
@@ -213,8 +221,8 @@ impl ControllerClient {
     }
 
     /// Returns a rejection if the command would make the metadata exceed its size limit.
-    fn reject_if_metadata_full(&self, command: &Bytes) -> Option<CommandReply> {
-        let error = self.metadata.check_size_limit(&Command::decode(command).ok()?.action).err()?;
+    fn reject_if_metadata_full(&self, action: &Action) -> Option<CommandReply> {
+        let error = self.metadata.check_size_limit(action).err()?;
         increment(&self.counters.state_limit_rejections);
         let message = format!("rejecting a metadata change: {}", error.message);
         self.config.reached_limits.record("metadata_size", message);
@@ -230,10 +238,10 @@ impl ControllerClient {
         deadline_ms: u64,
     ) -> Result<Option<CommandReply>, ControllerError> {
         let resend_ms = deadline_ms.min(self.runtime.now_ms() + limits::CALL_RESEND_MS);
-        let response = self
-            .call_node(node, resend_ms, |call_id| NodeMessage::ControllerCall { call_id, command })
-            .await?;
-        Ok(match response {
+        let message =
+            move |call_id, fence| NodeMessage::ControllerCall { call_id, fence, command: command.clone() };
+        let controller = Leader::of(PartitionKey::META, node);
+        Ok(match self.leaders.call(controller, &Requester::ThisNode, resend_ms, Box::new(message))?.await {
             Some(CallResponse::Bytes(reply)) => CommandReply::decode(&reply).ok(),
             _ => None,
         })
@@ -246,21 +254,28 @@ impl ControllerClient {
         until_ms: u64,
         message: impl FnOnce(u64) -> NodeMessage,
     ) -> Result<Option<CallResponse>, ControllerError> {
-        let response = self.rpc.call(&*self.runtime, node, until_ms, message).await;
-        response.map_err(|TooManyCalls| ControllerError::Overloaded(limits::PENDING_CALLS_MAX))
+        Ok(self.rpc.call(&*self.runtime, node, until_ms, message).await?)
     }
 
     /// Handles a command that another node sent, and sends the reply. If this node cannot apply the command
     /// of a node that has yet to register, it relays the command to the controller.
-    pub(crate) async fn handle_call(self: Rc<Self>, from: NodeId, call_id: u64, command: Bytes) {
+    pub(crate) async fn handle_call(
+        self: Rc<Self>,
+        from: NodeId,
+        call_id: u64,
+        requester: Requester,
+        command: Bytes,
+    ) {
         let deadline_ms = self.runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS;
         let reply = match Command::decode(&command) {
-            Ok(decoded) => match self.apply_locally(decoded.id, command.clone(), deadline_ms).await {
-                None if !self.membership.is_known_node(from) => {
-                    self.relay_to_controller(command, deadline_ms).await
+            Ok(decoded) => {
+                match self.apply_locally((&decoded, &command), requester.clone(), deadline_ms).await {
+                    None if !self.membership.is_known_node(from) => {
+                        self.relay_to_controller(command, deadline_ms).await
+                    }
+                    reply => reply,
                 }
-                reply => reply,
-            },
+            }
             Err(error) => {
                 tracing::warn!(
                     node = self.config.node.0,
@@ -279,7 +294,7 @@ impl ControllerClient {
             );
         };
         let reply = reply.and_then(|reply| reply.encode().inspect_err(log_too_large).ok());
-        self.rpc.send(from, NodeMessage::ControllerReply { call_id, reply });
+        self.leaders.reply(from, call_id, &requester, NodeMessage::ControllerReply { call_id, reply });
     }
 
     /// Relays the command of an unregistered node to the controller.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::GateError;
 use chronik_replica::{GateDeadline, Host};
-use chronik_wire::types::{NodeId, Offset, PartitionIndex, PartitionKey, TopicId};
+use chronik_wire::types::{Offset, PartitionIndex, PartitionKey, TopicId};
 use tokio::sync::watch;
 
 use super::controller::ControllerClient;
@@ -49,37 +49,29 @@ impl ControllerClient {
     ) -> bool {
         let mut view_changes = self.view.subscribe();
         let mut pending = Vec::new();
+        let request = |call_id| NodeMessage::AwaitTopics { call_id, applied, topics: topics.to_vec() };
         let is_awaited = |node| self.view.with(|view| view.is_following_metadata(node));
         for node in self.view.with(|view| view.live_peers()).into_iter().filter(|node| is_awaited(*node)) {
-            let Some((call_id, response)) = self.rpc.calls.register() else { return false };
-            self.send_await_topics(node, call_id, applied, topics);
-            pending.push((node, call_id, response));
+            let Ok(call) = self.rpc.start_call(node, request) else { return false };
+            pending.push((node, call));
         }
         let mut resend_ms = self.runtime.now_ms() + limits::CALL_RESEND_MS;
         let mut are_all_ready = self.await_topics_unless_stalled(applied, topics, deadline_ms).await;
-        for (node, call_id, mut response) in pending {
+        for (node, mut call) in pending {
             let is_ready = loop {
-                let received = async {
-                    tokio::select! {
-                        biased;
-                        received = &mut response => Some(received.is_ok()),
-                        _ = view_changes.changed() => None,
-                    }
-                };
-                match timeout_at(&*self.runtime, deadline_ms.min(resend_ms), received).await {
-                    Some(Some(is_ready)) => break is_ready,
+                let response = tokio::select! {
+                    biased;
+                    response = call.response(&*self.runtime, deadline_ms.min(resend_ms)) => response,
                     // Stop waiting for a node that has gone down. It catches up when it returns.
-                    Some(None) if !is_awaited(node) => break true,
-                    Some(None) => {}
-                    None if self.runtime.now_ms() >= deadline_ms => break false,
-                    // The request or its response was lost, or the wait timed out on the other node.
-                    None => {
-                        resend_ms = self.runtime.now_ms() + limits::CALL_RESEND_MS;
-                        self.send_await_topics(node, call_id, applied, topics);
-                    }
+                    _ = view_changes.changed() => if is_awaited(node) { continue } else { break true },
+                };
+                if response.is_some() || self.runtime.now_ms() >= deadline_ms {
+                    break response.is_some();
                 }
+                // The request or its response was lost, or the wait timed out on the other node.
+                resend_ms = self.runtime.now_ms() + limits::CALL_RESEND_MS;
+                self.rpc.send(node, request(call.id()));
             };
-            self.rpc.calls.remove(call_id);
             are_all_ready &= is_ready;
         }
         are_all_ready
@@ -103,10 +95,6 @@ impl ControllerClient {
                 return false;
             }
         }
-    }
-
-    fn send_await_topics(&self, node: NodeId, call_id: u64, applied: Offset, topics: &[TopicId]) {
-        self.rpc.send(node, NodeMessage::AwaitTopics { call_id, applied, topics: topics.to_vec() });
     }
 
     /// Waits until this node meets the condition of [`ControllerClient::await_topics_on_live_nodes`].

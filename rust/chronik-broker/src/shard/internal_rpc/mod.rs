@@ -1,6 +1,7 @@
 //! Calls to other nodes: controller commands, forwarded Kafka requests, waits for metadata, and replica surveys.
 
 pub(crate) mod controller;
+pub(crate) mod leader_calls;
 pub(crate) mod metadata_waits;
 pub(crate) mod peer_requests;
 pub(crate) mod replica_queries;

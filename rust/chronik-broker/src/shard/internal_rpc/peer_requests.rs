@@ -8,22 +8,26 @@ use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::marker::PhantomData;
 use std::rc::Rc;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
-use chronik_sorted::SortedSet;
+use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::api::Request;
 use chronik_wire::codec::Writer;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::header::{RequestHeader, decode_response};
 use chronik_wire::messages::describe_producers::{DescribeProducersRequest, TopicRequest};
 use chronik_wire::types::{NodeId, PartitionKey};
-use tokio::sync::oneshot;
+use tokio::sync::Mutex;
 
+use super::leader_calls::{BuildMessage, Leader, LeaderCalls};
 use crate::limits;
-use crate::state::cluster::shared_view::SharedView;
-use crate::state::internal_rpc::calls::CallResponse;
-use crate::state::internal_rpc::message::{ForwardedClient, NodeMessage};
+use crate::shard::context::ShardContext;
+use crate::state::cluster::view::ClusterView;
+use crate::state::connection::Connection;
+use crate::state::fences::requester::Requester;
+use crate::state::internal_rpc::calls::{Call, CallResponse};
+use crate::state::internal_rpc::message::{ForwardedClient, NodeMessage, RequestFence};
 use crate::state::internal_rpc::node_rpc::NodeRpc;
 use crate::state::runtime::{LocalFuture, Runtime, timeout_at};
 
@@ -31,8 +35,10 @@ use crate::state::runtime::{LocalFuture, Runtime, timeout_at};
 const GRACE_MS: u64 = 500;
 
 /// Serves a request frame with this node's own handlers. The future yields `None` if there is no response.
-pub(crate) type LocalRequestHandler =
-    Box<dyn Fn(Option<ForwardedClient>, Bytes) -> LocalFuture<Option<Bytes>>>;
+pub(crate) type LocalRequestHandler = Box<dyn Fn(Connection, Bytes) -> LocalFuture<Option<Bytes>>>;
+
+/// A node, and the id of one of its client connections.
+type RemoteConnection = (NodeId, u64);
 
 /// The client on whose behalf a request is sent. The default value stands for this node itself.
 #[derive(Default)]
@@ -41,39 +47,44 @@ pub(crate) struct RequestOrigin {
     pub(crate) client_id: Option<String>,
     /// The client whose ACLs apply, or `None` if it has all permissions.
     pub(crate) client: Option<ForwardedClient>,
+    /// The source of the fence, if the request gets one.
+    pub(crate) requester: Requester,
 }
 
 /// A request in flight to another node.
 pub(crate) struct PeerRequest<Q> {
-    call_id: u64,
+    call: Call,
     version: i16,
-    response: oneshot::Receiver<CallResponse>,
     request: PhantomData<Q>,
 }
 
 /// Sends Kafka requests to other nodes, and serves those received from them.
 pub(crate) struct PeerRequests {
     node_id: NodeId,
-    view: Arc<SharedView>,
+    pub(crate) leaders: LeaderCalls,
     rpc: Arc<NodeRpc>,
     runtime: Rc<dyn Runtime>,
     local_handler: LocalRequestHandler,
     seen: RefCell<SeenRequests>,
+    /// The write order of each connection of another node that has a request in progress here.
+    write_orders: RefCell<SortedMap<RemoteConnection, Weak<Mutex<()>>>>,
 }
 
 impl PeerRequests {
-    pub(crate) fn new(
-        node_id: NodeId,
-        view: Arc<SharedView>,
-        rpc: Arc<NodeRpc>,
-        runtime: Rc<dyn Runtime>,
-        local_handler: LocalRequestHandler,
-    ) -> PeerRequests {
-        PeerRequests { node_id, view, rpc, runtime, local_handler, seen: RefCell::default() }
+    pub(crate) fn new(context: &ShardContext, local_handler: LocalRequestHandler) -> PeerRequests {
+        PeerRequests {
+            node_id: context.node.config.node,
+            leaders: LeaderCalls::new(context),
+            rpc: Arc::clone(&context.node.rpc),
+            runtime: Rc::clone(&context.runtime),
+            local_handler,
+            seen: RefCell::default(),
+            write_orders: RefCell::default(),
+        }
     }
 
-    /// Sends a request on behalf of this node. Requests to one node stay in order. Returns `None` if the
-    /// request cannot be encoded or too many calls are in flight.
+    /// Sends a request that changes no log, on behalf of this node. Returns `None` if the request cannot be encoded or
+    /// too many calls are in flight.
     pub(crate) fn send<Q: Request>(&self, to: NodeId, version: i16, request: &Q) -> Option<PeerRequest<Q>> {
         self.send_on_behalf_of(RequestOrigin::default(), to, version, request)
     }
@@ -81,87 +92,89 @@ impl PeerRequests {
     /// Sends a request like [`PeerRequests::send`], but on behalf of a client.
     pub(crate) fn send_on_behalf_of<Q: Request>(
         &self,
-        RequestOrigin { client_id, client }: RequestOrigin,
+        RequestOrigin { client_id, client, .. }: RequestOrigin,
         to: NodeId,
         version: i16,
         request: &Q,
     ) -> Option<PeerRequest<Q>> {
         let frame = encode_request_frame(version, client_id, request)?;
-        let (call_id, response) = self.rpc.calls.register()?;
-        self.rpc.send(to, NodeMessage::ForwardRequest { call_id, client, frame });
-        Some(PeerRequest { call_id, version, response, request: PhantomData })
+        let message = |call_id| NodeMessage::ForwardRequest { call_id, fence: None, client, frame };
+        Some(PeerRequest { call: self.rpc.start_call(to, message).ok()?, version, request: PhantomData })
+    }
+
+    /// Sends a request with a fence that is not renewed, because a repeated request would lose its position.
+    pub(crate) fn send_in_order<Q: Request>(
+        &self,
+        requester: &Requester,
+        to: NodeId,
+        version: i16,
+        request: &Q,
+    ) -> Option<PeerRequest<Q>> {
+        let message = forward_request(None, encode_request_frame(version, None, request)?);
+        let call = self.leaders.send(to, requester, None, &message).ok()?;
+        Some(PeerRequest { call, version, request: PhantomData })
+    }
+
+    /// Sends a request with a fence to a leader, which may be this node; see [`LeaderCalls::call`]. The future yields
+    /// `None` if there is no response.
+    pub(crate) fn call_leader<Q: Request>(
+        &self,
+        leader: Leader,
+        mut origin: RequestOrigin,
+        (version, request): (i16, &Q),
+        deadline_ms: u64,
+    ) -> impl Future<Output = Option<Q::Response>> + use<Q> {
+        let response = encode_request_frame(version, origin.client_id.take(), request)
+            .and_then(|frame| self.call_leader_with_frame(leader, origin, frame, deadline_ms));
+        async move { decode_call_response::<Q>(response?.await?, version) }
+    }
+
+    fn call_leader_with_frame(
+        &self,
+        leader: Leader,
+        RequestOrigin { client, requester, .. }: RequestOrigin,
+        frame: Bytes,
+        deadline_ms: u64,
+    ) -> Option<LocalFuture<Option<CallResponse>>> {
+        if leader.node != self.node_id {
+            return self
+                .leaders
+                .call(leader, &requester, deadline_ms + GRACE_MS, forward_request(client, frame))
+                .ok();
+        }
+        let served = (self.local_handler)(Connection::for_forwarded_request(client), frame);
+        let runtime = Rc::clone(&self.runtime);
+        Some(Box::pin(
+            async move { timeout_at(&*runtime, deadline_ms, served).await?.map(CallResponse::Bytes) },
+        ))
     }
 
     /// Waits for the response and decodes it. Returns `None` if the other node rejected the request, or has
     /// not responded `GRACE_MS` after `deadline_ms`.
     pub(crate) async fn await_response<Q: Request>(
         &self,
-        sent: PeerRequest<Q>,
+        mut sent: PeerRequest<Q>,
         deadline_ms: u64,
     ) -> Option<Q::Response> {
-        let version = sent.version;
-        decode_call_response::<Q>(self.await_call_response(sent, deadline_ms).await?, version)
+        decode_call_response::<Q>(
+            sent.call.response(&*self.runtime, deadline_ms + GRACE_MS).await?,
+            sent.version,
+        )
     }
 
-    /// Waits for the undecoded response or the rejection. Returns `None` if neither has arrived `GRACE_MS`
-    /// after `deadline_ms`.
-    pub(crate) async fn await_call_response<Q>(
+    /// Like [`PeerRequests::await_response`], but does not decode the response, and also gives up as soon as `is_lost` is
+    /// true of the cluster view.
+    pub(crate) async fn await_response_unless<Q>(
         &self,
         sent: PeerRequest<Q>,
         deadline_ms: u64,
+        is_lost: &dyn Fn(&ClusterView) -> bool,
     ) -> Option<CallResponse> {
-        self.await_call(sent.call_id, sent.response, deadline_ms).await
+        self.leaders.await_unless(sent.call, deadline_ms + GRACE_MS, is_lost).await
     }
 
-    /// Waits for the response to a call. It is not generic over the request type, so that it is compiled only
-    /// once.
-    async fn await_call(
-        &self,
-        call_id: u64,
-        response: oneshot::Receiver<CallResponse>,
-        deadline_ms: u64,
-    ) -> Option<CallResponse> {
-        let response = timeout_at(&*self.runtime, deadline_ms + GRACE_MS, response).await;
-        self.rpc.calls.remove(call_id);
-        response?.ok()
-    }
-
-    /// Waits for the response without a deadline, as long as `is_still_target` returns true. That condition
-    /// is checked whenever the cluster view changes.
-    pub(crate) async fn await_response_while<Q: Request>(
-        &self,
-        sent: PeerRequest<Q>,
-        is_still_target: &dyn Fn() -> bool,
-    ) -> Option<Q::Response> {
-        let response = self.await_call_while(sent.call_id, sent.response, is_still_target).await?;
-        decode_call_response::<Q>(response, sent.version)
-    }
-
-    /// The part of [`PeerRequests::await_response_while`] that is compiled only once.
-    async fn await_call_while(
-        &self,
-        call_id: u64,
-        mut response: oneshot::Receiver<CallResponse>,
-        is_still_target: &dyn Fn() -> bool,
-    ) -> Option<CallResponse> {
-        let mut view_changes = self.view.subscribe();
-        let response = loop {
-            view_changes.borrow_and_update();
-            if !is_still_target() {
-                break None;
-            }
-            tokio::select! {
-                biased;
-                response = &mut response => break response.ok(),
-                _ = view_changes.changed() => {}
-            }
-        };
-        self.rpc.calls.remove(call_id);
-        response
-    }
-
-    /// Sends a request to `node`, which may be this node, and returns the response. Returns `None` if the
-    /// node rejected the request or did not respond in time.
+    /// Sends a request that changes no log to `node`, which may be this node, and returns the response. Returns `None` if
+    /// the node rejected the request or did not respond in time.
     pub(crate) async fn call_node<Q: Request>(
         &self,
         node: NodeId,
@@ -202,39 +215,64 @@ impl PeerRequests {
         deadline_ms: u64,
     ) -> Option<Bytes> {
         if node == self.node_id {
-            return timeout_at(&*self.runtime, deadline_ms, (self.local_handler)(client, frame)).await?;
+            let connection = Connection::for_forwarded_request(client);
+            return timeout_at(&*self.runtime, deadline_ms, (self.local_handler)(connection, frame)).await?;
         }
-        let (call_id, response) = self.rpc.calls.register()?;
-        self.rpc.send(node, NodeMessage::ForwardRequest { call_id, client, frame });
-        let CallResponse::Bytes(frame) = self.await_call(call_id, response, deadline_ms).await? else {
-            return None;
-        };
-        Some(frame)
+        let message = |call_id| NodeMessage::ForwardRequest { call_id, fence: None, client, frame };
+        match self.rpc.call(&*self.runtime, node, deadline_ms + GRACE_MS, message).await {
+            Ok(Some(CallResponse::Bytes(frame))) => Some(frame),
+            _ => None,
+        }
     }
 
-    /// Records the arrival of a call from another node. Returns false for a duplicate.
+    /// Records the arrival of a call from another node. Returns false for a duplicate, which must get no reply: its fence
+    /// would reject it, and the sender could take that for the result of the original.
     pub(crate) fn is_first_delivery(&self, from: NodeId, call_id: u64) -> bool {
         self.seen.borrow_mut().insert(from, call_id)
     }
 
-    /// Serves a request that another node has forwarded. A duplicate is ignored, because a batch from a
-    /// non-idempotent producer has no sequence number and would be appended twice.
+    /// Serves a request that another node has forwarded. The writes of one client connection keep their order.
     pub(crate) fn on_forwarded_request(
-        &self,
+        self: &Rc<Self>,
         from: NodeId,
         call_id: u64,
+        fence: Option<RequestFence>,
         client: Option<ForwardedClient>,
         frame: Bytes,
     ) {
         if !self.is_first_delivery(from, call_id) {
             return;
         }
-        let (rpc, served) = (Arc::clone(&self.rpc), (self.local_handler)(client, frame));
+        let requester = self.leaders.fences.on_call(from, call_id, fence);
+        let mut connection = Connection::for_forwarded_request(client);
+        connection.requester = requester.clone();
+        let remote = fence.and_then(|fence| Some((from, fence.connection?)));
+        if let Some(remote) = remote {
+            let mut orders = self.write_orders.borrow_mut();
+            connection.write_order = orders.get(&remote).and_then(Weak::upgrade).unwrap_or_default();
+            orders.insert(remote, Arc::downgrade(&connection.write_order));
+        }
+        let (this, served) = (Rc::clone(self), (self.local_handler)(connection, frame));
         self.runtime.spawn(Box::pin(async move {
             let frame = served.await;
-            rpc.send(from, NodeMessage::ForwardReply { call_id, frame });
+            this.leaders.reply(from, call_id, &requester, NodeMessage::ForwardReply { call_id, frame });
+            let mut orders = this.write_orders.borrow_mut();
+            if let Some(remote) = remote
+                && orders.get(&remote).is_some_and(|order| order.strong_count() == 0)
+            {
+                orders.remove(&remote);
+            }
         }));
     }
+}
+
+fn forward_request(client: Option<ForwardedClient>, frame: Bytes) -> Box<BuildMessage> {
+    Box::new(move |call_id, fence| NodeMessage::ForwardRequest {
+        call_id,
+        fence,
+        client: client.clone(),
+        frame: frame.clone(),
+    })
 }
 
 /// The most recent forwarded requests, identified by sender and call id.

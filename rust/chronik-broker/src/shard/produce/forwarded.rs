@@ -13,8 +13,11 @@ use chronik_wire::messages::produce::{
 };
 use chronik_wire::types::{NodeId, PartitionKey};
 
+use crate::shard::internal_rpc::leader_calls::Leader;
 use crate::shard::internal_rpc::peer_requests::{self, PeerRequest, PeerRequests};
 use crate::shard::produce::verification::ProduceTransaction;
+use crate::state::cluster::view::ClusterView;
+use crate::state::fences::requester::Requester;
 use crate::state::internal_rpc::calls::CallResponse;
 
 /// The Produce version that is used for forwarding. It identifies topics by id.
@@ -32,10 +35,13 @@ pub(crate) struct BatchToForward {
     pub(crate) transaction: Option<ProduceTransaction>,
     pub(crate) batch: Bytes,
     pub(crate) acks: Acks,
+    /// The id of the client's connection.
+    pub(crate) connection: u64,
 }
 
 /// A forwarded Produce request that is in flight to the leader.
 pub(crate) struct ForwardedProduce {
+    leader: NodeId,
     version: i16,
     sent: PeerRequest<ProduceRequest>,
     expects_response: bool,
@@ -52,7 +58,11 @@ impl BatchToForward {
         now_ms: u64,
         deadline_ms: u64,
     ) -> Option<ForwardedProduce> {
-        let BatchToForward { key, topic, transaction, batch, acks } = self;
+        let BatchToForward { key, topic, transaction, batch, acks, connection } = self;
+        // Batches keep their order across the client's connections. Transactional ones may wait for their verification, so
+        // the leader orders them by connection, and the batches of other clients can pass.
+        let requester =
+            if transaction.is_some() { Requester::client(connection) } else { Requester::ThisNode };
         let is_verify_only = transaction.as_ref().is_some_and(|transaction| !transaction.adds_partitions);
         let version = if is_verify_only { VERIFY_ONLY_FORWARD_VERSION } else { FORWARD_VERSION };
         let request = ProduceRequest {
@@ -69,8 +79,8 @@ impl BatchToForward {
                 partition_data: vec![PartitionProduceData { index: key.partition.0, records: Some(batch) }],
             }],
         };
-        let sent = peers.send(leader, version, &request)?;
-        Some(ForwardedProduce { version, sent, expects_response: acks != Acks::None, deadline_ms })
+        let sent = peers.send_in_order(&requester, leader, version, &request)?;
+        Some(ForwardedProduce { leader, version, sent, expects_response: acks != Acks::None, deadline_ms })
     }
 }
 
@@ -83,19 +93,21 @@ impl ForwardedProduce {
         peers: &PeerRequests,
         key: PartitionKey,
     ) -> PartitionProduceResponse {
-        let ForwardedProduce { version, sent, expects_response, deadline_ms } = self;
-        let result = match peers.await_call_response(sent, deadline_ms).await {
+        let ForwardedProduce { leader, version, sent, expects_response, deadline_ms } = self;
+        // A former leader that is alive still reports the result.
+        let is_lost =
+            |view: &ClusterView| !view.is_alive(leader) && Leader::of(key, leader).is_replaced(view);
+        let failure =
+            |error_code| PartitionProduceResponse { error_code, base_offset: -1, ..Default::default() };
+        let result = match peers.await_response_unless(sent, deadline_ms, &is_lost).await {
             Some(CallResponse::Rejected) if !expects_response => Some(PartitionProduceResponse::default()),
+            Some(CallResponse::StaleFence) => Some(failure(ErrorCode::NOT_LEADER_OR_FOLLOWER)),
             Some(reply) => first_partition_result(reply, version),
             None => None,
         };
         PartitionProduceResponse {
             index: key.partition.0,
-            ..result.unwrap_or_else(|| PartitionProduceResponse {
-                error_code: ErrorCode::REQUEST_TIMED_OUT,
-                base_offset: -1,
-                ..PartitionProduceResponse::default()
-            })
+            ..result.unwrap_or_else(|| failure(ErrorCode::REQUEST_TIMED_OUT))
         }
     }
 }

@@ -9,11 +9,13 @@ use crate::shard::metadata::lookup::ResolvedPartition;
 use crate::shard::produce::forwarded::ForwardedProduce;
 use crate::shard::produce::record_rules::BatchRejection;
 use crate::state::hosts::HostReply;
+use crate::state::rejected_batches::BatchPosition;
 
 /// The state of one partition's batch after the handler has validated and submitted it.
 pub(crate) enum PendingBatch {
-    /// Forwarded to the leader for a client of the pinned address.
-    Forwarded(ResolvedPartition, ForwardedProduce),
+    /// Forwarded to the leader for a client of the pinned address. The position is set for the first batch of an
+    /// idempotent producer.
+    Forwarded(ResolvedPartition, ForwardedProduce, Option<BatchPosition>),
     /// Submitted to the local replica. `append_time_ms` is the broker's timestamp if the topic uses
     /// `LogAppendTime`, and -1 otherwise.
     Appending {
@@ -33,6 +35,8 @@ pub(crate) enum AppendStart {
     /// The batch would open a transaction in the partition, so it must first be verified with the transaction
     /// coordinator. The replica returns the batch without appending it.
     Unverified(BytesMut, PendingVerification),
+    /// The batch comes from another node, and its fence shows that it is late.
+    Late,
 }
 
 /// The producer of a batch that needs verification, and the guard with which the batch is appended

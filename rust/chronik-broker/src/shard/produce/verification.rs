@@ -27,7 +27,7 @@ use chronik_wire::types::PartitionKey;
 use crate::limits;
 use crate::shard::coordinators::finder::CoordinatorFinder;
 use crate::shard::errors::PRODUCE_ADDS_PARTITIONS;
-use crate::shard::internal_rpc::peer_requests::PeerRequests;
+use crate::shard::internal_rpc::peer_requests::{PeerRequests, RequestOrigin};
 use crate::state::config::BrokerConfig;
 use crate::state::metadata::MetadataState;
 use crate::state::runtime::Runtime;
@@ -96,7 +96,7 @@ impl TransactionVerifier {
     ) -> Vec<ErrorCode> {
         let fail_all = |code| vec![code; check.partitions.len()];
         let until_ms = deadline_ms.min(self.runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS);
-        let Some(node) =
+        let Some(coordinator) =
             self.coordinators.find_transaction_coordinator(&check.transactional_id, until_ms).await
         else {
             return fail_all(ErrorCode::COORDINATOR_NOT_AVAILABLE);
@@ -105,7 +105,10 @@ impl TransactionVerifier {
             transactions: vec![to_wire_transaction(check)],
             ..AddPartitionsToTxnRequest::default()
         };
-        let response = self.peers.call_node(node, VERIFY_VERSION, &request, until_ms).await;
+        let response = self
+            .peers
+            .call_leader(coordinator, RequestOrigin::default(), (VERIFY_VERSION, &request), until_ms)
+            .await;
         let Some(result) = response.and_then(|response| response.results_by_transaction.into_iter().next())
         else {
             return fail_all(ErrorCode::COORDINATOR_NOT_AVAILABLE);

@@ -17,9 +17,10 @@ use crate::shard::context::ShardContext;
 use crate::shard::coordinators::finder::CoordinatorFinder;
 use crate::shard::coordinators::topics::InternalTopic;
 use crate::shard::internal_rpc::controller::ControllerClient;
+use crate::shard::internal_rpc::leader_calls::{BuildMessage, Leader, LeaderCalls};
 use crate::shard::internal_rpc::metadata_waits::MetadataGateError;
-use crate::state::cluster::shared_view::SharedView;
 use crate::state::config::BrokerConfig;
+use crate::state::fences::requester::Requester;
 use crate::state::hosts::Hosts;
 use crate::state::internal_rpc::calls::CallResponse;
 use crate::state::internal_rpc::message::NodeMessage;
@@ -36,7 +37,7 @@ type Reply = Option<Result<Outcome, RegistryError>>;
 /// The result of sending a command to a node.
 enum Delivery {
     Accepted(Reply),
-    /// The node has no active coordinator, so the command can safely be sent again.
+    /// The node has no active coordinator or has rejected the fence, so the command can safely be sent again.
     Declined,
 }
 
@@ -44,7 +45,7 @@ enum Delivery {
 pub struct RegistryClient {
     config: Arc<BrokerConfig>,
     metadata: Arc<MetadataState>,
-    view: Arc<SharedView>,
+    leaders: LeaderCalls,
     rpc: Arc<NodeRpc>,
     schemas: Arc<NodeSchemas>,
     hosts: Hosts,
@@ -59,11 +60,12 @@ impl RegistryClient {
         controller: Rc<ControllerClient>,
         coordinators: Rc<CoordinatorFinder>,
     ) -> Rc<RegistryClient> {
+        let leaders = LeaderCalls::new(&context);
         let ShardContext { node, hosts, runtime } = context;
         Rc::new(RegistryClient {
             config: Arc::clone(&node.config),
             metadata: Arc::clone(&node.metadata),
-            view: Arc::clone(&node.view),
+            leaders,
             rpc: Arc::clone(&node.rpc),
             schemas: Arc::clone(&node.schemas),
             hosts,
@@ -86,7 +88,8 @@ impl RegistryClient {
         if !self.has_topic(deadline_ms).await? {
             return Ok(RegistryView(SharedState::default()));
         }
-        loop {
+        let mut attempts = self.leaders.attempts(limits::COORDINATOR_RETRY_MS, deadline_ms);
+        while attempts.next().await {
             if let Some(state) = self.read_replica(deadline_ms).await? {
                 return Ok(RegistryView(state));
             }
@@ -97,8 +100,8 @@ impl RegistryClient {
             if let Some(Some(state)) = timeout_at(&*self.runtime, deadline_ms, refresh).await {
                 return Ok(RegistryView(state));
             }
-            self.back_off(deadline_ms).await?;
         }
+        Err(self.unserved_error())
     }
 
     /// Has the coordinator execute a command, and returns once its records are committed.
@@ -123,26 +126,26 @@ impl RegistryClient {
             self.create_topic(deadline_ms).await?;
         }
         let is_registration = matches!(command, Command::Register(_));
-        loop {
+        let mut attempts = self.leaders.attempts(limits::COORDINATOR_RETRY_MS, deadline_ms);
+        while attempts.next().await {
             let until_ms = if is_registration { self.resend_deadline_ms(deadline_ms) } else { deadline_ms };
             let delivery = match self.coordinators.leader_of(KEY) {
-                Some(node) if node == self.config.node => self.execute(command.clone(), deadline_ms).await,
+                Some(node) if node == self.config.node => {
+                    self.execute(command.clone(), &Requester::ThisNode, deadline_ms).await
+                }
                 Some(node) => self.forward(node, &command, until_ms).await,
                 None => Delivery::Declined,
             };
             match delivery {
                 Delivery::Accepted(Some(result)) => return result,
-                Delivery::Accepted(None) if is_registration => {
-                    return self
-                        .back_off(deadline_ms)
-                        .await
-                        .map(|()| Outcome::Stale)
-                        .map_err(|_| write_timeout_error());
+                Delivery::Accepted(None) if is_registration && attempts.next().await => {
+                    return Ok(Outcome::Stale);
                 }
                 Delivery::Accepted(None) => return Err(write_timeout_error()),
-                Delivery::Declined => self.back_off(deadline_ms).await?,
+                Delivery::Declined => {}
             }
         }
+        Err(self.unserved_error())
     }
 
     /// Responds to a node without a replica with the changes that its copy lacks.
@@ -153,9 +156,17 @@ impl RegistryClient {
     }
 
     /// Executes a command that another node has forwarded, and sends the reply.
-    pub(crate) async fn serve_write(self: Rc<Self>, node: NodeId, call_id: u64, command: Bytes) {
+    pub(crate) async fn serve_write(
+        self: Rc<Self>,
+        node: NodeId,
+        call_id: u64,
+        requester: Requester,
+        command: Bytes,
+    ) {
         let delivery = match serde_json::from_slice(&command) {
-            Ok(command) => self.execute(command, self.deadline_in(limits::INTERNAL_CALL_TIMEOUT_MS)).await,
+            Ok(command) => {
+                self.execute(command, &requester, self.deadline_in(limits::INTERNAL_CALL_TIMEOUT_MS)).await
+            }
             Err(error) => {
                 tracing::warn!(from = node.0, %error, "cannot decode a Schema Registry command");
                 Delivery::Declined
@@ -165,7 +176,7 @@ impl RegistryClient {
             Delivery::Accepted(reply) => Some(serde_json::to_vec(&reply).unwrap_or_default().into()),
             Delivery::Declined => None,
         };
-        self.rpc.send(node, NodeMessage::RegistryReply { call_id, reply });
+        self.leaders.reply(node, call_id, &requester, NodeMessage::RegistryReply { call_id, reply });
     }
 
     /// Whether the topic exists. It cannot be deleted, so only its absence has to be confirmed.
@@ -234,69 +245,58 @@ impl RegistryClient {
 
     async fn fetch_changes(&self, from: Offset, deadline_ms: u64) -> Option<Bytes> {
         let leader = self.coordinators.leader_of(KEY).filter(|node| *node != self.config.node)?;
-        let request = |call_id| NodeMessage::RegistryRead { call_id, from };
+        let request = Box::new(move |call_id, _| NodeMessage::RegistryRead { call_id, from });
         match self.call(leader, self.resend_deadline_ms(deadline_ms), request).await? {
             CallResponse::Bytes(changes) => Some(changes),
-            CallResponse::Done | CallResponse::Rejected => None,
+            CallResponse::Done | CallResponse::Rejected | CallResponse::StaleFence => None,
         }
     }
 
-    async fn execute(&self, command: Command, deadline_ms: u64) -> Delivery {
+    async fn execute(&self, command: Command, requester: &Requester, deadline_ms: u64) -> Delivery {
         let started_by_ms = deadline_ms.min(self.deadline_in(limits::CALL_RESEND_MS));
         let Ok(key) = self.coordinators.await_local::<RegistryCoordinator>("", started_by_ms).await else {
             return Delivery::Declined;
         };
-        let reply = self.coordinators.call::<RegistryCoordinator>(key, command);
-        Delivery::Accepted(timeout_at(&*self.runtime, deadline_ms, reply).await.flatten())
+        match self.coordinators.submit::<RegistryCoordinator>(key, command, None, requester).await {
+            Some(reply) => {
+                Delivery::Accepted(timeout_at(&*self.runtime, deadline_ms, reply).await.and_then(Result::ok))
+            }
+            None => Delivery::Declined,
+        }
     }
 
     async fn forward(&self, node: NodeId, command: &Command, until_ms: u64) -> Delivery {
-        let command = serde_json::to_vec(command).expect("every map in a command has string keys").into();
-        match self.call(node, until_ms, |call_id| NodeMessage::RegistryWrite { call_id, command }).await {
+        let command: Bytes =
+            serde_json::to_vec(command).expect("every map in a command has string keys").into();
+        let message =
+            move |call_id, fence| NodeMessage::RegistryWrite { call_id, fence, command: command.clone() };
+        match self.call(node, until_ms, Box::new(message)).await {
             Some(CallResponse::Bytes(reply)) => {
                 Delivery::Accepted(serde_json::from_slice(&reply).unwrap_or(None))
             }
-            Some(CallResponse::Done | CallResponse::Rejected) => Delivery::Declined,
+            Some(CallResponse::Done | CallResponse::Rejected | CallResponse::StaleFence) => {
+                Delivery::Declined
+            }
             None => Delivery::Accepted(None),
         }
     }
 
-    /// Sends a message and waits for the response, unless the node goes down first.
-    async fn call(
-        &self,
-        node: NodeId,
-        until_ms: u64,
-        message: impl FnOnce(u64) -> NodeMessage,
-    ) -> Option<CallResponse> {
-        let mut view_changes = self.view.subscribe();
-        let went_down = async {
-            while self.view.with(|view| view.is_alive(node)) && view_changes.changed().await.is_ok() {}
-        };
-        tokio::select! {
-            biased;
-            // An error means that the message was not sent.
-            response = self.controller.call_node(node, until_ms, message) => {
-                response.unwrap_or(Some(CallResponse::Rejected))
-            }
-            () = went_down => None,
+    async fn call(&self, node: NodeId, until_ms: u64, message: Box<BuildMessage>) -> Option<CallResponse> {
+        match self.leaders.call(Leader::of(KEY, node), &Requester::ThisNode, until_ms, message) {
+            Ok(response) => response.await,
+            Err(_unsent) => Some(CallResponse::Rejected),
         }
     }
 
-    /// Waits before the next attempt, until a leader or node changes or a short time has passed.
-    async fn back_off(&self, deadline_ms: u64) -> Result<(), RegistryError> {
-        let until_ms = deadline_ms.min(self.deadline_in(limits::COORDINATOR_RETRY_MS));
-        timeout_at(&*self.runtime, until_ms, self.view.subscribe().changed()).await;
-        if self.runtime.now_ms() < deadline_ms {
-            return Ok(());
-        }
-        Err(match self.coordinators.leader_of(KEY) {
+    fn unserved_error(&self) -> RegistryError {
+        match self.coordinators.leader_of(KEY) {
             Some(leader) => RegistryError::new(
                 code::LEADER_UNREACHABLE,
                 "Error while forwarding the request to the leader",
             )
             .with_advice(format!("Node {leader} did not serve it in time. Retry, or use another node.")),
             None => self.no_leader_error(),
-        })
+        }
     }
 
     fn gate_deadline_ms(&self, deadline_ms: u64) -> u64 {

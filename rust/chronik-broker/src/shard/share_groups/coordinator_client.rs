@@ -1,10 +1,9 @@
 //! Calls the share coordinator: directly if it runs on this node, otherwise by a request to its node.
 //!
-//! A call is retried until it gets a reply or its deadline passes. This is safe because the calls are
-//! idempotent.
+//! A call is retried until it gets a reply or its deadline passes. The calls are idempotent, and their fences
+//! keep an attempt from taking effect after a later call.
 
 use std::rc::Rc;
-use std::sync::Arc;
 
 use chronik_coordinator::share::{
     ShareCall, ShareCoordinator, ShareKey, ShareReply, ShareRequest, to_wire_batches,
@@ -19,15 +18,15 @@ use chronik_wire::messages::read_share_group_state_summary::{
     self as summary, ReadShareGroupStateSummaryRequest,
 };
 use chronik_wire::messages::write_share_group_state::{self as write, WriteShareGroupStateRequest};
-use chronik_wire::types::{LeaderEpoch, NodeId};
+use chronik_wire::types::LeaderEpoch;
 
 use super::state_requests::StateRequest;
 use crate::limits;
 use crate::shard::coordinators::finder::{CoordinatorFinder, NoCoordinator};
 use crate::shard::coordinators::topics::InternalTopic;
-use crate::shard::internal_rpc::peer_requests::PeerRequests;
-use crate::state::cluster::shared_view::SharedView;
-use crate::state::runtime::{Runtime, timeout_at};
+use crate::shard::internal_rpc::leader_calls::Leader;
+use crate::shard::internal_rpc::peer_requests::{PeerRequests, RequestOrigin};
+use crate::state::runtime::Runtime;
 
 const SUMMARY_VERSION: i16 = 1;
 const WRITE_VERSION: i16 = 1;
@@ -35,7 +34,6 @@ const ONLY_VERSION: i16 = 0;
 
 /// Calls the share coordinators on this and other nodes.
 pub(crate) struct ShareCoordinatorClient {
-    view: Arc<SharedView>,
     runtime: Rc<dyn Runtime>,
     coordinators: Rc<CoordinatorFinder>,
     peers: Rc<PeerRequests>,
@@ -43,12 +41,11 @@ pub(crate) struct ShareCoordinatorClient {
 
 impl ShareCoordinatorClient {
     pub(crate) fn new(
-        view: Arc<SharedView>,
         runtime: Rc<dyn Runtime>,
         coordinators: Rc<CoordinatorFinder>,
         peers: Rc<PeerRequests>,
     ) -> ShareCoordinatorClient {
-        ShareCoordinatorClient { view, runtime, coordinators, peers }
+        ShareCoordinatorClient { runtime, coordinators, peers }
     }
 
     /// Calls the share coordinator of a share-partition, and retries while it is unavailable.
@@ -57,19 +54,13 @@ impl ShareCoordinatorClient {
     /// The coordinator's error, or COORDINATOR_NOT_AVAILABLE if there is no reply by `deadline_ms`.
     pub(crate) async fn call(&self, key: &ShareKey, call: &ShareCall, deadline_ms: u64) -> ShareReply {
         let name = key.to_coordinator_key();
-        let mut view_changes = self.view.subscribe();
-        loop {
-            view_changes.borrow_and_update();
+        let mut attempts = self.peers.leaders.attempts(limits::COORDINATOR_RETRY_MS, deadline_ms);
+        while attempts.next().await {
             if let Some(reply) = self.try_call(&name, key, call, deadline_ms).await {
                 return reply;
             }
-            let now_ms = self.runtime.now_ms();
-            if now_ms >= deadline_ms {
-                return Err(ErrorCode::COORDINATOR_NOT_AVAILABLE);
-            }
-            let retry_at_ms = (now_ms + limits::COORDINATOR_RETRY_MS).min(deadline_ms);
-            timeout_at(&*self.runtime, retry_at_ms, view_changes.changed()).await;
         }
+        Err(ErrorCode::COORDINATOR_NOT_AVAILABLE)
     }
 
     /// Makes one attempt. Returns `None` if the coordinator is currently unavailable or did not reply.
@@ -87,9 +78,11 @@ impl ShareCoordinatorClient {
         let reply = match self.coordinators.find_local::<ShareCoordinator>(name) {
             Ok(partition) => {
                 let request = ShareRequest { key: key.clone(), call: call.clone() };
-                self.coordinators.call::<ShareCoordinator>(partition, request).await?
+                self.coordinators.call::<ShareCoordinator>(partition, request, deadline_ms).await?
             }
-            Err(NoCoordinator::Elsewhere(node, _)) => self.call_remote(node, key, call, deadline_ms).await?,
+            Err(NoCoordinator::Elsewhere(node, log)) => {
+                self.call_remote(Leader::of(log, node), key, call, deadline_ms).await?
+            }
             Err(NoCoordinator::NoTopic | NoCoordinator::Unavailable | NoCoordinator::Loading) => return None,
         };
         let retriable_errors = [
@@ -105,7 +98,7 @@ impl ShareCoordinatorClient {
 
     async fn call_remote(
         &self,
-        node: NodeId,
+        leader: Leader,
         key: &ShareKey,
         call: &ShareCall,
         deadline_ms: u64,
@@ -117,7 +110,7 @@ impl ShareCoordinatorClient {
                 let (state_epoch, start_offset) = (*state_epoch, start.0);
                 let partition_data = initialize::PartitionData { partition, state_epoch, start_offset };
                 self.send::<InitializeShareGroupStateRequest>(
-                    node,
+                    leader,
                     ONLY_VERSION,
                     key,
                     partition_data,
@@ -135,7 +128,7 @@ impl ShareCoordinatorClient {
                     ..write::PartitionData::default()
                 };
                 self.send::<WriteShareGroupStateRequest>(
-                    node,
+                    leader,
                     WRITE_VERSION,
                     key,
                     partition_data,
@@ -146,7 +139,7 @@ impl ShareCoordinatorClient {
             ShareCall::Delete => {
                 let partition_data = delete::PartitionData { partition };
                 self.send::<DeleteShareGroupStateRequest>(
-                    node,
+                    leader,
                     ONLY_VERSION,
                     key,
                     partition_data,
@@ -156,13 +149,19 @@ impl ShareCoordinatorClient {
             }
             ShareCall::Read { leader_epoch } => {
                 let partition_data = read::PartitionData { partition, leader_epoch: leader_epoch.0 };
-                self.send::<ReadShareGroupStateRequest>(node, ONLY_VERSION, key, partition_data, deadline_ms)
-                    .await
+                self.send::<ReadShareGroupStateRequest>(
+                    leader,
+                    ONLY_VERSION,
+                    key,
+                    partition_data,
+                    deadline_ms,
+                )
+                .await
             }
             ShareCall::Summarize => {
                 let partition_data = summary::PartitionData { partition, leader_epoch: LeaderEpoch::NONE.0 };
                 self.send::<ReadShareGroupStateSummaryRequest>(
-                    node,
+                    leader,
                     SUMMARY_VERSION,
                     key,
                     partition_data,
@@ -175,14 +174,17 @@ impl ShareCoordinatorClient {
 
     async fn send<Q: StateRequest>(
         &self,
-        node: NodeId,
+        leader: Leader,
         version: i16,
         key: &ShareKey,
         partition_data: Q::PartitionRequest,
         deadline_ms: u64,
     ) -> Option<ShareReply> {
         let request = Q::for_partition(key.group.to_string(), key.topic, partition_data);
-        let response = self.peers.call_node(node, version, &request, deadline_ms).await?;
+        let response = self
+            .peers
+            .call_leader(leader, RequestOrigin::default(), (version, &request), deadline_ms)
+            .await?;
         Q::partition_results(response).into_iter().next().map(Q::to_reply)
     }
 }

@@ -21,7 +21,8 @@ use crate::shard::blocking;
 use crate::shard::cold_reads::LogReader;
 use crate::shard::context::ShardContext;
 use crate::shard::internal_rpc::controller::ControllerClient;
-use crate::shard::internal_rpc::peer_requests::PeerRequests;
+use crate::shard::internal_rpc::leader_calls::Leader;
+use crate::shard::internal_rpc::peer_requests::{PeerRequests, RequestOrigin};
 
 const PRODUCE_VERSION: i16 = 13;
 const ENABLE_KEY: &str = "errors.deadletterqueue.group.enable";
@@ -165,7 +166,9 @@ impl DeadLetterWriter {
             timeout_ms: limits::SHARE_WRITE_MS as i32,
             topic_data: vec![TopicProduceData { name: String::new(), topic_id: key.topic, partition_data }],
         };
-        let response = self.peers.call_node(leader, PRODUCE_VERSION, &request, self.deadline_ms()).await;
+        let (leader, origin) = (Leader::of(key, leader), RequestOrigin::default());
+        let response =
+            self.peers.call_leader(leader, origin, (PRODUCE_VERSION, &request), self.deadline_ms()).await;
         match response.and_then(|mut response| response.responses.pop()?.partition_responses.pop()) {
             Some(result) if result.error_code.is_none() => Ok(()),
             Some(result) => {

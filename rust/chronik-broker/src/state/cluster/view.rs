@@ -339,6 +339,11 @@ impl ClusterView {
         self.is_alive(node) || self.detours.contains_key(&node)
     }
 
+    /// Returns the node that receives the messages for `node` first: its relay, or `node` itself if it is alive.
+    pub(crate) fn next_hop(&self, node: NodeId) -> Option<NodeId> {
+        self.detours.get(&node).map(|detour| detour.via).or(self.is_alive(node).then_some(node))
+    }
+
     /// Returns all reachable nodes, including this one.
     pub(crate) fn reachable_nodes(&self) -> Vec<NodeId> {
         self.peers.keys().copied().filter(|peer| self.is_reachable(*peer)).chain([self.node]).collect()

@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use crate::limits;
+use crate::state::runtime::{Runtime, timeout_at};
 
 /// The response to a call to another node.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,6 +22,32 @@ pub(crate) enum CallResponse {
     /// The node could not serve the call or had no response frame to return, or the queried condition does
     /// not hold.
     Rejected,
+    /// The node did not execute the call, because the time in its fence is too old.
+    StaleFence,
+}
+
+/// A call in flight. Its response can only be awaited with a deadline. Dropping the call abandons it.
+pub(crate) struct Call {
+    id: u64,
+    response: oneshot::Receiver<CallResponse>,
+    calls: Arc<PendingCalls>,
+}
+
+impl Call {
+    pub(crate) fn id(&self) -> u64 {
+        self.id
+    }
+
+    /// Waits for the response. After a timeout, the caller may wait again.
+    pub(crate) async fn response(&mut self, runtime: &dyn Runtime, deadline_ms: u64) -> Option<CallResponse> {
+        timeout_at(runtime, deadline_ms, &mut self.response).await?.ok()
+    }
+}
+
+impl Drop for Call {
+    fn drop(&mut self) {
+        self.calls.pending.lock().remove(&self.id);
+    }
 }
 
 /// The calls in flight from one node, across all its shards.
@@ -37,24 +64,18 @@ impl PendingCalls {
         PendingCalls { pending: Mutex::default(), next_id: AtomicU64::new(first_id), reached_limits }
     }
 
-    /// Registers a call, and returns its id and the receiver for its response. Returns `None` if too many
-    /// calls are in flight.
-    pub(crate) fn register(&self) -> Option<(u64, oneshot::Receiver<CallResponse>)> {
+    /// Registers a call. Returns `None` if too many calls are in flight.
+    pub(super) fn register(self: &Arc<Self>) -> Option<Call> {
         let call_id = self.next_id.fetch_add(1, Ordering::Relaxed);
         let (sender, receiver) = oneshot::channel();
         let mut pending = self.pending.lock();
-        if pending.len() >= limits::PENDING_CALLS_MAX {
-            // A caller that was dropped leaves its entry behind. Such entries are removed only when the table
-            // is full.
-            pending.retain(|_, caller| !caller.is_closed());
-        }
         if pending.len() >= limits::PENDING_CALLS_MAX {
             let message = format!("{} calls to other nodes are in flight; further ones fail", pending.len());
             self.reached_limits.record("peer_calls", message);
             return None;
         }
         assert!(pending.insert(call_id, sender).is_none(), "duplicate call id {call_id}");
-        Some((call_id, receiver))
+        Some(Call { id: call_id, response: receiver, calls: Arc::clone(self) })
     }
 
     /// Delivers the response to a call. An unknown id is ignored, because that call has already completed or
@@ -63,10 +84,5 @@ impl PendingCalls {
         if let Some(sender) = self.pending.lock().remove(&call_id) {
             let _ = sender.send(response);
         }
-    }
-
-    /// Removes a call whose caller is no longer waiting.
-    pub(crate) fn remove(&self, call_id: u64) {
-        self.pending.lock().remove(&call_id);
     }
 }

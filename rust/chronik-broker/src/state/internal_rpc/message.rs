@@ -31,8 +31,8 @@ pub enum PeerMessage {
 
 /// A message between nodes that is not part of replication.
 ///
-/// Unlike Raft messages, these rely on the guarantees of a connection: they arrive in order, and are not
-/// delivered to a later incarnation of the receiver. A duplicate within one incarnation is harmless.
+/// These can be lost, repeated or overtaken, so those that change a log carry a fence (see `state::fences`). Unlike Raft
+/// messages, they are not delivered to a later incarnation of the receiver.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NodeMessage {
     /// Shows that the sender is alive. Sent every heartbeat interval.
@@ -45,6 +45,8 @@ pub enum NodeMessage {
         levels: Option<LevelReport>,
         /// The sender's condition, or `None` for the default. Releases before 0.6 ignore it.
         condition: Option<NodeCondition>,
+        /// The sender's logical time. Releases before 0.8 omit and ignore it.
+        time: Option<LogicalTime>,
     },
     /// A message that travels through a third node, because the direct link is cut (see `shard::cluster::detours`).
     Relayed {
@@ -77,11 +79,15 @@ pub enum NodeMessage {
         changes: Vec<LeaderChange>,
         /// The sender's incarnation, with which the versions restart. Releases before 0.7 omit and ignore it.
         incarnation: Option<u64>,
+        /// The sender's logical time. Releases before 0.8 omit and ignore it.
+        time: Option<LogicalTime>,
     },
     /// A command for the controller, sent to the leader of the metadata group.
     ControllerCall {
         /// The id that the reply echoes.
         call_id: u64,
+        /// `None` below cluster level 8.
+        fence: Option<RequestFence>,
         /// The encoded `Command`.
         command: Bytes,
     },
@@ -128,6 +134,8 @@ pub enum NodeMessage {
     ForwardRequest {
         /// The id that the reply echoes.
         call_id: u64,
+        /// `None` below cluster level 8, and for a request that changes no log.
+        fence: Option<RequestFence>,
         /// The client whose ACLs apply, or `None` if the request needs no further authorization.
         client: Option<ForwardedClient>,
         /// The request frame, without its length prefix.
@@ -144,6 +152,8 @@ pub enum NodeMessage {
     RegistryWrite {
         /// The id that the reply echoes.
         call_id: u64,
+        /// `None` below cluster level 8.
+        fence: Option<RequestFence>,
         /// The command, as JSON.
         command: Bytes,
     },
@@ -254,7 +264,37 @@ pub enum NodeMessage {
         /// failed in a way that would close a client's connection.
         frame: Option<Bytes>,
     },
+    /// The response to a call that was not executed, because the time in its fence is too old.
+    StaleFence {
+        /// The id from the request.
+        call_id: u64,
+        /// The sender's logical time.
+        time: LogicalTime,
+    },
 }
+
+/// A moment in the history of one node (see `state::fences`).
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct LogicalTime {
+    /// The node's incarnation, with which the ticks restart.
+    pub incarnation: u64,
+    pub tick: u64,
+}
+
+coded_struct!(LogicalTime { incarnation: u64, tick: u64 });
+
+/// The values by which the receiver of a request detects that it is late (see `state::fences`).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RequestFence {
+    /// The client connection from which the request is forwarded, or `None` if the node itself counts as the sender.
+    pub connection: Option<u64>,
+    /// The call id with which the request was first sent.
+    pub sequence: u64,
+    /// A time of the receiver at which the sender was still waiting for the request.
+    pub time: LogicalTime,
+}
+
+coded_struct!(RequestFence { connection: Option<u64>, sequence: u64, time: LogicalTime });
 
 /// What keeps a live node from working normally.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -284,24 +324,24 @@ const KIND_REPLICA: u8 = 0;
 const PRODUCE_API_KEY: [u8; 2] = [0, 0];
 
 coded_enum!(NodeMessage, "node message" {
-    1 => Heartbeat { incarnation, leadership_version, levels as Trailing, condition as Trailing },
+    1 => Heartbeat { incarnation, leadership_version, levels as Trailing, condition as Trailing, time as Trailing },
     2 => LeadershipRequest,
-    3 => Leadership { from_version, to_version, changes, incarnation as Trailing },
-    4 => ControllerCall { call_id, command as Rest<NODE_MESSAGE_BYTES_MAX> },
+    3 => Leadership { from_version, to_version, changes, incarnation as Trailing, time as Trailing },
+    4 if fence.is_none() => ControllerCall { call_id, fence as Absent, command as Rest<NODE_MESSAGE_BYTES_MAX> },
     5 => ControllerReply { call_id, reply as Rest<NODE_MESSAGE_BYTES_MAX> },
     6 => AwaitTopics { call_id, applied, topics },
     7 => AwaitTopicsReply { call_id },
-    8 if client.is_none() => ForwardRequest { call_id, client as Absent, frame as Rest },
+    8 if fence.is_none() && client.is_none() => ForwardRequest { call_id, fence as Absent, client as Absent, frame as Rest },
     9 => ForwardReply { call_id, frame as Rest },
     10 => VoterStatusRequest { incarnation },
     11 => VoterStatusReply { incarnation, directory, members as AtMost<IDENTITY_MEMBERS_MAX>, levels as Trailing },
     12 => QuorumStatusRequest { call_id, applied },
     13 => QuorumStatusReply { call_id, has_reached_target },
-    14 => ForwardRequest { call_id, client as Present, frame as Rest },
+    14 if fence.is_none() => ForwardRequest { call_id, fence as Absent, client as Present, frame as Rest },
     17 => DiskHistory { incarnation, directory, lineage },
     18 => DiskHistoryReply { incarnation, checked, missing },
     19 => RegistryRead { call_id, from },
-    20 => RegistryWrite { call_id, command as Rest },
+    20 if fence.is_none() => RegistryWrite { call_id, fence as Absent, command as Rest },
     21 => RegistryReply { call_id, reply as Rest },
     28 => SurveyRequest { call_id, applied, partitions },
     29 => SurveyReply { call_id, reply as Rest<NODE_MESSAGE_BYTES_MAX> },
@@ -313,6 +353,10 @@ coded_enum!(NodeMessage, "node message" {
     45 => DetourProbe { incarnation, leadership_version, is_response },
     60 => ClockRequest { call_id },
     61 => Stopping { incarnation },
+    70 => ForwardRequest { call_id, fence as Present, client, frame as Rest },
+    71 => ControllerCall { call_id, fence as Present, command as Rest<NODE_MESSAGE_BYTES_MAX> },
+    72 => RegistryWrite { call_id, fence as Present, command as Rest },
+    73 => StaleFence { call_id, time },
 });
 
 impl Coded for PeerMessage {
@@ -410,11 +454,15 @@ impl PeerMessage {
 
 impl NodeMessage {
     /// Whether the message may take a detour. Messages can overtake each other when the route changes, which rules out
-    /// a forwarded Produce request. Messages about the disk or the levels of a node concern its direct peers only.
+    /// a forwarded Produce request without a fence. Messages about the disk or the levels of a node concern its direct
+    /// peers only.
     pub(crate) fn may_be_relayed(&self) -> bool {
         match self {
-            NodeMessage::ForwardRequest { frame, .. } => !frame.starts_with(&PRODUCE_API_KEY),
+            NodeMessage::ForwardRequest { fence, frame, .. } => {
+                fence.is_some() || !frame.starts_with(&PRODUCE_API_KEY)
+            }
             NodeMessage::ForwardReply { .. }
+            | NodeMessage::StaleFence { .. }
             | NodeMessage::LeadershipRequest
             | NodeMessage::Leadership { .. }
             | NodeMessage::ControllerCall { .. }
@@ -431,6 +479,11 @@ impl NodeMessage {
     /// Returns the lowest cluster level at which this message may be sent.
     pub fn required_level(&self) -> Level {
         match self {
+            NodeMessage::ForwardRequest { fence: Some(_), .. }
+            | NodeMessage::ControllerCall { fence: Some(_), .. }
+            | NodeMessage::RegistryWrite { fence: Some(_), .. } => Level::V8,
+            // The receiver sent a fence, so it is at level 8 already.
+            NodeMessage::StaleFence { .. } => Level::V1,
             NodeMessage::Heartbeat { .. }
             | NodeMessage::LeadershipRequest
             | NodeMessage::Leadership { .. }
@@ -501,7 +554,13 @@ mod tests {
                 |(incarnation, leadership_version, origin)| {
                     let levels =
                         origin.map(|id| LevelReport { origin: DirectoryId(id), ..LevelReport::RELEASE_0_1 });
-                    NodeMessage::Heartbeat { incarnation, leadership_version, levels, condition: None }
+                    NodeMessage::Heartbeat {
+                        incarnation,
+                        leadership_version,
+                        levels,
+                        condition: None,
+                        time: None,
+                    }
                 }
             ),
             Just(NodeMessage::LeadershipRequest),
@@ -510,11 +569,15 @@ mod tests {
                     from_version,
                     to_version,
                     changes,
-                    incarnation
+                    incarnation,
+                    time: None
                 }
             ),
-            (any::<u64>(), any_payload())
-                .prop_map(|(call_id, command)| NodeMessage::ControllerCall { call_id, command }),
+            (any::<u64>(), any_payload()).prop_map(|(call_id, command)| NodeMessage::ControllerCall {
+                call_id,
+                fence: None,
+                command
+            }),
             (any::<u64>(), prop::option::of(any_payload()))
                 .prop_map(|(call_id, reply)| NodeMessage::ControllerReply { call_id, reply }),
             (any::<u64>(), any::<i64>(), prop::collection::vec(any::<u128>().prop_map(TopicId), 0..5))
@@ -526,8 +589,11 @@ mod tests {
             any::<u64>().prop_map(|call_id| NodeMessage::AwaitTopicsReply { call_id }),
             (any::<u64>(), any::<i64>().prop_map(Offset))
                 .prop_map(|(call_id, from)| NodeMessage::RegistryRead { call_id, from }),
-            (any::<u64>(), any_payload())
-                .prop_map(|(call_id, command)| NodeMessage::RegistryWrite { call_id, command }),
+            (any::<u64>(), any_payload()).prop_map(|(call_id, command)| NodeMessage::RegistryWrite {
+                call_id,
+                fence: None,
+                command
+            }),
             (any::<u64>(), prop::option::of(any_payload()))
                 .prop_map(|(call_id, reply)| NodeMessage::RegistryReply { call_id, reply }),
             (any::<u64>(), any::<u128>(), any::<bool>(), any::<bool>()).prop_map(
@@ -557,7 +623,7 @@ mod tests {
                         principal,
                         address: address.to_canonical(),
                     });
-                    NodeMessage::ForwardRequest { call_id, client, frame }
+                    NodeMessage::ForwardRequest { call_id, fence: None, client, frame }
                 }
             ),
             (any::<u64>(), prop::option::of(any_payload()))
@@ -589,6 +655,7 @@ mod tests {
             leadership_version: 4,
             levels,
             condition: None,
+            time: None,
         });
         assert_eq!(bytes[..17], [1, 0, 0, 0, 0, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0, 4]);
         assert_eq!(bytes[17..31], [0, 1, 0, 1, 0, 0, 0, 1, 0, 0, 0, 2, 0, 1], "supported and stored levels");
@@ -597,8 +664,13 @@ mod tests {
 
     #[test]
     fn oversized_count_is_rejected_before_allocation() {
-        let empty =
-            NodeMessage::Leadership { from_version: 1, to_version: 1, changes: vec![], incarnation: None };
+        let empty = NodeMessage::Leadership {
+            from_version: 1,
+            to_version: 1,
+            changes: vec![],
+            incarnation: None,
+            time: None,
+        };
         let mut bytes = encode_to_bytes(&empty).to_vec();
         *bytes.last_chunk_mut().unwrap() = u32::MAX.to_be_bytes();
         let error = PeerMessage::decode(bytes.into()).unwrap_err();
@@ -612,7 +684,7 @@ mod tests {
         let directory = DirectoryId(1);
         let members = (0..=IDENTITY_MEMBERS_MAX as i32).map(|node| (NodeId(node), directory)).collect();
         for message in [
-            NodeMessage::ControllerCall { call_id: 1, command },
+            NodeMessage::ControllerCall { call_id: 1, fence: None, command },
             NodeMessage::VoterStatusReply { incarnation: 1, directory, members, levels: None },
         ] {
             let error = PeerMessage::decode(encode_to_bytes(&message)).unwrap_err();

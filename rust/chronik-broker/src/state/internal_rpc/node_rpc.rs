@@ -8,15 +8,16 @@ use chronik_log::StoredLevels;
 use chronik_metadata::CommandId;
 use chronik_replica::ReachedLimits;
 use chronik_sorted::SortedMap;
+use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use super::calls::{CallResponse, PendingCalls};
+use super::calls::{Call, CallResponse, PendingCalls};
 use super::message::{NodeMessage, PeerMessage};
 use crate::limits;
 use crate::state::config::BrokerConfig;
-use crate::state::runtime::{Runtime, timeout_at};
+use crate::state::runtime::Runtime;
 
 /// The call was not sent, because `PENDING_CALLS_MAX` calls are in flight.
 pub(crate) struct TooManyCalls;
@@ -30,7 +31,9 @@ pub struct NodeRpc {
     /// The relay of each peer whose link is cut (see `shard::cluster::detours`).
     detours: Mutex<SortedMap<NodeId, NodeId>>,
     wake: Arc<dyn Fn() + Send + Sync>,
-    pub(crate) calls: PendingCalls,
+    pub(crate) calls: Arc<PendingCalls>,
+    /// Makes the calls of all shards leave in the order of their ids, which are the sequence numbers of their fences.
+    call_order: Mutex<()>,
     next_command: AtomicU64,
     reached_limits: Arc<ReachedLimits>,
 }
@@ -50,7 +53,8 @@ impl NodeRpc {
             outbox: Mutex::default(),
             detours: Mutex::default(),
             wake,
-            calls: PendingCalls::new(config.incarnation, Arc::clone(&config.reached_limits)),
+            calls: Arc::new(PendingCalls::new(config.incarnation, Arc::clone(&config.reached_limits))),
+            call_order: Mutex::default(),
             reached_limits: Arc::clone(&config.reached_limits),
             next_command: AtomicU64::new(1),
         }
@@ -69,8 +73,24 @@ impl NodeRpc {
         }
     }
 
-    /// Sends the message that `message` builds from a new call id, and waits for the response. Returns `None`
-    /// if there is none by `until_ms`.
+    /// Whether the cluster level allows fences in messages.
+    pub(crate) fn sends_fences(&self) -> bool {
+        self.levels.borrow().active >= Level::V8
+    }
+
+    /// Sends the message that `message` builds from a new call id.
+    pub(crate) fn start_call(
+        &self,
+        node: NodeId,
+        message: impl FnOnce(u64) -> NodeMessage,
+    ) -> Result<Call, TooManyCalls> {
+        let _in_order = self.call_order.lock();
+        let call = self.calls.register().ok_or(TooManyCalls)?;
+        self.send(node, message(call.id()));
+        Ok(call)
+    }
+
+    /// Starts a call and waits for the response. Returns `None` if there is none by `until_ms`.
     pub(crate) async fn call(
         &self,
         runtime: &dyn Runtime,
@@ -78,11 +98,7 @@ impl NodeRpc {
         until_ms: u64,
         message: impl FnOnce(u64) -> NodeMessage,
     ) -> Result<Option<CallResponse>, TooManyCalls> {
-        let (call_id, response) = self.calls.register().ok_or(TooManyCalls)?;
-        self.send(node, message(call_id));
-        let response = timeout_at(runtime, until_ms, response).await;
-        self.calls.remove(call_id);
-        Ok(response.and_then(Result::ok))
+        Ok(self.start_call(node, message)?.response(runtime, until_ms).await)
     }
 
     /// Queues a message that node `via` passes on to node `to`.

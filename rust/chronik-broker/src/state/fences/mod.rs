@@ -1,0 +1,182 @@
+//! Keeps a request that runs late from changing a log.
+//!
+//! Raft orders the entries of one log, but not the requests on their way to it. A request can stay on a stalled link or in
+//! the queue of a closed connection for any length of time, while its sender gives up, retries by another route and
+//! continues. One rule makes such a request harmless, and it depends on no timeout.
+//!
+//! # The rule
+//!
+//! Each node has a *logical time*, which advances whenever the node admits a request or becomes a leader. The other nodes
+//! learn it from heartbeats and leadership announcements. A request's *fence* has its sender, its sequence number at that
+//! sender, and a logical time of the receiver from a moment at which the sender was still waiting for the request. The
+//! request also has *subjects*, the parts of the log's state that it changes. The leader rejects the request if
+//!
+//! 1. it has admitted a later request of the same sender for one of the subjects (the request is *overtaken*),
+//! 2. it has admitted another sender's request for one of them since the fence's time (the fence is *stale*), or
+//! 3. it has become the leader since that time (the fence is stale too).
+//!
+//! Whatever a sender does after giving up reaches the log after the fence's time, so one of the three applies. A sender
+//! that is still waiting renews a stale fence and sends the request again, which costs one round trip. Each client
+//! connection is a sender of its own, and counts as waiting only while it is open ([`requester`]).
+//!
+//! The leader checks the fence in the same step in which it queues the request for its log, so requests are applied in
+//! the order of their checks. Nothing is stored on disk, because of condition 3.
+//!
+//! # The requests
+//!
+//! | Request | Receiving log | [`Subject`] |
+//! |---|---|---|
+//! | transaction marker | partition | `Markers` |
+//! | forwarded batch, dead letter | partition | `Batches` |
+//! | DeleteRecords | partition | `LogStart` |
+//! | OffsetCommit of a member | group coordinator | `MemberOffsets` |
+//! | other OffsetCommit, OffsetDelete | group coordinator | `Offset` |
+//! | TxnOffsetCommit | group coordinator | `TransactionalOffsets`; a marker also makes it stale |
+//! | JoinGroup, SyncGroup, LeaveGroup, heartbeats of the newer protocols | group coordinator | `Member` |
+//! | DeleteGroups, changes to the offsets of a share group | group coordinator | `Group` |
+//! | InitProducerId, AddPartitionsToTxn, AddOffsetsToTxn, EndTxn | transaction coordinator | `Transaction` |
+//! | share state | share coordinator | `SharePartition` |
+//! | Schema Registry command | registry coordinator | `RegistryScope` |
+//! | controller command | metadata | `Commands`, and `Topic`, `Broker` or `Settings` |
+//!
+//! Two requests have Kafka's own fences instead. A batch that a client sends directly to the leader has its producer's
+//! sequence number. A partition that a leader adds to a transaction has that transaction's epoch (KIP-890).
+//!
+//! `shard/internal_rpc/leader_calls` sends and retries these requests. Below cluster level 8, messages have no fence. Their
+//! call id then serves as the sequence number, so only condition 1 applies between nodes.
+
+pub(crate) mod requester;
+pub(crate) mod subject;
+mod table;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use chronik_replica::{Host, LeaderChange, Term};
+use chronik_sorted::SortedMap;
+use chronik_wire::types::{LeaderEpoch, NodeId, PartitionKey};
+use parking_lot::Mutex;
+
+use self::requester::{KnownTimes, Requester};
+use self::subject::{Subject, Subjects};
+use self::table::FenceTable;
+pub(crate) use self::table::LateRequest;
+use crate::state::internal_rpc::message::{LogicalTime, RequestFence};
+
+/// A node's logical time, the requests that it has admitted, and what it knows of its peers' times.
+pub(crate) struct Fences {
+    node: NodeId,
+    incarnation: u64,
+    tick: AtomicU64,
+    table: Mutex<FenceTable>,
+    /// Has one entry for each node that has connected. Connections keep earlier versions of the map.
+    peer_times: Mutex<Arc<SortedMap<NodeId, LogicalTime>>>,
+}
+
+impl Fences {
+    pub(crate) fn new(node: NodeId, incarnation: u64) -> Fences {
+        let (tick, table, peer_times) = Default::default();
+        Fences { node, incarnation, tick, table, peer_times }
+    }
+
+    pub(crate) fn now(&self) -> LogicalTime {
+        LogicalTime { incarnation: self.incarnation, tick: self.tick.load(Ordering::SeqCst) }
+    }
+
+    fn advance(&self) -> u64 {
+        self.tick.fetch_add(1, Ordering::SeqCst) + 1
+    }
+
+    /// Records a time that `peer` has reported. Releases before 0.8 report none.
+    pub(crate) fn on_peer_time(&self, peer: NodeId, time: Option<LogicalTime>) {
+        let (Some(time), mut times) = (time, self.peer_times.lock()) else { return };
+        if times
+            .get(&peer)
+            .is_none_or(|known| known.incarnation != time.incarnation || known.tick < time.tick)
+        {
+            Arc::make_mut(&mut times).insert(peer, time);
+        }
+    }
+
+    /// Records that a client is still connected. Only a client of the pinned address needs the times of the peers.
+    pub(crate) fn on_client_present(&self, client: &Requester, is_pinned: bool) {
+        let peers = is_pinned.then(|| Arc::clone(&self.peer_times.lock()));
+        client.set_known_times(KnownTimes { own: self.now().tick, peers });
+    }
+
+    /// Returns the time for the fence of a request to `peer`.
+    pub(crate) fn time_of(&self, peer: NodeId, requester: &Requester) -> LogicalTime {
+        let times = requester.peer_times().unwrap_or_else(|| Arc::clone(&self.peer_times.lock()));
+        times.get(&peer).copied().unwrap_or_default()
+    }
+
+    /// Returns the requester of a call that has just arrived from another node.
+    pub(crate) fn on_call(&self, from: NodeId, call_id: u64, fence: Option<RequestFence>) -> Requester {
+        Requester::peer(
+            from,
+            call_id,
+            fence,
+            LogicalTime { incarnation: self.incarnation, tick: self.advance() },
+        )
+    }
+
+    /// Must be called before the changes are announced, so that the announcement has a time that is not stale.
+    pub(crate) fn on_leader_changes(&self, changes: &[LeaderChange]) {
+        let mut table = self.table.lock();
+        for change in changes {
+            if change.leader == Some(self.node) {
+                table.leader_since(change.key, term_of(change.epoch), self.advance());
+            } else {
+                table.end_leadership(change.key);
+            }
+        }
+    }
+
+    /// Checks the fence of a request to the coordinator that is active in `epoch`.
+    pub(crate) fn admit_to_coordinator(
+        &self,
+        (log, epoch): (PartitionKey, LeaderEpoch),
+        requester: &Requester,
+        subjects: &Subjects,
+    ) -> Result<(), LateRequest> {
+        self.admit(log, term_of(epoch), requester, subjects)
+    }
+
+    /// Checks the fence of a request that the caller passes to `host` in the same step. A replica that is not the leader
+    /// rejects the request by itself.
+    pub(crate) fn admit_to_replica(
+        &self,
+        (host, log): (&Host, PartitionKey),
+        requester: &Requester,
+        subjects: &Subjects,
+    ) -> Result<(), LateRequest> {
+        let leader = host.replica(log).filter(|replica| replica.is_leader());
+        leader.map_or(Ok(()), |leader| self.admit(log, leader.term(), requester, subjects))
+    }
+
+    fn admit(
+        &self,
+        log: PartitionKey,
+        term: Term,
+        requester: &Requester,
+        subjects: &Subjects,
+    ) -> Result<(), LateRequest> {
+        if subjects.is_empty() {
+            return Ok(());
+        }
+        let mut table = self.table.lock();
+        let admitted = table.admit(Some((log, term)), requester.fence(), subjects, self.advance());
+        admitted.inspect_err(|cause| requester.on_rejected(*cause))
+    }
+
+    /// Records a client's request whose fence does not travel to its log. Returns true if its connection is closed, and
+    /// another connection to this node has sent a request for the same subject since.
+    pub(crate) fn is_superseded(&self, client: &Requester, is_closed: bool, subject: Subject<'_>) -> bool {
+        let fence = if is_closed { client.fence() } else { client.fence().never_stale() };
+        self.table.lock().admit(None, fence, &subject.into(), self.advance()).is_err()
+    }
+}
+
+fn term_of(epoch: LeaderEpoch) -> Term {
+    Term(epoch.0.unsigned_abs().into())
+}

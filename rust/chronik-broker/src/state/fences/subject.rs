@@ -1,0 +1,260 @@
+//! The parts of a log's state that a request changes. Requests without a common subject never fence each other.
+
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::net::IpAddr;
+
+use chronik_coordinator::groups::{GroupCall, GroupRequest};
+use chronik_coordinator::registry;
+use chronik_coordinator::share::{ShareCall, ShareRequest};
+use chronik_coordinator::transactions::TransactionRequest;
+use chronik_metadata::command::TopicRef;
+use chronik_metadata::{Action, Command};
+use chronik_mutants::{Mutant, is_injected};
+use chronik_wire::types::{NodeId, PartitionKey};
+use smallvec::SmallVec;
+
+/// The first version of AddPartitionsToTxn that partition leaders send instead of clients.
+const LEADERS_ADD_PARTITIONS_FROM: i16 = 4;
+
+/// One part of the state of a log.
+#[derive(Clone, Copy, Hash)]
+pub(crate) enum Subject<'a> {
+    /// The markers of a producer id.
+    Markers(i64),
+    /// The order of the batches from a node, or of the transactional ones from one of its connections.
+    Batches(NodeId, Option<u64>),
+    LogStart,
+    MemberOffsets {
+        group: &'a str,
+        member: &'a str,
+    },
+    Offset {
+        group: &'a str,
+        client_id: &'a str,
+        topic: &'a str,
+        partition: i32,
+    },
+    /// The offsets that a producer id commits.
+    TransactionalOffsets(i64),
+    /// A member of a group, by its member id or its instance id.
+    Member {
+        group: &'a str,
+        id: &'a str,
+    },
+    Group(&'a str),
+    Transaction(&'a str),
+    SharePartition(&'a str, PartitionKey),
+    /// A subject or context of the Schema Registry. The empty name stands for the global settings and associations.
+    RegistryScope(&'a str),
+    /// The order of a node's commands to the controller.
+    Commands(NodeId),
+    Topic(&'a str),
+    Broker(NodeId),
+    /// All configurations, ACLs, quotas, credentials and reassignments, which operators change rarely.
+    Settings,
+    /// A client's requests to the coordinator for `name`, or to the controller. See [`super::Fences::is_superseded`].
+    Client {
+        address: IpAddr,
+        client_id: Option<&'a str>,
+        name: Option<&'a str>,
+    },
+}
+
+impl Subject<'_> {
+    fn is_unfenced_by_mutant(&self) -> bool {
+        is_injected(match self {
+            Subject::Markers(_) => Mutant::MarkerUnfenced,
+            Subject::Batches(..) => Mutant::BatchUnfenced,
+            Subject::LogStart => Mutant::DeletionUnfenced,
+            Subject::Transaction(_) => Mutant::TransactionRequestUnfenced,
+            Subject::SharePartition(..) => Mutant::ShareStateUnfenced,
+            Subject::RegistryScope(_) => Mutant::RegistryWriteUnfenced,
+            Subject::Commands(_) | Subject::Topic(_) => Mutant::ControllerCommandUnfenced,
+            _ => return false,
+        })
+    }
+}
+
+/// The hashes of a request's subjects. A collision only causes a needless rejection, which the sender retries.
+#[derive(Default)]
+pub(crate) struct Subjects {
+    pub(super) changed: SmallVec<[u64; 2]>,
+    /// A subject that the request does not change, but whose changes fence it.
+    pub(super) precondition: Option<u64>,
+}
+
+impl<'a> FromIterator<Subject<'a>> for Subjects {
+    fn from_iter<I: IntoIterator<Item = Subject<'a>>>(subjects: I) -> Subjects {
+        let fenced = subjects.into_iter().filter(|subject| !subject.is_unfenced_by_mutant());
+        Subjects { changed: fenced.map(hash_of).collect(), precondition: None }
+    }
+}
+
+impl From<Subject<'_>> for Subjects {
+    fn from(subject: Subject<'_>) -> Subjects {
+        Subjects::from_iter([subject])
+    }
+}
+
+impl Subjects {
+    /// Whether the request needs no fence.
+    pub(super) fn is_empty(&self) -> bool {
+        self.changed.is_empty()
+    }
+
+    pub(crate) fn of_group_request(GroupRequest { call, caller }: &GroupRequest) -> Subjects {
+        let offset = |group, topic, partition| Subject::Offset {
+            group,
+            client_id: &caller.client_id,
+            topic,
+            partition,
+        };
+        match call {
+            GroupCall::OffsetCommit(commit) if !commit.member_id.is_empty() => {
+                Subject::MemberOffsets { group: &commit.group_id, member: &commit.member_id }.into()
+            }
+            GroupCall::OffsetCommit(commit) => (commit.topics.iter())
+                .flat_map(|topic| {
+                    topic
+                        .partitions
+                        .iter()
+                        .map(|at| offset(&commit.group_id, &topic.name, at.partition_index))
+                })
+                .collect(),
+            GroupCall::OffsetDelete(delete) => (delete.topics.iter())
+                .flat_map(|topic| {
+                    topic
+                        .partitions
+                        .iter()
+                        .map(|at| offset(&delete.group_id, &topic.name, at.partition_index))
+                })
+                .collect(),
+            // Without the precondition, the offsets of an aborted transaction could join the next one.
+            GroupCall::TxnOffsetCommit(commit) => Subjects {
+                precondition: Some(hash_of(Subject::Markers(commit.producer_id))),
+                ..Subject::TransactionalOffsets(commit.producer_id).into()
+            },
+            GroupCall::Join(join) => {
+                member(&join.group_id, &join.member_id, join.group_instance_id.as_deref()).collect()
+            }
+            GroupCall::Sync(sync) => member(&sync.group_id, &sync.member_id, None).collect(),
+            GroupCall::Leave(leave) => (leave.members.iter())
+                .flat_map(|left| member(&leave.group_id, &left.member_id, left.group_instance_id.as_deref()))
+                .chain(member(&leave.group_id, &leave.member_id, None))
+                .collect(),
+            GroupCall::ConsumerHeartbeat(request) => {
+                member(&request.group_id, &request.member_id, request.instance_id.as_deref()).collect()
+            }
+            GroupCall::ShareHeartbeat(request) => {
+                member(&request.group_id, &request.member_id, None).collect()
+            }
+            GroupCall::StreamsHeartbeat { request, .. } => {
+                member(&request.group_id, &request.member_id, None).collect()
+            }
+            GroupCall::DeleteGroup { group_id }
+            | GroupCall::ShareResetStates { group_id, .. }
+            | GroupCall::ShareDeleteStates { group_id, .. } => Subject::Group(group_id).into(),
+            // These write no records, or come from the coordinator's own node.
+            GroupCall::Heartbeat(_)
+            | GroupCall::OffsetFetch { .. }
+            | GroupCall::Describe { .. }
+            | GroupCall::Subscription { .. }
+            | GroupCall::List { .. }
+            | GroupCall::ConsumerDescribe { .. }
+            | GroupCall::ShareDescribe { .. }
+            | GroupCall::StreamsDescribe { .. }
+            | GroupCall::ShareListInitialized { .. }
+            | GroupCall::ShareInitDone(_)
+            | GroupCall::ShareStatesDeleted { .. }
+            | GroupCall::Control(_) => Subjects::default(),
+        }
+    }
+
+    pub(crate) fn of_transaction_request(request: &TransactionRequest) -> Subjects {
+        match request {
+            TransactionRequest::AddPartitions { version: LEADERS_ADD_PARTITIONS_FROM.., .. }
+            | TransactionRequest::Describe { .. }
+            | TransactionRequest::MarkersWritten { .. } => Subjects::default(),
+            _ => request.transactional_id().map(Subject::Transaction).into_iter().collect(),
+        }
+    }
+
+    pub(crate) fn of_share_request(ShareRequest { key, call }: &ShareRequest) -> Subjects {
+        match call {
+            ShareCall::Summarize => Subjects::default(),
+            _ => Subject::SharePartition(&key.group, PartitionKey::new(key.topic, key.partition)).into(),
+        }
+    }
+
+    pub(crate) fn of_registry_command(command: &registry::Command) -> Subjects {
+        use registry::Command::*;
+        Subjects::from(Subject::RegistryScope(match command {
+            Register(registration) => &registration.subject,
+            DeleteSubject { subject, .. } | DeleteVersion { subject, .. } => subject,
+            UpdateConfig { scope, .. }
+            | DeleteConfig { scope }
+            | SetMode { scope, .. }
+            | DeleteMode { scope } => scope,
+            DeleteContext { context } => context,
+            Associate { .. } | Dissociate { .. } => "",
+        }))
+    }
+
+    pub(crate) fn of_controller_command(Command { id, action }: &Command) -> Subjects {
+        let mut subjects = vec![Subject::Commands(id.node)];
+        match action {
+            Action::CreateTopics(create) => {
+                subjects.extend(create.topics.iter().map(|topic| Subject::Topic(&topic.name)));
+            }
+            Action::CreatePartitions(create) => {
+                subjects.extend(create.topics.iter().map(|topic| Subject::Topic(&topic.name)));
+            }
+            Action::DeleteTopics(delete) => {
+                subjects.extend(delete.topics.iter().filter_map(|topic| match topic {
+                    TopicRef::Name(name) => Some(Subject::Topic(name)),
+                    TopicRef::Id(_) => None,
+                }))
+            }
+            Action::RegisterBroker(broker) => subjects.push(Subject::Broker(broker.id)),
+            Action::DrainBroker(drain) => subjects.push(Subject::Broker(drain.id)),
+            Action::UnregisterBroker { id } | Action::CancelRemoval { id } | Action::ReadmitBroker { id } => {
+                subjects.push(Subject::Broker(*id));
+            }
+            Action::AlterConfigs(_)
+            | Action::AlterReassignments(_)
+            | Action::AlterQuotas(_)
+            | Action::CreateAcls { .. }
+            | Action::DeleteAcls { .. }
+            | Action::AlterScramCredentials(_)
+            | Action::ExpireDelegationToken { .. } => subjects.push(Subject::Settings),
+            // These concern only their sender, only add something, or name the state that they replace.
+            Action::SetClusterId { .. }
+            | Action::AllocateProducerIds { .. }
+            | Action::CompleteReassignments { .. }
+            | Action::ReplaceReplicas { .. }
+            | Action::ElectUnclean(_)
+            | Action::NameListeners(_)
+            | Action::DeclarePolicy(_)
+            | Action::CreateDelegationToken(_)
+            | Action::RaiseLevel { .. } => {}
+        }
+        Subjects::from_iter(subjects)
+    }
+}
+
+fn member<'a>(
+    group: &'a str,
+    id: &'a str,
+    instance_id: Option<&'a str>,
+) -> impl Iterator<Item = Subject<'a>> {
+    [id].into_iter()
+        .chain(instance_id)
+        .filter(|id| !id.is_empty())
+        .map(move |id| Subject::Member { group, id })
+}
+
+pub(super) fn hash_of(value: impl Hash) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    value.hash(&mut hasher);
+    hasher.finish()
+}

@@ -1,0 +1,427 @@
+//! Tests that a request which arrives after its sender has given up changes nothing (see `state/fences`). Node 1 leads
+//! the log in question, and the request comes from node 2.
+
+use std::collections::VecDeque;
+use std::pin::{Pin, pin};
+use std::rc::Rc;
+
+use chronik_broker::{Connection, NodeMessage, PeerMessage};
+use chronik_coordinator::registry::{Command, Mode};
+use chronik_wire::api::Request;
+use chronik_wire::error_code::ErrorCode;
+use chronik_wire::messages::alter_share_group_offsets::*;
+use chronik_wire::messages::delete_records::*;
+use chronik_wire::messages::find_coordinator::{GROUP, TRANSACTION};
+use chronik_wire::messages::offset_commit::*;
+use chronik_wire::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup};
+use chronik_wire::messages::read_share_group_state_summary as summary;
+use chronik_wire::messages::{
+    AddOffsetsToTxnRequest, DeleteGroupsRequest, DeleteTopicsRequest, EndTxnRequest,
+};
+use chronik_wire::types::{NodeId, PartitionKey};
+
+use crate::harness::client::{PRODUCE_VERSION, produce_request, record_values, single_record};
+use crate::harness::{Options, TestCluster};
+use crate::transaction_coordinators::{Producer, TRANSACTIONAL_ID, txn_offset_commit_request};
+
+const ONE: NodeId = NodeId(1);
+const TWO: NodeId = NodeId(2);
+const THREE: NodeId = NodeId(3);
+const OFFSETS: &str = "__consumer_offsets";
+const TRANSACTIONS: &str = "__transaction_state";
+const COMMIT_VERSION: i16 = 8;
+
+type Start = fn(i32, &Options) -> TestCluster;
+/// Starts a cluster with fences in its messages, or one without.
+const BOTH_LEVELS: [Start; 2] = [TestCluster::start, TestCluster::start_at_level_1];
+
+fn start_with(start: Start) -> TestCluster {
+    let topics = ["offsets.topic", "transaction.state.log", "share.coordinator.state.topic"];
+    let config = topics.map(|topic| (format!("{topic}.num.partitions"), "1".to_owned())).into();
+    let mut cluster = start(3, &Options { config, ..Options::default() });
+    cluster.create_topic("t", 1, &[]);
+    cluster.find_coordinator(GROUP, "g");
+    cluster.find_coordinator(TRANSACTION, TRANSACTIONAL_ID);
+    for topic in ["t", OFFSETS, TRANSACTIONS] {
+        lead(&mut cluster, topic, ONE);
+    }
+    cluster
+}
+
+fn start() -> TestCluster {
+    start_with(TestCluster::start)
+}
+
+fn lead(cluster: &mut TestCluster, topic: &str, node: NodeId) {
+    let key = if topic == "__meta" { PartitionKey::META } else { cluster.partition_key(topic, 0) };
+    cluster.wait_for("the transfer", |cluster| {
+        let Some(leader) = cluster.leader(key) else { return false };
+        if leader != node {
+            let _ = cluster.node(leader).host.borrow_mut().transfer_leader(key, node);
+        }
+        leader == node
+    });
+    cluster.advance_ms(100);
+}
+
+/// Runs `request` until node 2 has sent its call to node 1, and takes that call off the link.
+fn detain_call<T>(
+    cluster: &mut TestCluster,
+    request: Pin<&mut impl Future<Output = T>>,
+) -> VecDeque<PeerMessage> {
+    use NodeMessage::{ControllerCall, ForwardRequest, RegistryWrite};
+    // The call would be rejected anyway if its fence were stale from the start.
+    cluster.advance_ms(100);
+    cluster.hold_link(TWO, ONE);
+    assert!(cluster.run_for_ms(30, request).is_none());
+    let call = cluster.take_held_messages(TWO, ONE, |message| {
+        matches!(
+            message,
+            PeerMessage::Node(ForwardRequest { .. } | ControllerCall { .. } | RegistryWrite { .. })
+        )
+    });
+    assert_eq!(call.len(), 1);
+    cluster.release_link(TWO, ONE);
+    call
+}
+
+/// Sends a request to the pinned address of node 2 and gives it up. Returns the call that it has caused.
+fn abandon<R: Request>(cluster: &mut TestCluster, version: i16, request: &R) -> VecDeque<PeerMessage> {
+    let request = pin!(cluster.start_request(TWO, true, version, request));
+    detain_call(cluster, request)
+}
+
+fn arrive(cluster: &mut TestCluster, call: VecDeque<PeerMessage>) {
+    cluster.deliver(TWO, ONE, call);
+    cluster.advance_ms(500);
+}
+
+fn call_pinned<R: Request>(
+    cluster: &mut TestCluster,
+    node: NodeId,
+    version: i16,
+    request: &R,
+) -> R::Response {
+    let pending = cluster.start_request(node, true, version, request);
+    cluster.run(pending).expect("the connection stays open").expect("a response")
+}
+
+fn commit_request(committed_offset: i64) -> OffsetCommitRequest {
+    let partitions = vec![OffsetCommitRequestPartition { committed_offset, ..Default::default() }];
+    let topics = vec![OffsetCommitRequestTopic { name: "t".to_owned(), partitions, ..Default::default() }];
+    OffsetCommitRequest { group_id: "g".to_owned(), topics, ..Default::default() }
+}
+
+fn commit(cluster: &mut TestCluster, node: NodeId, offset: i64) {
+    let response = call_pinned(cluster, node, COMMIT_VERSION, &commit_request(offset));
+    assert_eq!(response.topics[0].partitions[0].error_code, ErrorCode::NONE);
+}
+
+fn committed(cluster: &mut TestCluster) -> i64 {
+    let groups =
+        vec![OffsetFetchRequestGroup { group_id: "g".to_owned(), topics: None, ..Default::default() }];
+    let response = call_pinned(cluster, THREE, 8, &OffsetFetchRequest { groups, ..Default::default() });
+    response.groups[0].topics[0].partitions[0].committed_offset
+}
+
+/// Returns a connection to a pinned address that its client has just closed.
+fn closed_connection(cluster: &mut TestCluster, node: NodeId) -> Connection {
+    cluster.advance_ms(100);
+    let connection = Connection::new(cluster.now_ms(), ([127, 0, 0, 1], 2).into(), true);
+    cluster.node(node).broker.on_client_present(&connection);
+    connection.on_disconnect();
+    connection
+}
+
+fn commit_transaction_request(producer: &Producer) -> EndTxnRequest {
+    let transactional_id = TRANSACTIONAL_ID.to_owned();
+    EndTxnRequest {
+        transactional_id,
+        producer_id: producer.id,
+        producer_epoch: producer.epoch,
+        committed: true,
+    }
+}
+
+fn open_transaction(cluster: &mut TestCluster, producer: &mut Producer) {
+    assert_eq!(cluster.add_partitions(producer, &[0]), ErrorCode::NONE);
+    assert_eq!(cluster.produce_in_transaction(producer, 0, "v"), ErrorCode::NONE);
+}
+
+/// Lets a call of the first transaction arrive during the second one, which the producer then aborts.
+fn assert_next_transaction_aborts(
+    cluster: &mut TestCluster,
+    mut producer: Producer,
+    call: VecDeque<PeerMessage>,
+) {
+    assert_eq!(cluster.end_transaction(&producer, true), ErrorCode::NONE);
+    open_transaction(cluster, &mut producer);
+    arrive(cluster, call);
+    assert_eq!(cluster.end_transaction(&producer, false), ErrorCode::NONE);
+    assert_eq!(cluster.stable_state_at_every_node(0), [(4, 1); 3]);
+}
+
+#[test]
+fn a_late_marker_does_not_end_the_next_transaction() {
+    for mut cluster in BOTH_LEVELS.map(start_with) {
+        lead(&mut cluster, TRANSACTIONS, TWO);
+        let mut producer = cluster.init_producer();
+        open_transaction(&mut cluster, &mut producer);
+        let marker = abandon(&mut cluster, 3, &commit_transaction_request(&producer));
+        assert_next_transaction_aborts(&mut cluster, producer, marker);
+    }
+}
+
+#[test]
+fn a_transaction_and_its_late_marker_survive_the_raise_of_the_level() {
+    let mut cluster = start_with(TestCluster::start_at_level_1);
+    lead(&mut cluster, TRANSACTIONS, TWO);
+    let mut producer = cluster.init_producer();
+    open_transaction(&mut cluster, &mut producer);
+    let marker = abandon(&mut cluster, 3, &commit_transaction_request(&producer));
+    cluster.raise_level_to_latest(ONE).unwrap();
+    assert_next_transaction_aborts(&mut cluster, producer, marker);
+}
+
+#[test]
+fn a_late_end_txn_does_not_end_the_next_transaction() {
+    let mut cluster = start();
+    let mut producer = cluster.init_producer();
+    open_transaction(&mut cluster, &mut producer);
+    let end = abandon(&mut cluster, 3, &commit_transaction_request(&producer));
+    assert_next_transaction_aborts(&mut cluster, producer, end);
+}
+
+#[test]
+fn late_offsets_of_an_aborted_transaction_do_not_join_the_next_one() {
+    let mut cluster = start();
+    commit(&mut cluster, ONE, 1_000);
+    let producer = cluster.init_producer();
+    let add = AddOffsetsToTxnRequest {
+        transactional_id: TRANSACTIONAL_ID.to_owned(),
+        producer_id: producer.id,
+        producer_epoch: producer.epoch,
+        group_id: "g".to_owned(),
+    };
+    assert_eq!(cluster.call(ONE, 3, &add).error_code, ErrorCode::NONE);
+    let offsets = abandon(&mut cluster, 3, &txn_offset_commit_request(&producer, "g"));
+    assert_eq!(cluster.end_transaction(&producer, false), ErrorCode::NONE);
+    assert_eq!(cluster.call(ONE, 3, &add).error_code, ErrorCode::NONE);
+    arrive(&mut cluster, offsets);
+    assert_eq!(cluster.end_transaction(&producer, true), ErrorCode::NONE);
+    assert_eq!(committed(&mut cluster), 1_000);
+}
+
+#[test]
+fn a_marker_follows_a_failover_immediately() {
+    let mut cluster = start();
+    lead(&mut cluster, "t", TWO);
+    let mut producer = cluster.init_producer();
+    open_transaction(&mut cluster, &mut producer);
+    cluster.isolate(TWO);
+    let started_ms = cluster.now_ms();
+    assert_eq!(cluster.end_transaction(&producer, true), ErrorCode::NONE);
+    assert!(cluster.now_ms() - started_ms <= 500, "{} ms", cluster.now_ms() - started_ms);
+}
+
+#[test]
+fn a_late_commit_does_not_replace_a_later_one_of_its_connection() {
+    for mut cluster in BOTH_LEVELS.map(start_with) {
+        let late = abandon(&mut cluster, COMMIT_VERSION, &commit_request(1));
+        commit(&mut cluster, TWO, 2);
+        arrive(&mut cluster, late);
+        assert_eq!(committed(&mut cluster), 2);
+    }
+}
+
+#[test]
+fn a_late_commit_does_not_replace_one_that_took_another_route() {
+    let mut cluster = start();
+    let late = abandon(&mut cluster, COMMIT_VERSION, &commit_request(1));
+    commit(&mut cluster, ONE, 2);
+    // Node 3 has to renew its fence for this one.
+    commit(&mut cluster, THREE, 3);
+    arrive(&mut cluster, late);
+    assert_eq!(committed(&mut cluster), 3);
+}
+
+#[test]
+fn a_late_commit_does_not_replace_one_that_another_leader_stored() {
+    let mut cluster = start();
+    let late = abandon(&mut cluster, COMMIT_VERSION, &commit_request(1));
+    lead(&mut cluster, OFFSETS, THREE);
+    commit(&mut cluster, THREE, 2);
+    lead(&mut cluster, OFFSETS, ONE);
+    arrive(&mut cluster, late);
+    assert_eq!(committed(&mut cluster), 2);
+}
+
+#[test]
+fn a_lost_commit_fails_and_does_not_run_at_the_next_coordinator() {
+    for moves in [false, true] {
+        let mut cluster = start();
+        commit(&mut cluster, ONE, 2);
+        let mut lost = pin!(cluster.start_request(TWO, true, COMMIT_VERSION, &commit_request(1)));
+        detain_call(&mut cluster, lost.as_mut());
+        if moves {
+            lead(&mut cluster, OFFSETS, TWO);
+        }
+        let response = cluster.run_for_ms(if moves { 0 } else { 16_000 }, lost).unwrap().unwrap().unwrap();
+        assert_eq!(response.topics[0].partitions[0].error_code, ErrorCode::COORDINATOR_NOT_AVAILABLE);
+        assert_eq!(committed(&mut cluster), 2);
+    }
+}
+
+#[test]
+fn a_commit_of_a_closed_connection_runs_unless_a_later_one_has() {
+    for mut cluster in BOTH_LEVELS.map(start_with) {
+        for node in [ONE, TWO] {
+            let closed = closed_connection(&mut cluster, node);
+            let [first, second] = [1, 2].map(|offset| {
+                cluster.start_request_on(&closed, node, COMMIT_VERSION, &commit_request(offset))
+            });
+            cluster.run(first).unwrap();
+            assert_eq!(committed(&mut cluster), 1);
+            commit(&mut cluster, node, 100);
+            cluster.run(second).unwrap();
+            assert_eq!(committed(&mut cluster), 100);
+        }
+    }
+}
+
+#[test]
+fn the_commits_of_a_pinned_connection_overlap_and_keep_their_order() {
+    let mut cluster = start();
+    cluster.round_trip_ms = 20;
+    let (connection, started_ms) = (crate::harness::new_connection(true), cluster.now_ms());
+    let send = |offset| cluster.start_request_on(&connection, TWO, COMMIT_VERSION, &commit_request(offset));
+    for response in cluster.run_all((1..=30).map(send).collect()) {
+        assert_eq!(response.unwrap().unwrap().topics[0].partitions[0].error_code, ErrorCode::NONE);
+    }
+    assert!(cluster.now_ms() - started_ms <= 5 * cluster.round_trip_ms);
+    assert_eq!(committed(&mut cluster), 30);
+}
+
+#[test]
+fn a_late_batch_is_not_appended_after_a_later_one() {
+    for mut cluster in BOTH_LEVELS.map(start_with) {
+        let request = |value| produce_request("t", 0, single_record(value), -1, 1_000);
+        let late = abandon(&mut cluster, PRODUCE_VERSION, &request("old"));
+        call_pinned(&mut cluster, TWO, PRODUCE_VERSION, &request("new"));
+        arrive(&mut cluster, late);
+        assert_eq!(record_values(&cluster.fetch(ONE, "t", 0, 0)), ["new"]);
+    }
+}
+
+#[test]
+fn a_producers_second_batch_does_not_replace_its_lost_first_one() {
+    let (mut cluster, connection) = (start(), crate::harness::new_connection(true));
+    let requests =
+        [0, 1].map(|n| produce_request("t", 0, single_record(&n.to_string()).producer(7, 0, n), -1, 500));
+    let [mut first, second] = requests
+        .each_ref()
+        .map(|request| Box::pin(cluster.start_request_on(&connection, TWO, PRODUCE_VERSION, request)));
+    detain_call(&mut cluster, first.as_mut());
+    cluster.run_all(vec![first, second]);
+    for retry in &requests {
+        call_pinned(&mut cluster, TWO, PRODUCE_VERSION, retry);
+    }
+    assert_eq!(record_values(&cluster.fetch(ONE, "t", 0, 0)), ["0", "1"]);
+}
+
+#[test]
+fn a_batch_takes_the_detour_around_a_cut_link() {
+    let mut cluster = start();
+    cluster.cut_link(ONE, TWO);
+    cluster.cut_link(TWO, ONE);
+    cluster.advance_ms(2_000);
+    call_pinned(&mut cluster, TWO, PRODUCE_VERSION, &produce_request("t", 0, single_record("a"), -1, 1_000));
+    assert_eq!(record_values(&cluster.fetch(ONE, "t", 0, 0)), ["a"]);
+}
+
+#[test]
+fn a_late_deletion_spares_the_records_after_its_retry() {
+    let mut cluster = start();
+    let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset: -1 }];
+    let topics = vec![DeleteRecordsTopic { name: "t".to_owned(), partitions }];
+    let request = DeleteRecordsRequest { topics, timeout_ms: 1_000 };
+    cluster.produce_value("t", "old");
+    let late = abandon(&mut cluster, 2, &request);
+    assert_eq!(cluster.call(ONE, 2, &request).topics[0].partitions[0].low_watermark, 1);
+    cluster.produce_value("t", "new");
+    arrive(&mut cluster, late);
+    assert_eq!(record_values(&cluster.fetch(ONE, "t", 1, 0)), ["new"]);
+}
+
+#[test]
+fn a_late_command_does_not_delete_a_topic_that_was_created_again() {
+    let mut cluster = start();
+    lead(&mut cluster, "__meta", ONE);
+    let request =
+        DeleteTopicsRequest { topic_names: vec!["t".to_owned()], timeout_ms: 5_000, ..Default::default() };
+    let late = abandon(&mut cluster, 4, &request);
+    let closed = closed_connection(&mut cluster, THREE);
+    assert_eq!(cluster.call(THREE, 4, &request).responses[0].error_code, ErrorCode::NONE);
+    cluster.create_topic("t", 1, &[]);
+    arrive(&mut cluster, late);
+    let queued = cluster.start_request_on(&closed, THREE, 4, &request);
+    assert!(cluster.run(queued).is_err());
+    assert!(cluster.node(ONE).broker.node().image().topic("t").is_some());
+}
+
+#[test]
+fn a_late_command_does_not_change_the_schema_registry() {
+    let mut cluster = start();
+    let [two, three] = [TWO, THREE].map(|node| Rc::clone(cluster.node(node).broker.schemas()));
+    let set = |mode| Command::SetMode { scope: String::new(), mode, force: false };
+    let deadline_ms = two.deadline_in(30_000);
+    cluster.run(three.write(set(Mode::ReadOnly), deadline_ms)).unwrap();
+    lead(&mut cluster, chronik_metadata::SCHEMAS_TOPIC, ONE);
+    let late = detain_call(&mut cluster, pin!(two.write(set(Mode::ReadOnly), deadline_ms)));
+    cluster.run(three.write(set(Mode::ReadWrite), deadline_ms)).unwrap();
+    arrive(&mut cluster, late);
+    let view = cluster.run(three.read(deadline_ms)).unwrap();
+    assert_eq!(view.with(|state| state.effective_mode("")), Mode::ReadWrite);
+}
+
+#[test]
+fn a_late_deletion_spares_the_state_of_a_new_share_group() {
+    let (mut cluster, group_id) = (start(), "workers".to_owned());
+    let partitions = vec![AlterShareGroupOffsetsRequestPartition { partition_index: 0, start_offset: 7 }];
+    let topics = vec![AlterShareGroupOffsetsRequestTopic { topic_name: "t".to_owned(), partitions }];
+    let create = AlterShareGroupOffsetsRequest { group_id: group_id.clone(), topics };
+    let delete = DeleteGroupsRequest { groups_names: vec![group_id.clone()] };
+    lead(&mut cluster, OFFSETS, TWO);
+    cluster.call(TWO, 0, &create);
+    lead(&mut cluster, "__share_group_state", ONE);
+    let late = abandon(&mut cluster, 2, &delete);
+    assert_eq!(cluster.call(TWO, 2, &delete).results[0].error_code, ErrorCode::NONE);
+    cluster.call(TWO, 0, &create);
+    arrive(&mut cluster, late);
+    let partitions = vec![summary::PartitionData { partition: 0, leader_epoch: -1 }];
+    let topics =
+        vec![summary::ReadStateSummaryData { topic_id: cluster.partition_key("t", 0).topic, partitions }];
+    let state = cluster.call(ONE, 1, &summary::ReadShareGroupStateSummaryRequest { group_id, topics });
+    assert_eq!(state.results[0].partitions[0].start_offset, 7);
+}
+
+/// Checks that each scenario fails when its mutant (injected bug) is enabled.
+#[cfg(feature = "mutants")]
+#[test]
+fn scenarios_kill_their_mutants() {
+    use crate::harness::assert_mutant_killed as kills;
+    use chronik_mutants::Mutant::*;
+
+    kills(OvertakenRequestRuns, a_late_commit_does_not_replace_a_later_one_of_its_connection);
+    kills(StaleRequestRuns, a_late_commit_does_not_replace_one_that_took_another_route);
+    kills(FenceOutlivesLeader, a_late_commit_does_not_replace_one_that_another_leader_stored);
+    kills(ClosedConnectionRenewsFence, a_commit_of_a_closed_connection_runs_unless_a_later_one_has);
+    kills(MarkerUnfenced, a_late_marker_does_not_end_the_next_transaction);
+    kills(MarkerUnfenced, late_offsets_of_an_aborted_transaction_do_not_join_the_next_one);
+    kills(BatchUnfenced, a_late_batch_is_not_appended_after_a_later_one);
+    kills(DeletionUnfenced, a_late_deletion_spares_the_records_after_its_retry);
+    kills(TransactionRequestUnfenced, a_late_end_txn_does_not_end_the_next_transaction);
+    kills(ShareStateUnfenced, a_late_deletion_spares_the_state_of_a_new_share_group);
+    kills(RegistryWriteUnfenced, a_late_command_does_not_change_the_schema_registry);
+    kills(ControllerCommandUnfenced, a_late_command_does_not_delete_a_topic_that_was_created_again);
+}
