@@ -17,6 +17,7 @@ COMMITS = {
     "0.4": "3495496d",
     "0.5": "412bf0ed",
     "0.6": "a2f86052",
+    "0.7": "ca21ca3a",
 }
 CACHE = ROOT / "target" / "upgrade"
 
