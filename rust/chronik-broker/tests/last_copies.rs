@@ -149,8 +149,13 @@ fn accepting_a_corrupt_metadata_log_keeps_the_topics_that_it_lost() {
 
 /// Starts three nodes with durability `os`, of which node 3 leads the topic. Its record "a" is durable.
 fn start_without_syncs() -> TestCluster {
-    let mut cluster = TestCluster::start(3, &Options { never_syncs: true, ..Options::default() });
-    create_topic(&mut cluster, &[3, 2, 1]);
+    start_replicas_without_syncs(&[3, 2, 1])
+}
+
+fn start_replicas_without_syncs(replicas: &[i32]) -> TestCluster {
+    let mut cluster =
+        TestCluster::start(replicas.len() as i32, &Options { never_syncs: true, ..Options::default() });
+    create_topic(&mut cluster, replicas);
     cluster.advance_ms(LONG_MS);
     for node in cluster.nodes.values() {
         unclean_stop::sync_logs_and_end_unsynced_writes(&node.disk).expect("a sync");
@@ -230,6 +235,36 @@ fn a_replica_that_lost_its_page_cache_elects_only_the_best_log_across_a_cut_link
 }
 
 #[test]
+fn a_lost_vote_does_not_elect_a_leader_without_an_acknowledged_record() {
+    let mut cluster = start_replicas_without_syncs(&[1, 2, 3, 4, 5]);
+    let [leader, forgetful, late, bystander, candidate] = [1, 2, 3, 4, 5].map(NodeId);
+    let term = |cluster: &TestCluster, node| {
+        cluster.node(node).host.borrow().replica(KEY).map(|replica| replica.term())
+    };
+    // The candidate gets one vote, and its request for another stays on a slow link.
+    [leader, late, bystander].into_iter().for_each(|node| cluster.hold_link(candidate, node));
+    cluster.cut_link(forgetful, leader);
+    cluster.node(leader).host.borrow_mut().transfer_leader(KEY, candidate).unwrap();
+    cluster.wait_for("the vote", |cluster| term(cluster, forgetful) > term(cluster, leader));
+    cluster.freeze(candidate);
+    lose_power(&mut cluster, forgetful.0);
+    cluster.heal_links();
+    cluster.restart(forgetful);
+    cluster.advance_ms(LONG_MS);
+    assert!(term(&cluster, forgetful) < term(&cluster, candidate));
+
+    cluster.cut_link(leader, late);
+    cluster.produce_value("t", "b");
+    cluster.release_link(candidate, late);
+    cluster.thaw(candidate);
+    cluster.advance_ms(10);
+    assert!(!cluster.node(candidate).host.borrow().replica(KEY).unwrap().is_leader());
+    cluster.heal_links();
+    [leader, bystander].into_iter().for_each(|node| cluster.release_link(candidate, node));
+    assert_replicated(&mut cluster, &[1, 2, 3, 4, 5], &["a", "b"]);
+}
+
+#[test]
 fn after_all_nodes_stopped_uncleanly_the_best_log_wins() {
     for intact in 1..=3 {
         let mut cluster = start_without_syncs();
@@ -282,6 +317,10 @@ fn scenarios_kill_their_mutants() {
     assert_mutant_killed(
         Mutant::ReplacedDataDeleted,
         a_remounted_volume_keeps_its_records_and_an_unclean_election_uses_them,
+    );
+    assert_mutant_killed(
+        Mutant::LostVoteIgnored,
+        a_lost_vote_does_not_elect_a_leader_without_an_acknowledged_record,
     );
     assert_mutant_killed(
         Mutant::VoteFloorIgnored,

@@ -93,6 +93,7 @@ fn node_messages() -> Vec<NodeMessage> {
         ControllerCall { call_id, fence: fence(None), command: PAYLOAD },
         RegistryWrite { call_id, fence: fence(None), command: PAYLOAD },
         StaleFence { call_id, time },
+        EmptyEntryRequest { call_id, partition: KEY },
     ]
 }
 

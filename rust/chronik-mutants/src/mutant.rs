@@ -374,6 +374,8 @@ MissingVoterHibernates = "missing-voter-hibernates",
     UncleanStopIgnored = "unclean-stop-ignored",
     /// After an unclean stop, a replica votes for a shorter log than one that it knows of. Caught by: `lost-write`.
     VoteFloorIgnored = "vote-floor-ignored",
+    /// A replica votes again although a candidate may still count a vote that it has lost. Caught by: `lost-write`.
+    LostVoteIgnored = "lost-vote-ignored",
     /// Scrubbing does not copy a corrupt entry from another replica. Caught by: replicas that stay corrupt.
     CorruptEntryNotRepaired = "corrupt-entry-not-repaired",
     /// Each node applies its own retention instead of the cluster's. Caught by: records that expire early.
@@ -465,6 +467,7 @@ impl Mutant {
                 | Mutant::ReplacedDataDeleted
                 | Mutant::UncleanStopIgnored
                 | Mutant::VoteFloorIgnored
+                | Mutant::LostVoteIgnored
                 | Mutant::OwnPolicyApplies
                 | Mutant::ExpiryByOwnClock
                 | Mutant::ExpiryWithStaleMetadata

@@ -83,6 +83,9 @@ pub(crate) fn dispatch_node_message(broker: &Rc<BrokerParts>, from: NodeId, mess
             runtime
                 .spawn(Box::pin(Rc::clone(replica_queries).serve_entry(from, call_id, partition, address)));
         }
+        NodeMessage::EmptyEntryRequest { call_id, partition } => {
+            runtime.spawn(Box::pin(Rc::clone(replica_queries).serve_empty_entry(from, call_id, partition)));
+        }
         NodeMessage::ClockRequest { call_id } => {
             let reply = Some(runtime.wall_ms().to_be_bytes().to_vec().into());
             node.rpc.send(from, NodeMessage::ReplicaReply { call_id, reply });

@@ -108,6 +108,13 @@ impl Host {
         })
     }
 
+    /// Appends an entry that takes no offset. It completes once a majority of the voters has persisted it.
+    pub fn append_empty_entry(&mut self, key: PartitionKey, deadline_ms: u64) -> AppendReceiver {
+        let (batch, condition) = (BytesMut::new(), AppendCondition::EmptyEntry);
+        let request = AppendRequest { batch, acks: Acks::All, condition, deadline_ms };
+        self.run_append(key, |replica, shared| replica.append(request, &shared.env, &mut shared.queues))
+    }
+
     fn run_append(
         &mut self,
         key: PartitionKey,

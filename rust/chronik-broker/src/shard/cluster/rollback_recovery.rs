@@ -13,9 +13,14 @@
 //! The replica's list of voters may be as old as the restored copy. If the list lacks a node that now belongs
 //! to the group, the replica must pass the read gate in any case.
 //!
-//! After an unclean stop, passing the read gate is sufficient. Such stops often hit all nodes together, so a group
+//! After an unclean stop, the voters need not all be live. Such stops often hit all nodes together, so a group
 //! may have no leader. When all its voters are live, the replica then helps to elect the most recent of their
 //! logs, and no other (see `standing`).
+//!
+//! With five or more voters, the read gate can pass without the candidate that has a lost vote. That candidate could still
+//! win, while this replica acknowledges records in the old term. The leader therefore first commits an empty entry without
+//! this replica. The candidate's log lacks that entry, so a majority denies it the vote from then on. Below cluster level 8,
+//! every voter must instead report a term that this replica has reached.
 //!
 //! Replicas other than the metadata replica also wait until the node has caught up with the metadata.
 
@@ -23,8 +28,10 @@ use std::rc::Rc;
 
 use chronik_log::unclean_stop;
 use chronik_metadata::MetaImage;
+use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::{Host, VoteFloor};
 use chronik_sorted::SortedSet;
+use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, PartitionKey};
 use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
@@ -32,6 +39,9 @@ use futures_util::{StreamExt, stream};
 use super::Cluster;
 use crate::limits;
 use crate::state::cluster::standing;
+
+/// In a group of up to this many voters, a majority without one of them consists of all the others.
+const UNANIMOUS_VOTERS_MAX: usize = 4;
 
 /// A replica that the metadata assigns to this node, with the cluster state needed to decide whether it may
 /// vote again.
@@ -177,12 +187,33 @@ impl Cluster {
                 let entered =
                     self.hosts.run_on_host(key, move |host| host.enter_gate(key, deadline_ms)).await;
                 let Ok(gate) = entered else { return false };
-                if !matches!(gate.await, Ok(Ok(_))) {
+                if !matches!(gate.await, Ok(Ok(_))) || !self.rule_out_lost_votes(key).await {
                     return false;
                 }
             }
         }
         self.hosts.run_on_host(key, move |host| host.end_suspension(key)).await.is_ok()
+    }
+
+    /// Returns true once no candidate can win with a vote that the replica has lost. The replica has passed the read gate.
+    async fn rule_out_lost_votes(&self, key: PartitionKey) -> bool {
+        let group = self.hosts.run_on_host(key, move |host| {
+            let replica = host.replica(key)?;
+            Some((replica.leader(), replica.term(), replica.membership().voters))
+        });
+        let Ok(Some((leader, term, voters))) = group.await else { return false };
+        let level = self.membership.active_level();
+        // Below level 6, the voters cannot report their terms either.
+        if voters.len() <= UNANIMOUS_VOTERS_MAX || level < Level::V6 || is_injected(Mutant::LostVoteIgnored) {
+            return true;
+        }
+        if level >= Level::V8
+            && let Some(leader) = leader
+        {
+            return self.replica_queries.commit_empty_entry(leader, key).await;
+        }
+        let floor = self.request_vote_floor(key, voters.iter().map(|voter| voter.node).collect()).await;
+        floor.is_some_and(|floor| floor.term <= term)
     }
 
     /// Returns `None` unless all voters respond.

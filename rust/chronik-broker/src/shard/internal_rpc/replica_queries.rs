@@ -1,5 +1,5 @@
-//! Requests about single replicas on other nodes, which need no current metadata: their standing, and copies of their
-//! entries for a repair.
+//! Requests about single replicas on other nodes, which need no current metadata: their standing, the commit of an
+//! empty entry, and copies of their entries for a repair.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -99,6 +99,29 @@ impl ReplicaQueries {
             }))
         };
         self.hosts.run_on_host(key, read).await.unwrap_or(Err(NoResponse))
+    }
+
+    /// Has the partition's leader append an empty entry. Returns whether that entry was committed in time.
+    pub(crate) async fn commit_empty_entry(&self, leader: NodeId, partition: PartitionKey) -> bool {
+        let deadline_ms = self.runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS;
+        if leader != self.config.node {
+            let request = |call_id| NodeMessage::EmptyEntryRequest { call_id, partition };
+            return self.query(leader, deadline_ms, request).await.is_some();
+        }
+        let queued =
+            self.hosts.run_on_host(partition, move |host| host.append_empty_entry(partition, deadline_ms));
+        let Ok(outcome) = queued.await else { return false };
+        matches!(outcome.await, Ok(Ok(_)))
+    }
+
+    pub(crate) async fn serve_empty_entry(
+        self: Rc<Self>,
+        from: NodeId,
+        call_id: u64,
+        partition: PartitionKey,
+    ) {
+        let reply = self.commit_empty_entry(self.config.node, partition).await.then(Bytes::new);
+        self.rpc.send(from, NodeMessage::ReplicaReply { call_id, reply });
     }
 
     /// Returns the copy of an entry from the partition's replica on `node`, if that one is intact.

@@ -202,6 +202,12 @@ pub enum NodeMessage {
         partition: PartitionKey,
         address: EntryAddress,
     },
+    /// Requests that the leader of a partition commit an empty entry (see `shard::cluster::rollback_recovery`).
+    EmptyEntryRequest {
+        /// The id that the reply echoes. The reply has an empty payload if the entry is committed.
+        call_id: u64,
+        partition: PartitionKey,
+    },
     /// Requests the receiver's wall clock, as big-endian milliseconds.
     ClockRequest {
         /// The id that the reply echoes.
@@ -212,7 +218,7 @@ pub enum NodeMessage {
         /// The sender's incarnation.
         incarnation: u64,
     },
-    /// The response to `StandingRequest`, `EntryRequest` or `ClockRequest`.
+    /// The response to `StandingRequest`, `EntryRequest`, `EmptyEntryRequest` or `ClockRequest`.
     ReplicaReply {
         /// The id from the request.
         call_id: u64,
@@ -357,6 +363,7 @@ coded_enum!(NodeMessage, "node message" {
     71 => ControllerCall { call_id, fence as Present, command as Rest<NODE_MESSAGE_BYTES_MAX> },
     72 => RegistryWrite { call_id, fence as Present, command as Rest },
     73 => StaleFence { call_id, time },
+    74 => EmptyEntryRequest { call_id, partition },
 });
 
 impl Coded for PeerMessage {
@@ -481,7 +488,8 @@ impl NodeMessage {
         match self {
             NodeMessage::ForwardRequest { fence: Some(_), .. }
             | NodeMessage::ControllerCall { fence: Some(_), .. }
-            | NodeMessage::RegistryWrite { fence: Some(_), .. } => Level::V8,
+            | NodeMessage::RegistryWrite { fence: Some(_), .. }
+            | NodeMessage::EmptyEntryRequest { .. } => Level::V8,
             // The receiver sent a fence, so it is at level 8 already.
             NodeMessage::StaleFence { .. } => Level::V1,
             NodeMessage::Heartbeat { .. }

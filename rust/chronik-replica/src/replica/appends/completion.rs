@@ -90,7 +90,7 @@ impl Appends {
         let appended = Appended::at(proposal.base_offset, member);
         let mut under_replicated = SmallVec::new();
         for waiter in proposal.waiters.drain(..) {
-            if waiter.acks != Acks::All || replica_count >= required {
+            if !waiter.needs_min_isr || replica_count >= required {
                 waiter.complete(Ok(appended));
             } else if is_same_leadership {
                 under_replicated.push(waiter);

@@ -81,6 +81,8 @@ pub(crate) enum AppendCondition {
         /// Whether the marker's epoch is one higher than that of the transaction's records.
         bumps_epoch: bool,
     },
+    /// There is no batch. The append completes when an empty entry is committed, whatever `min.insync.replicas` is.
+    EmptyEntry,
 }
 
 /// A request from a client or a coordinator to append one record batch.
@@ -104,6 +106,8 @@ struct AppendWaiter {
     acks: Acks,
     deadline_ms: u64,
     duplicate: bool,
+    /// Whether `min.insync.replicas` applies.
+    needs_min_isr: bool,
     /// The error to return instead of success, once a commit has confirmed the leader that found it.
     rejection: Option<Box<AppendError>>,
 }
@@ -194,8 +198,10 @@ impl Appends {
     ) -> AppendReceiver {
         let AppendRequest { batch, acks, condition, deadline_ms } = request;
         let (sender, receiver) = oneshot::channel();
-        let waiter = AppendWaiter { sender, acks, deadline_ms, duplicate: false, rejection: None };
-        match self.check_can_queue(&batch, is_stalled, member) {
+        let needs_min_isr = acks == Acks::All && condition != AppendCondition::EmptyEntry;
+        let waiter =
+            AppendWaiter { sender, acks, deadline_ms, duplicate: false, needs_min_isr, rejection: None };
+        match self.check_can_queue(&batch, condition, is_stalled, member) {
             Ok(()) => {
                 member.mark_in_use(env);
                 self.earliest_deadline_ms = self.earliest_deadline_ms.min(deadline_ms);
@@ -214,6 +220,7 @@ impl Appends {
     fn check_can_queue(
         &self,
         batch: &BytesMut,
+        condition: AppendCondition,
         is_stalled: bool,
         member: &RaftMember,
     ) -> Result<(), AppendError> {
@@ -226,7 +233,7 @@ impl Appends {
         if let Some(target) = member.transferee() {
             return Err(AppendError::NotLeader { hint: node_of(target) });
         }
-        if batch::parse_fields(batch).is_none() {
+        if condition != AppendCondition::EmptyEntry && batch::parse_fields(batch).is_none() {
             return Err(AppendError::InvalidBatch);
         }
         let is_full = !self.queued.is_empty()

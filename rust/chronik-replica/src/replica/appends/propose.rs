@@ -114,8 +114,11 @@ impl Appends {
         context: &ProposalContext<'_>,
     ) -> Option<(Entry, Proposal)> {
         let QueuedAppend { mut batch, condition, mut waiter } = queued;
+        if condition == AppendCondition::EmptyEntry {
+            return Some(prepare_confirmation(waiter, index, context));
+        }
         let fields = batch::parse_fields(&batch)?;
-        if waiter.acks == Acks::All && context.isr_size < context.required {
+        if waiter.needs_min_isr && context.isr_size < context.required {
             self.remember_rejected_batch(&batch, &context.state.producers, context.env.now_ms);
             let (isr_size, required) = (context.isr_size, context.required);
             waiter.reject(AppendError::NotEnoughReplicas { in_sync: isr_size, required }, context.env);
