@@ -137,7 +137,7 @@ fuzz: check-tools ## run each fuzz target for FUZZ_SECONDS (default 25); FUZZ_AR
 	@bash .ci/fuzz
 
 .PHONY: chaos
-chaos: install ## inject faults into three server processes, in five two-minute runs; CHAOS_ARGS="--runs 1 --seconds 30 --seed 7"
+chaos: install ## inject faults into server processes, in six runs of up to two minutes; CHAOS_ARGS="--mode pinned --runs 1 --seconds 30 --seed 7"
 	$(BIN)/python -m tests.tools.chaos $(CHAOS_ARGS)
 
 .PHONY: soak

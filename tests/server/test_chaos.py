@@ -1,4 +1,4 @@
-"""A short version of `make chaos`: injects each kind of fault once into three server processes."""
+"""A short version of `make chaos`: each kind of fault once, and a brief run of each other mode."""
 
 from __future__ import annotations
 
@@ -10,6 +10,9 @@ from pathlib import Path
 import pytest
 
 import chronik
+from chronik.testing import Connection, wait_for
+from tests.tools.chaos import reassignments
+from tests.tools.chaos.acknowledgements import Kind
 from tests.tools.chaos.faults import Faults, supported_faults
 from tests.tools.chaos.preload import PreloadedData
 from tests.tools.chaos.run import HISTORY_FILE, TIMELINE_FILE, run
@@ -28,6 +31,41 @@ def test_each_kind_of_fault_violates_no_guarantee(tmp_path: Path):
     # Only `make chaos` enforces a limit on the failover time, because it does not share the machine with other tests.
     assert 0 < outcome.failovers_seconds[0] < math.inf
     assert_all_clients_were_served_and_some_call_failed(tmp_path / HISTORY_FILE)
+
+
+def test_clients_of_pinned_addresses_survive_the_loss_of_the_leader(tmp_path: Path):
+    def inject_faults(faults: Faults) -> None:
+        for id, address in faults._servers.pinned_addresses.items():
+            with Connection(address) as connection:
+                (broker,) = connection.metadata([]).brokers
+            assert (broker.node_id, f"{broker.host}:{broker.port}") == (id, address), "clients would bypass the proxy"
+        faults.kill_leader()
+
+    outcome = run(tmp_path, SEED, inject_faults, pinned=True)
+    assert outcome.problems == []
+    assert min(outcome.commits.values()) > 0
+
+
+def test_reassignment_run_reports_only_a_foreign_record_and_keeps_the_evidence(tmp_path: Path):
+    class WithForeignRecord(reassignments.ReassignmentRun):
+        def _compare(self, producer) -> None:
+            def write() -> bool:
+                leader = self.servers.get(self.servers.leader(reassignments.TOPIC), self.servers[1])
+                with Connection(leader.address) as connection:
+                    return connection.produce(reassignments.TOPIC, [b"foreign"]).error_code == 0
+
+            wait_for(write, reassignments.RECOVERY_SECONDS)
+            super()._compare(producer)
+
+    outcome = WithForeignRecord(tmp_path, SEED, partitions=10).run(seconds=2)
+    assert len(outcome.problems) == 1, outcome.problems
+    assert outcome.faults["move"] > 0
+    found = json.loads((tmp_path / reassignments.DIFFERENCES_FILE).read_text())[Kind.NEVER_SENT.value]
+    assert len({difference["node"] for difference in found}) == 3
+    assert (tmp_path / reassignments.REPORTS_FILE).read_text().count("\n") == outcome.operations
+    assert (tmp_path / reassignments.REPLICAS_FILE).read_text().count("\n") == 3 * outcome.operations + len(found)
+    assert '"kill"' in (tmp_path / reassignments.FAULTS_FILE).read_text()
+    assert "MessageSet" in (tmp_path / reassignments.CLIENT_LOG).read_text()
 
 
 def test_control_without_read_gate_chaos_finds_stale_reads(tmp_path: Path):

@@ -1,8 +1,8 @@
 """`python -m tests.tools.chaos`: performs several chaos runs and checks them against the limits below.
 
 The exit status is 0 if there was no anomaly, no idempotent produce failed, enough operations were checked and
-failovers were fast enough. Otherwise it is 1. The directory of a failed run is kept, with the history, the
-timeline and the server logs.
+failovers were fast enough. Otherwise it is 1. The directory of a failed run is kept, with all its logs and
+data directories.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ import random
 import shutil
 import sys
 import tempfile
+from itertools import cycle, islice
 from pathlib import Path
 
 from tests.support.apache_kafka import missing_tool
@@ -19,11 +20,16 @@ from tests.support.disks import NO_DISK_FAULTS, can_delay_disks
 
 from .apache_kafka import run_kafka
 from .preload import PreloadedData
-from .run import HISTORY_FILE, TIMELINE_FILE, RunResult, format_failovers, quantile, run_random_faults
+from .reassignments import run_reassignments
+from .run import TIMELINE_FILE, RunResult, format_failovers, quantile, run_random_faults
 
 OPERATIONS_PER_SECOND_MIN = 200_000 / 600
 FAILOVER_P99_SECONDS_MAX = 2.0
 SEED_MAX = 2**32
+REGULAR, PINNED, REASSIGNMENTS = "regular", "pinned", "reassignments"
+DEFAULT_MODES = (REGULAR, PINNED, REGULAR, PINNED, REGULAR, REASSIGNMENTS)
+DEFAULT_SECONDS = {REGULAR: 120.0, PINNED: 120.0, REASSIGNMENTS: 45.0}
+DEFAULT_RUNS_OF_ONE_MODE = 5
 
 
 def main() -> int:
@@ -31,34 +37,35 @@ def main() -> int:
     # A run takes minutes, so show its results immediately even if the output is redirected to a file.
     sys.stdout.reconfigure(line_buffering=True)
     if options.kafka:
-        for number in range(options.runs):
+        for _, seed, seconds in plan_runs(options):
             with tempfile.TemporaryDirectory(prefix="chronik-chaos-", dir=options.dir) as name:
-                run_kafka(Path(name), options.seed + number, options.seconds, preload_from_options(options))
+                run_kafka(Path(name), seed, seconds, preload_from_options(options))
         return 0
     if not can_delay_disks():
         print(f"chaos: no disk will stall or be slow, because {NO_DISK_FAULTS}")
     folder = Path(tempfile.mkdtemp(prefix="chronik-chaos-", dir=options.dir))
-    results = []
-    for number in range(options.runs):
-        preload = preload_from_options(options)
-        result = run_random_faults(
-            folder / f"run-{number}",
-            options.seed + number,
-            options.seconds,
-            preload,
-            timeline=options.timeline,
-            leader_kills=options.leader_kills,
-        )
-        results.append(result)
-        if result.problems:
-            print(f"seed {result.seed}: kept {result.folder / HISTORY_FILE} and the logs next to it")
-            print(f"seed {result.seed}: timeline {result.folder / TIMELINE_FILE}")
+    failures, histories, history_seconds = [], [], 0.0
+    for mode, seed, seconds in plan_runs(options):
+        run_folder = folder / f"{mode}-{seed}"
+        if mode == REASSIGNMENTS:
+            result = run_reassignments(run_folder, seed, seconds)
         else:
-            if options.timeline:
-                page = (result.folder / TIMELINE_FILE).rename(folder / f"seed-{result.seed}.html")
-                print(f"seed {result.seed}: timeline {page}")
-            shutil.rmtree(result.folder)
-    failures = check_limits(results, options.runs * options.seconds)
+            result = run_random_faults(
+                run_folder,
+                seed,
+                seconds,
+                preload_from_options(options),
+                pinned=mode == PINNED,
+                timeline=options.timeline,
+                leader_kills=options.leader_kills,
+            )
+            histories.append(result)
+            history_seconds += seconds
+        keep_or_remove(result, keep=options.keep)
+        if result.problems:
+            failures.append(f"seed {seed} failed; repeat its faults with --runs 1 --mode {mode} --seed {seed}")
+    if histories:
+        failures += check_limits(histories, history_seconds)
     for failure in failures:
         print(f"chaos: {failure}")
     if not any(folder.iterdir()):
@@ -66,12 +73,42 @@ def main() -> int:
     return 1 if failures else 0
 
 
+def plan_runs(options: argparse.Namespace) -> list[tuple[str, int, float]]:
+    """Returns the mode, the seed and the seconds of each run."""
+    # These options serve measurements, whose figures must not mix the modes.
+    is_measurement = options.kafka or options.leader_kills or options.gigabytes or options.partitions
+    modes = [options.mode or REGULAR] * DEFAULT_RUNS_OF_ONE_MODE if options.mode or is_measurement else DEFAULT_MODES
+    runs = islice(cycle(modes), len(modes) if options.runs is None else options.runs)
+    return [
+        (mode, seed, DEFAULT_SECONDS[mode] if options.seconds is None else options.seconds)
+        for seed, mode in enumerate(runs, options.seed)
+    ]
+
+
+def keep_or_remove(result: RunResult, *, keep: bool) -> None:
+    """Removes the folder of a run that found nothing, except for its timeline."""
+    page = result.folder / TIMELINE_FILE
+    if keep or result.problems or result.artefacts:
+        print(f"seed {result.seed}: kept the evidence in {result.folder}")
+    else:
+        if page.exists():
+            page = page.rename(result.folder.with_name(f"seed-{result.seed}.html"))
+        shutil.rmtree(result.folder)
+    if page.exists():
+        print(f"seed {result.seed}: timeline {page}")
+
+
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
-        prog="python -m tests.tools.chaos", description="Chaos on three chronik-server processes."
+        prog="python -m tests.tools.chaos", description="Chaos on chronik-server processes."
     )
-    parser.add_argument("--runs", type=int, default=5)
-    parser.add_argument("--seconds", type=float, default=120.0, help="how long each run injects faults")
+    parser.add_argument(
+        "--mode", choices=DEFAULT_SECONDS, help=f"the mode of all runs (default, in turn: {', '.join(DEFAULT_MODES)})"
+    )
+    parser.add_argument("--runs", type=int, help="the number of runs (default: 6, or 5 of a single mode)")
+    parser.add_argument(
+        "--seconds", type=float, help="how long each run injects faults (default: 120, or 45 for reassignments)"
+    )
     parser.add_argument("--gigabytes", type=float, default=0.0, help="data to write before the first fault")
     parser.add_argument("--partitions", type=int, default=0, help="partitions to fill before the first fault")
     parser.add_argument(
@@ -81,10 +118,16 @@ def parse_arguments() -> argparse.Namespace:
         "--dir", type=Path, default=None, help="where the servers keep their files (default: a temporary folder)"
     )
     parser.add_argument("--timeline", action="store_true", help="keep a timeline of every run, not only of failed ones")
+    parser.add_argument("--keep", action="store_true", help="keep all files of every run, not only of failed ones")
     mode = parser.add_mutually_exclusive_group()
     mode.add_argument("--leader-kills", action="store_true", help="only kill leaders, to time more failovers per run")
     mode.add_argument("--kafka", action="store_true", help="time the failovers of Apache Kafka instead")
     options = parser.parse_args()
+    if options.kafka and options.mode not in (None, REGULAR):
+        parser.error(f"--kafka does not support --mode {options.mode}; omit one of them")
+    for name in ("gigabytes", "partitions", "timeline", "leader_kills"):
+        if options.mode == REASSIGNMENTS and getattr(options, name):
+            parser.error(f"--mode {REASSIGNMENTS} does not support --{name.replace('_', '-')}; omit one of them")
     if options.kafka and (tool := missing_tool()):
         parser.error(f"{tool} is missing; --kafka needs a JDK and Maven")
     return options
@@ -95,14 +138,14 @@ def preload_from_options(options: argparse.Namespace) -> PreloadedData | None:
 
 
 def check_limits(results: list[RunResult], seconds: float) -> list[str]:
-    """Prints the totals of all runs, and returns a message for each failed run and each violated limit."""
+    """Prints the totals of the runs that have a history, and returns a message for each violated limit."""
     operations = sum(result.operations for result in results)
     failovers = [second for result in results for second in result.failovers_seconds]
     p99 = quantile(failovers, 0.99)
     problems = sum(len(result.problems) for result in results)
     seeds = " ".join(str(result.seed) for result in results)
     print(f"chaos: seeds {seeds}; {operations} operations, {problems} anomalies; {format_failovers(failovers)}")
-    failures = [f"seed {result.seed} failed" for result in results if result.problems]
+    failures = []
     if operations < OPERATIONS_PER_SECOND_MIN * seconds:
         failures.append(f"{operations} operations; at least {OPERATIONS_PER_SECOND_MIN * seconds:.0f} must be checked")
     if p99 > FAILOVER_P99_SECONDS_MAX:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import itertools
 import threading
 import traceback
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from functools import partial
 
 from kafka import KafkaConsumer, KafkaProducer, TopicPartition
@@ -34,8 +34,16 @@ class KafkaPythonClients:
     """
 
     def __init__(
-        self, bootstrap_servers: str, history: History, topic: str, pause_seconds: float = SEND_PAUSE_SECONDS
+        self,
+        bootstrap_servers: str,
+        history: History,
+        topic: str,
+        pause_seconds: float = SEND_PAUSE_SECONDS,
+        *,
+        consumer_addresses: Mapping[int, str] | None = None,
     ) -> None:
+        """`consumer_addresses` replaces `bootstrap_servers` for the consumer in each node's rack."""
+        self._consumer_addresses = consumer_addresses or dict.fromkeys(NODES, bootstrap_servers)
         self._bootstrap_servers = bootstrap_servers
         self._pause_seconds = pause_seconds
         self._history = history
@@ -94,7 +102,7 @@ class KafkaPythonClients:
 
     def _consume(self, id: int) -> None:
         consumer = KafkaConsumer(
-            bootstrap_servers=self._bootstrap_servers,
+            bootstrap_servers=self._consumer_addresses[id],
             group_id=None,
             auto_offset_reset="earliest",
             client_rack=f"rack-{id}",

@@ -14,6 +14,7 @@ from chronik.testing import Connection, Recording
 from tests.support.servers import NODES
 
 from .clients import KafkaPythonClients
+from .coordinated import SETTINGS, CoordinatedClients
 from .faults import BULK_PARTITIONS, BULK_TOPIC, Faults
 from .preload import PreloadedData
 from .servers import ProxiedServers
@@ -37,6 +38,10 @@ class RunResult:
     failovers_seconds: list[float] = field(default_factory=list)
     problems: list[str] = field(default_factory=list)
     """The checker's anomalies and all other failures, such as crashed servers and failed sends."""
+    artefacts: list[str] = field(default_factory=list)
+    """The differences that a client library caused. They do not fail the run."""
+    commits: dict[str, int] = field(default_factory=dict)
+    """The successful rounds of each committer, and the committed transactions of each transaction writer."""
 
 
 def run(
@@ -44,6 +49,7 @@ def run(
     seed: int,
     inject_faults: Callable[[Faults], None],
     *,
+    pinned: bool = False,
     read_gate: bool = True,
     preload: PreloadedData | None = None,
     timeline: bool = False,
@@ -52,22 +58,33 @@ def run(
 
     The history and the server logs stay in the folder. A timeline is also written there if the run fails or
     `timeline` is set. With `read_gate=False`, replicas serve stale reads, which lets a test prove that a run detects
-    them.
+    them. With `pinned`, all checked clients use only the pinned addresses.
     """
     folder.mkdir(parents=True, exist_ok=True)
     result = RunResult(seed, folder)
-    servers = ProxiedServers(folder, {} if read_gate else {"chronik.test.gate": "off"}, draw_shards(seed))
+    settings = SETTINGS | ({} if read_gate else {"chronik.test.gate": "off"})
+    servers = ProxiedServers(folder, settings, draw_shards(seed), pinned=pinned)
     try:
         with Connection(servers.addresses[NODES[0]]) as connection:
             connection.create_topic(BULK_TOPIC, BULK_PARTITIONS, len(NODES), BULK_CONFIG)
         create_topics(servers, preload)
-        history = Recording(servers.addresses, TOPIC, pinned=servers.pinned_addresses, seed=seed)
+        addresses = servers.pinned_addresses if pinned else servers.addresses
+        history = Recording(addresses, TOPIC, pinned=servers.pinned_addresses, seed=seed)
+        if pinned:
+            producer_address = addresses[random.Random(seed).choice(NODES)]
+            clients = KafkaPythonClients(producer_address, history, TOPIC, consumer_addresses=addresses)
+        else:
+            clients = KafkaPythonClients(servers.bootstrap_servers, history, TOPIC)
+        coordinated = CoordinatedClients(addresses, folder, seed)
         faults = Faults(servers, history, TOPIC, seed)
         try:
-            _run_workload(servers, history, faults, inject_faults, result, preload.refill_seconds if preload else 0.0)
+            refill_seconds = preload.refill_seconds if preload else 0.0
+            _run_workload(clients, coordinated, history, faults, inject_faults, result, refill_seconds)
         except Exception as error:
             history.abandon()
             result.problems.append(f"{type(error).__name__}: {error}")
+        result.problems += coordinated.failures
+        result.commits = coordinated.successes
         if preload:
             result.problems += preload.find_problems(servers.bootstrap_servers, seed)
         result.operations, result.faults = len(history), faults.counts
@@ -103,16 +120,17 @@ def create_topics(servers: ProxiedServers, preload: PreloadedData | None) -> Non
 
 
 def _run_workload(
-    servers: ProxiedServers,
+    clients: KafkaPythonClients,
+    coordinated: CoordinatedClients,
     history: Recording,
     faults: Faults,
     inject_faults: Callable[[Faults], None],
     result: RunResult,
     refill_seconds: float,
 ) -> None:
-    clients = KafkaPythonClients(servers.bootstrap_servers, history, TOPIC)
     with history:
-        with clients:
+        with clients, coordinated:
+            coordinated.wait_until_active()
             history.wait_for_reads(10)
             history.wait_for_writes(10)
             inject_faults(faults)
@@ -154,19 +172,23 @@ def run_random_faults(
     seconds: float,
     preload: PreloadedData | None = None,
     *,
+    pinned: bool = False,
     timeline: bool = False,
     leader_kills: bool = False,
 ) -> RunResult:
     """Performs a run with `seconds` of random faults or only of `leader_kills`, and prints its summary and problems."""
     started = time.monotonic()
     only = [Faults.kill_leader] if leader_kills else []
-    result = run(folder, seed, lambda faults: faults.run(seconds, only), preload=preload, timeline=timeline)
+    result = run(
+        folder, seed, lambda faults: faults.run(seconds, only), pinned=pinned, preload=preload, timeline=timeline
+    )
     elapsed = time.monotonic() - started
     faults = ", ".join(f"{count} {kind}" for kind, count in sorted(result.faults.items()))
     times = format_failovers(result.failovers_seconds)
     shards = ", ".join(map(str, draw_shards(seed).values()))
     print(
-        f"seed {seed}: {result.operations} operations in {elapsed:.0f} s; shards: {shards}; faults: {faults}; {times}"
+        f"seed {seed}, {'pinned' if pinned else 'regular'}: {result.operations} operations and "
+        f"{sum(result.commits.values())} commits in {elapsed:.0f} s; shards: {shards}; faults: {faults}; {times}"
     )
     for problem in result.problems:
         print(f"seed {seed}: {problem}")

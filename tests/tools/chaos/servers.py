@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from tests.support.disks import SYNC, WRITE, Disk, can_delay_disks
-from tests.support.listeners import HOST
+from tests.support.listeners import HOST, PROTOCOL_MAP_KEY, format_listeners
 from tests.support.platforms import IS_WINDOWS
 from tests.support.servers import NODES, Servers, free_node_ports, kill_all, server_cluster
 
@@ -33,8 +33,15 @@ class ProxiedServers:
     status_after_sigterm = 0
 
     def __init__(
-        self, folder: Path, settings: Mapping[str, str] | None = None, shards: Mapping[int, int] = DEFAULT_SHARDS
+        self,
+        folder: Path,
+        settings: Mapping[str, str] | None = None,
+        shards: Mapping[int, int] = DEFAULT_SHARDS,
+        *,
+        pinned: bool = False,
     ) -> None:
+        """Set `pinned` if client libraries use the pinned addresses. The nodes then advertise those proxies too."""
+        self._advertises_pinned = pinned
         self.timeline = Timeline()
         self._shards = shards
         self.disks: dict[int, Disk] = {}
@@ -139,14 +146,27 @@ class ProxiedServers:
                 "rack": f"rack-{id}",
                 "durability": "fsync",
                 "shards": self._shards[id],
-                "pinned_port": self._ports[id]["pinned"],
-                "bind": {name: f"{HOST}:{self._ports[id][name]}" for name in ("kafka", "raft")},
-                "advertise": {"kafka": self.addresses[id]},
                 "peers": self.network.peers(id, self.addresses),
-                "config": settings,
+                **self._listener_config(id, settings),
             }
 
         nodes = server_cluster(folder, config, ports=self._ports)
         if can_delay_disks():
             self.disks = {id: Disk(node, (SYNC, WRITE)) for id, node in nodes.items()}
         return nodes
+
+    def _listener_config(self, id: int, settings: Mapping[str, str]) -> dict[str, object]:
+        ports = self._ports[id]
+        bind = {name: f"{HOST}:{ports[name]}" for name in ("kafka", "raft")}
+        if not self._advertises_pinned:
+            advertise = {"kafka": self.addresses[id]}
+            return {"bind": bind, "advertise": advertise, "pinned_port": ports["pinned"], "config": settings}
+        # `pinned_port` advertises the port that it binds, so a client that follows the metadata would bypass the proxy.
+        proxies = {"PLAINTEXT": self.network.kafka_port(id), "PINNED": self.network.pinned_port(id)}
+        listeners = {
+            "listeners": format_listeners({"PLAINTEXT": ports["kafka"], "PINNED": ports["pinned"]}),
+            "advertised.listeners": format_listeners(proxies),
+            PROTOCOL_MAP_KEY: "PLAINTEXT:PLAINTEXT,PINNED:PLAINTEXT",
+            "chronik.pinned.listeners": "PINNED",
+        }
+        return {"bind": {"raft": bind["raft"]}, "config": {**settings, **listeners}}
