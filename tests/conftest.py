@@ -18,6 +18,14 @@ pytest_plugins = ["pytester", "tests.support.idle_clusters", "tests.support.leak
 collect_ignore = ["tools/bench/applications", "tools/bench/published", *([] if IS_WINDOWS else ["windows"])]
 
 
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption(
+        "--all-pinned",
+        action="store_true",
+        help="repeat the scenarios of all clients in tests/clients through pinned addresses, not only a selection",
+    )
+
+
 @pytest.fixture
 def pytester(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> pytest.Pytester:
     """pytest's own fixture, with a quick start of the runs in subprocesses."""

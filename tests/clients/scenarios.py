@@ -59,6 +59,12 @@ class Client:
     version: str
     recipe: Recipe
     command: list[str]
+    pinned_scenarios: tuple[type[Client], ...] = ()
+    """The scenarios that the extended tier repeats through pinned addresses. `--all-pinned` repeats all."""
+
+    @pytest.fixture(autouse=True)
+    def _select_addresses(self, is_pinned: bool) -> None:
+        self._is_pinned, self._turns = is_pinned, itertools.count()
 
     @pytest.fixture(autouse=True)
     def _build_program(self) -> None:
@@ -67,13 +73,26 @@ class Client:
         except ToolMissingError as missing:
             pytest.skip(str(missing))
 
+    def next_bootstrap(self, cluster: chronik.Cluster, topic: object) -> str:
+        """Returns the bootstrap servers of the next program.
+
+        Pinned programs take turns at the followers of the topic's partition 0, or at all nodes if there is no such
+        topic. Their writes are then forwarded, and so are the coordinator requests of at least every second program.
+        """
+        if not self._is_pinned:
+            return cluster.bootstrap_servers
+        nodes = cluster.followers(topic) if topic in cluster.topics() else cluster.nodes
+        running = [node for node in nodes if node.is_running]
+        return running[next(self._turns) % len(running)].pinned_bootstrap_servers
+
     def run(self, cluster: chronik.Cluster, job: str, **arguments: object) -> list[Event]:
         """Runs a job to completion against the cluster and returns the program's events."""
-        return run(self.command, job, **{"bootstrap": cluster.bootstrap_servers, **arguments})
+        bootstrap = self.next_bootstrap(cluster, arguments.get("topic"))
+        return run(self.command, job, **{"bootstrap": bootstrap, **arguments})
 
     def start(self, cluster: chronik.Cluster, job: str, **arguments: object) -> Program:
         """Starts a job that runs until its standard input is closed."""
-        return Program(self.command, job, bootstrap=cluster.bootstrap_servers, **arguments)
+        return Program(self.command, job, bootstrap=self.next_bootstrap(cluster, arguments.get("topic")), **arguments)
 
     def produce(self, cluster: chronik.Cluster, topic: str, values: list[str], partitions: int = 1) -> list[Event]:
         """Writes the values to the partitions round-robin, with `acks=all`."""
@@ -338,6 +357,14 @@ class CertificateAuth(SecuredClient):
         for topic in expected_errors:
             self.write_settings(tmp_path / topic, chronik_cluster, "alice")
         self.assert_access(chronik_cluster, tmp_path, expected_errors)
+
+
+# These tests are about the choice of a replica, so they are not repeated through pinned addresses.
+CHOOSE_THEIR_ADDRESS = (
+    ProduceConsume.test_the_pinned_address_of_a_very_distant_follower_serves_reads,
+    PinnedFollowerReads.test_follower_serves_reads_at_its_pinned_address,
+    RackFollowerReads.test_follower_in_the_consumers_rack_serves_reads,
+)
 
 
 class ConsumerGroupChecker:

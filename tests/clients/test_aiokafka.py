@@ -26,5 +26,6 @@ class TestAiokafka(
     CertificateAuth,
 ):
     name, version = "aiokafka", "0.14.0"
+    pinned_scenarios = (ConsumerGroups,)
     recipe = python("with_aiokafka.py")
     token_error = "Unable to bootstrap"

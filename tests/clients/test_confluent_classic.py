@@ -29,4 +29,5 @@ class TestConfluentClassic(
     CertificateAuth,
 ):
     name, version = "confluent-kafka", "2.16.1"
+    pinned_scenarios = (Transactions,)
     recipe = python("with_confluent.py")

@@ -15,4 +15,5 @@ from .scenarios import FAST_HEARTBEATS, ConsumerGroups, ExactlyOnceCopy, ShareGr
 @slow("starts dozens of client processes")
 class TestConfluentConsumerProtocol(ConsumerGroups, ExactlyOnceCopy, ShareGroups):
     name, version = "confluent-kafka, KIP-848", "2.16.1"
+    pinned_scenarios = (ConsumerGroups, ShareGroups)
     recipe = python("with_confluent.py", GROUP_PROTOCOL="consumer")

@@ -30,6 +30,7 @@ class TestKafkaPython(
     CertificateAuth,
 ):
     name, version = "kafka-python", "3.0.12"
+    pinned_scenarios = (ExactlyOnceCopy,)
     recipe = python("with_kafka_python.py")
     # This version discards a response if it reads the response and the end of the connection together.
     password_error = token_error = f"{AUTHENTICATION_ERROR}|socket disconnected"

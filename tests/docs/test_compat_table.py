@@ -7,7 +7,7 @@ import pytest
 from tests.clients.builds import HERE as CLIENTS
 from tests.support.paths import ROOT
 from tests.tools.compat.exceptions import EXCEPTIONS
-from tests.tools.compat.scenarios import clients_of
+from tests.tools.compat.scenarios import clients_of, scenario_class_of
 from tests.tools.compat.systems.run import SYSTEMS
 
 TABLE = (ROOT / "tests" / "tools" / "compat" / "table.md").read_text()
@@ -24,6 +24,10 @@ MODULES = sorted(path.stem for path in CLIENTS.glob("test_*.py"))
 
 def test_clients_page_contains_the_compatibility_table():
     assert TABLE in (ROOT / "docs" / "reference/clients.md").read_text()
+
+
+def test_a_parametrized_test_counts_for_its_scenario():
+    assert scenario_class_of("test_produced_records_are_consumed_in_order[pinned]") == "ProduceConsume"
 
 
 @pytest.mark.parametrize("module", MODULES)

@@ -32,9 +32,9 @@ class OutcomeCollector:
 
 
 def run_all() -> list[ClientResult]:
-    """Runs every scenario of every client."""
+    """Runs every scenario of every client, through regular and through pinned addresses."""
     outcomes = OutcomeCollector()
-    pytest.main([str(CLIENTS), "-q", "-n", str(WORKERS), "--dist", "worksteal"], plugins=[outcomes])
+    pytest.main([str(CLIENTS), "--all-pinned", "-q", "-n", str(WORKERS), "--dist", "worksteal"], plugins=[outcomes])
     results: dict[tuple[str, str], ClientResult] = {}
     for test, outcome in outcomes.by_test.items():
         file, client_class, function = test.split("::")
@@ -55,5 +55,6 @@ def clients_of(module: str) -> list[type[scenarios.Client]]:
 
 
 def scenario_class_of(function: str) -> str:
-    """Returns the name of the scenario class that defines a test function."""
-    return next(scenario.__name__ for scenario in CLASSES if function in vars(scenario))
+    """Returns the name of the scenario class that defines a test function, which may have parameters in brackets."""
+    name = function.partition("[")[0]
+    return next(scenario.__name__ for scenario in CLASSES if name in vars(scenario))
