@@ -337,7 +337,8 @@ coded_enum!(NodeMessage, "node message" {
     5 => ControllerReply { call_id, reply as Rest<NODE_MESSAGE_BYTES_MAX> },
     6 => AwaitTopics { call_id, applied, topics },
     7 => AwaitTopicsReply { call_id },
-    8 if fence.is_none() && client.is_none() => ForwardRequest { call_id, fence as Absent, client as Absent, frame as Rest },
+    8 if fence.is_none() && client.is_none() =>
+        ForwardRequest { call_id, fence as Absent, client as Absent, frame as Rest },
     9 => ForwardReply { call_id, frame as Rest },
     10 => VoterStatusRequest { incarnation },
     11 => VoterStatusReply { incarnation, directory, members as AtMost<IDENTITY_MEMBERS_MAX>, levels as Trailing },

@@ -1,7 +1,7 @@
 //! Fuzzes the decoding of the messages that nodes and replicas send to each other.
 
 use bytes::Bytes;
-use chronik_broker::{NodeMessage, PeerMessage};
+use chronik_broker::{LogicalTime, NodeMessage, PeerMessage, RequestFence};
 use chronik_metadata::unclean_election::{RunningReplica, Survey, SurveyStatus};
 use chronik_replica::{
     Checkpoint, ChecksumComparison, Index, LeaderChange, PrefixPosition, ReadIndexOutcome, ReplicaMessage,
@@ -93,6 +93,12 @@ pub fn seeds() -> Vec<Vec<u8>> {
         NodeMessage::SurveyRequest { call_id: 1, applied: Offset(3), partitions: vec![key] },
         NodeMessage::SurveyReply { call_id: 1, reply: sample_survey().encode().ok() },
         NodeMessage::RegistryRead { call_id: 1, from: Offset(3) },
+        NodeMessage::ForwardRequest {
+            call_id: 1,
+            fence: Some(RequestFence { connection: Some(2), sequence: 1, time: LogicalTime::default() }),
+            client: None,
+            frame: bytes.clone(),
+        },
         NodeMessage::RegistryWrite { call_id: 1, fence: None, command: bytes.clone() },
         NodeMessage::RegistryReply { call_id: 1, reply: Some(bytes.clone()) },
     ];
