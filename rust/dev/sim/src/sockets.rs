@@ -1,8 +1,8 @@
 //! The TCP connections between clients and nodes: two byte streams that keep their order, and a close in either direction.
 //!
 //! A client holds the [`ClientEnd`], and matches responses to its requests by their order. The node passes the
-//! [`NodeEnd`] to the production code that serves a connection. An event only announces the next segment of a stream,
-//! so deferring the events of a frozen node cannot reorder the bytes.
+//! [`NodeEnd`] to the production code that serves a connection. An event only announces that segments are due.
+//! A node that was frozen therefore finds all their bytes and the close together, as it would in its socket buffer.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -56,7 +56,8 @@ type Segment = Result<Bytes, CallError>;
 /// One direction of a connection.
 #[derive(Default)]
 struct Stream {
-    in_transit: VecDeque<Segment>,
+    /// The segments, each with its arrival time.
+    in_transit: VecDeque<(u64, Segment)>,
     last_arrival_us: u64,
 }
 
@@ -64,12 +65,16 @@ impl Stream {
     fn send(&mut self, env: &Environment, segment: Segment, arrival: Event) {
         let latency_us = LATENCY_US / 2 + env.random.exponential(LATENCY_US);
         self.last_arrival_us = self.last_arrival_us.max(env.now_us() + latency_us);
-        self.in_transit.push_back(segment);
+        self.in_transit.push_back((self.last_arrival_us, segment));
         env.event_queue.borrow_mut().schedule(self.last_arrival_us, arrival);
     }
 
+    fn has_arrival(&self, env: &Environment) -> bool {
+        self.in_transit.front().is_some_and(|(at_us, _)| *at_us <= env.now_us())
+    }
+
     fn receive(&mut self, env: &Environment, trace_kind: u64, socket: u64) -> Segment {
-        let segment = self.in_transit.pop_front().expect("each segment has one event");
+        let (_, segment) = self.in_transit.pop_front().expect("a segment is due");
         env.trace_event(trace_kind, socket, segment.as_ref().map_or(0, |bytes| Trace::digest(bytes)));
         segment
     }
@@ -106,15 +111,24 @@ pub(crate) struct Socket {
 }
 
 impl Socket {
-    /// Handles the next segment from the client. `running` is the node's current process, if it has one. Returns
+    /// Handles the segments from the client. `running` is the node's current process, if it has one. Returns
     /// whether that process must now accept the connection.
     pub(crate) fn arrive_at_node(self: &Rc<Self>, env: &Environment, running: Option<Incarnation>) -> bool {
+        let mut must_accept = false;
+        while self.state.borrow().to_node.has_arrival(env) {
+            must_accept |= self.receive_at_node(env, running);
+        }
+        must_accept
+    }
+
+    fn receive_at_node(self: &Rc<Self>, env: &Environment, running: Option<Incarnation>) -> bool {
         let state = &mut *self.state.borrow_mut();
         let segment = state.to_node.receive(env, 5, self.id);
         let is_new = state.node_side == NodeSide::Connecting;
         // A cluster that was restored from a snapshot must not receive the requests of the discarded history.
-        let running =
-            running.filter(|_| !is_new || !env.is_from_stopped_client(self.id)).map(NodeSide::Accepted);
+        // Kafka's clients begin with ApiVersions, so a connection that they close before it is accepted has no other request.
+        let is_void = is_new && (env.is_from_stopped_client(self.id) || state.is_closed_at_client);
+        let running = running.filter(|_| !is_void).map(NodeSide::Accepted);
         if let Some(accepted) = running.filter(|accepted| is_new || *accepted == state.node_side) {
             state.node_side = accepted;
             state.unread.push_back(segment.unwrap_or_default());
