@@ -47,6 +47,7 @@ ROWS = {
     "Fetch sessions of a shard": "broker FETCH_SESSIONS_MAX",
     "Wait of a fetch": "broker FETCH_WAIT_MS_MAX",
     "Timeout of a produce or admin request": "broker REQUEST_TIMEOUT_MS_MAX",
+    "Wait for a coordinator": "broker COORDINATOR_REPLY_MS",
     "Message between nodes": "transport PEER_FRAME_BYTES_MAX",
     "Queued bytes from which a connection counts as full": "transport PEER_CONGESTED_BYTES",
     "Queue of a connection": "transport PEER_QUEUE_BYTES_MAX",
