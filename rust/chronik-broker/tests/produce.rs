@@ -32,6 +32,20 @@ fn follower_rejects_produce_and_returns_the_current_leader() {
 }
 
 #[test]
+fn overloaded_leader_sends_no_leader_hint() {
+    let mut cluster = TestCluster::start(1, &Options::default());
+    cluster.create_topic("t", 1, &[]);
+    let value = "v".repeat(1_000_000);
+    let request = produce_request("t", 0, single_record(&value), -1, 1_000);
+    let count = chronik_replica::limits::APPEND_BYTES_QUEUED_MAX / value.len() + 1;
+    let pending = (0..count).map(|_| cluster.start_request(NodeId(1), false, 10, &request)).collect();
+    let response = cluster.run_all(pending).pop().unwrap().expect("open").expect("a response");
+    let result = &response.responses[0].partition_responses[0];
+    assert_eq!((result.error_code, result.current_leader.leader_id), (ErrorCode::NOT_LEADER_OR_FOLLOWER, -1));
+    assert_eq!(response.node_endpoints, []);
+}
+
+#[test]
 fn pinned_address_forwards_produce_to_the_leader() {
     let (mut cluster, leader, follower) = cluster_with_topic(&[]);
     let pending = cluster.start_request(

@@ -508,7 +508,9 @@ async fn finish_append(
             }
             let mut response = error_result(partition, errors::from_append_error(&error).into());
             counters.count_partition_error(response.error_code);
-            if response.error_code == ErrorCode::NOT_LEADER_OR_FOLLOWER {
+            // A full partition is still led here. franz-go takes any hint for a move, and retries without a backoff.
+            let is_full = matches!(error, AppendError::Overloaded(_) | AppendError::TooManyProducers(..));
+            if response.error_code == ErrorCode::NOT_LEADER_OR_FOLLOWER && !is_full {
                 response.current_leader = current_leader_hint(&context.broker.node.view, target.key);
             }
             response.error_message = Some(error.to_string());
