@@ -428,3 +428,38 @@ fn pagination_resumes_after_a_deleted_topic_and_does_not_count_unknown_topics() 
     let negative = cluster.call(NodeId(1), 0, &describe_partitions_request(&["a"], 1, Some(("a", -1))));
     assert_eq!(negative.topics[0].error_code, ErrorCode::INVALID_REQUEST);
 }
+
+#[test]
+fn every_leader_is_a_listed_broker_while_another_shard_changes_the_view() {
+    let mut cluster = TestCluster::start(3, &Options::default());
+    cluster.create_topic("t", 3, &[]);
+    let (broker, flapping) = (cluster.node(NodeId(1)).broker.clone(), NodeId(3));
+    let (node, incarnation) = (broker.node(), cluster.node(flapping).broker.node().config.incarnation);
+    let now_ms = cluster.now_ms();
+    // The unknown topics prolong the time between the first topic and the brokers.
+    let names = ["t".to_owned()].into_iter().chain((0..1_000).map(|index| format!("unknown-{index}")));
+    let topics = names.map(|name| MetadataRequestTopic { name: Some(name), ..Default::default() }).collect();
+    let request =
+        MetadataRequest { topics: Some(topics), allow_auto_topic_creation: false, ..Default::default() };
+    std::thread::scope(|scope| {
+        // Dropping the receiver stops the thread, also after a failed assertion.
+        let (stop, _running) = tokio::sync::oneshot::channel::<()>();
+        scope.spawn(move || {
+            while !stop.is_closed() {
+                node.with_cluster_view(|view| {
+                    if !view.set_down(flapping) {
+                        view.on_heartbeat(flapping, incarnation, u64::MAX, now_ms);
+                    }
+                });
+            }
+        });
+        for _ in 0..100 {
+            let response = cluster.call(NodeId(1), 12, &request);
+            let is_listed = |id| response.brokers.iter().any(|broker| broker.node_id == id);
+            for partition in &response.topics[0].partitions {
+                assert!(partition.leader_id == -1 || is_listed(partition.leader_id), "{partition:?}");
+                assert_ne!(partition.offline_replicas.contains(&flapping.0), is_listed(flapping.0));
+            }
+        }
+    });
+}

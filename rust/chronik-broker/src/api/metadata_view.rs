@@ -4,6 +4,9 @@
 //! metadata group. On a connection to the pinned address, the view lists only this node, as the leader of
 //! every partition that it hosts or can forward to a leader. If the gate could not be passed, this node may be
 //! partitioned from the others, so it omits itself from the brokers and lists all the others.
+//!
+//! A response takes its brokers, its controller and its leaders under one lock of the [`ClusterView`]. Another shard
+//! could otherwise mark a node as down in between, and the response would name a leader without an address.
 
 use std::sync::Arc;
 
@@ -12,8 +15,7 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{NodeId, PartitionIndex, PartitionKey};
 
 use crate::api::request::Context;
-use crate::shard::internal_rpc::controller::ControllerClient;
-use crate::state::cluster::shared_view::SharedView;
+use crate::state::cluster::view::ClusterView;
 
 /// The cluster metadata from which one response is built.
 pub(crate) struct MetadataView {
@@ -75,7 +77,7 @@ impl MetadataView {
     /// Returns the brokers to list, sorted by id: the live ones, and with `include_down` also those that are
     /// down. On the pinned address, it returns only this node. If the read gate was not passed, it returns
     /// all other brokers as live, or this node if it is the only one.
-    pub(crate) fn list_brokers(&self, view: &SharedView, include_down: bool) -> Vec<ListedBroker> {
+    pub(crate) fn list_brokers(&self, view: &ClusterView, include_down: bool) -> Vec<ListedBroker> {
         let own = self.node;
         if self.pinned {
             let listener_endpoint =
@@ -88,7 +90,7 @@ impl MetadataView {
                 .into_iter()
                 .collect();
         }
-        let live = view.with(|view| view.reachable_nodes());
+        let live = view.reachable_nodes();
         let to_listed = |registration: &Registration, is_live| ListedBroker {
             id: registration.id,
             endpoint: self
@@ -115,12 +117,12 @@ impl MetadataView {
 
     /// Returns the node id of the controller, or -1 if the controller is unknown or down, or the read gate
     /// was not passed. On the pinned address, it always returns this node's id.
-    pub(crate) async fn controller_id(&self, controller: &ControllerClient, view: &SharedView) -> i32 {
+    pub(crate) fn controller_id(&self, view: &ClusterView, controller: Option<NodeId>) -> i32 {
         if self.pinned {
             return self.node.0;
         }
-        match controller.controller_node().await {
-            Some(node) if self.has_passed_gate && view.with(|view| view.is_reachable(node)) => node.0,
+        match controller {
+            Some(node) if self.has_passed_gate && view.is_reachable(node) => node.0,
             _ => UNKNOWN,
         }
     }
@@ -128,7 +130,7 @@ impl MetadataView {
     /// Returns up to `count` partitions of `topic`, starting at index `from`.
     pub(crate) fn list_partitions(
         &self,
-        view: &SharedView,
+        view: &ClusterView,
         topic: &Topic,
         from: usize,
         count: usize,
@@ -139,54 +141,51 @@ impl MetadataView {
 
     fn describe_partition(
         &self,
-        view: &SharedView,
+        view: &ClusterView,
         topic: &Topic,
         index: i32,
         assignment: &Assignment,
     ) -> ListedPartition {
         let key = PartitionKey::new(topic.id, PartitionIndex(index));
         let own = self.node;
-        view.with(|view| {
-            let known = view.leadership(key);
-            let leader_epoch = known.map_or(UNKNOWN, |known| known.epoch.0);
-            let leader = view.live_leader(key).map(|(leader, _)| leader);
-            if self.pinned {
-                // aiokafka reads no partition for as long as the offset lookup of one with a listed leader fails.
-                let is_served = leader.is_some() || assignment.replicas.contains(&own);
-                let only_this_node = Vec::from_iter(is_served.then_some(own.0));
-                return ListedPartition {
-                    error_code: if is_served { ErrorCode::NONE } else { ErrorCode::LEADER_NOT_AVAILABLE },
-                    index,
-                    leader_id: if is_served { own.0 } else { UNKNOWN },
-                    leader_epoch,
-                    replicas: only_this_node.clone(),
-                    isr: only_this_node,
-                    offline: Vec::new(),
-                };
-            }
-            // As in Kafka, a removed broker stays listed as an offline replica until it is replaced, so that every tool
-            // counts the partition as under-replicated.
-            let vacancies = || {
-                assignment.vacancies().filter(|node| !assignment.replicas.contains(node)).map(|node| node.0)
-            };
-            let mut isr = leader.and(known).map_or_else(Vec::new, |known| known.isr.clone());
-            isr.sort_by_key(|node| assignment.replicas.iter().position(|replica| replica == node));
-            ListedPartition {
-                error_code: if leader.is_some() { ErrorCode::NONE } else { ErrorCode::LEADER_NOT_AVAILABLE },
+        let known = view.leadership(key);
+        let leader_epoch = known.map_or(UNKNOWN, |known| known.epoch.0);
+        let leader = view.live_leader(key).map(|(leader, _)| leader);
+        if self.pinned {
+            // aiokafka reads no partition for as long as the offset lookup of one with a listed leader fails.
+            let is_served = leader.is_some() || assignment.replicas.contains(&own);
+            let only_this_node = Vec::from_iter(is_served.then_some(own.0));
+            return ListedPartition {
+                error_code: if is_served { ErrorCode::NONE } else { ErrorCode::LEADER_NOT_AVAILABLE },
                 index,
-                leader_id: leader.map_or(UNKNOWN, |leader| leader.0),
+                leader_id: if is_served { own.0 } else { UNKNOWN },
                 leader_epoch,
-                replicas: assignment.replicas.iter().map(|node| node.0).chain(vacancies()).collect(),
-                isr: isr.into_iter().map(|node| node.0).collect(),
-                offline: assignment
-                    .replicas
-                    .iter()
-                    .filter(|node| !view.is_reachable(**node))
-                    .map(|node| node.0)
-                    .chain(vacancies())
-                    .collect(),
-            }
-        })
+                replicas: only_this_node.clone(),
+                isr: only_this_node,
+                offline: Vec::new(),
+            };
+        }
+        // As in Kafka, a removed broker stays listed as an offline replica until it is replaced, so that every tool
+        // counts the partition as under-replicated.
+        let vacancies =
+            || assignment.vacancies().filter(|node| !assignment.replicas.contains(node)).map(|node| node.0);
+        let mut isr = leader.and(known).map_or_else(Vec::new, |known| known.isr.clone());
+        isr.sort_by_key(|node| assignment.replicas.iter().position(|replica| replica == node));
+        ListedPartition {
+            error_code: if leader.is_some() { ErrorCode::NONE } else { ErrorCode::LEADER_NOT_AVAILABLE },
+            index,
+            leader_id: leader.map_or(UNKNOWN, |leader| leader.0),
+            leader_epoch,
+            replicas: assignment.replicas.iter().map(|node| node.0).chain(vacancies()).collect(),
+            isr: isr.into_iter().map(|node| node.0).collect(),
+            offline: assignment
+                .replicas
+                .iter()
+                .filter(|node| !view.is_reachable(**node))
+                .map(|node| node.0)
+                .chain(vacancies())
+                .collect(),
+        }
     }
 }
 

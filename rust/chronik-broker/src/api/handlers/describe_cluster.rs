@@ -51,8 +51,15 @@ pub(crate) async fn handle(
         return Ok(Some(Box::pin(check_health(&context, check, NodeId(request.readmitted_node))).await));
     }
     let metadata = MetadataView::for_request(&context).await;
-    let listed = metadata.list_brokers(&context.broker.node.view, request.include_fenced_brokers).into_iter();
+    let controller = context.broker.controller.controller_node().await;
+    let (listed, controller_id) = context.broker.node.view.with(|view| {
+        (
+            metadata.list_brokers(view, request.include_fenced_brokers),
+            metadata.controller_id(view, controller),
+        )
+    });
     let brokers = listed
+        .into_iter()
         .map(|listed| DescribeClusterBroker {
             broker_id: listed.id.0,
             host: listed.endpoint.host,
@@ -67,8 +74,7 @@ pub(crate) async fn handle(
         error_response(ErrorCode::LEADER_NOT_AVAILABLE, errors::METADATA_UNCONFIRMED)
     };
     response.cluster_id = metadata.image.cluster_id.clone().unwrap_or_default();
-    response.controller_id =
-        metadata.controller_id(&context.broker.controller, &context.broker.node.view).await;
+    response.controller_id = controller_id;
     response.brokers = brokers;
     response.cluster_authorized_operations =
         authorized_cluster_operations(&context.permissions, request.include_cluster_authorized_operations);

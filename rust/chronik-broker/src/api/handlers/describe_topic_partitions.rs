@@ -100,8 +100,12 @@ impl ResponsePage<'_> {
         let remaining = topic.partitions.len().saturating_sub(from);
         let taken = remaining.min(self.capacity);
         if taken > 0 || remaining == 0 {
-            let partitions =
-                self.metadata.list_partitions(&self.context.broker.node.view, topic, from, taken);
+            let partitions = self
+                .context
+                .broker
+                .node
+                .view
+                .with(|view| self.metadata.list_partitions(view, topic, from, taken));
             self.topics.push(DescribeTopicPartitionsResponseTopic {
                 error_code: ErrorCode::NONE,
                 name: Some(topic.name.to_string()),

@@ -41,7 +41,7 @@ pub(crate) async fn handle(
         match kind {
             TOPIC => metadata.image.topics().map(|topic| resource(topic.name.to_string())).collect(),
             BROKER | BROKER_LOGGER => {
-                let brokers = metadata.list_brokers(&context.broker.node.view, false);
+                let brokers = context.broker.node.view.with(|view| metadata.list_brokers(view, false));
                 brokers.iter().map(|broker| resource(broker.id.to_string())).collect()
             }
             GROUP => {

@@ -48,6 +48,7 @@ use crate::api::permissions::Permissions;
 use crate::limits;
 use crate::shard::admin::topics::{check_name_collision, topic_with_defaults};
 use crate::shard::metadata::topics::{is_internal, missing_topic_error};
+use crate::state::cluster::view::ClusterView;
 use crate::state::connection::CloseReason;
 use crate::state::interception::faults::Faults;
 use crate::state::interception::subject::Subject;
@@ -109,7 +110,7 @@ pub(crate) async fn handle(
         }
         None => {
             let known = metadata.image.topics();
-            known.map(|topic| describe_topic(&context, &request, &metadata, topic)).collect()
+            known.map(|topic| describe_topic(&context, &request, topic)).collect()
         }
         Some(requested) => {
             let creation_errors =
@@ -135,15 +136,20 @@ pub(crate) async fn handle(
             };
         }
     }
+    hide_unauthorized_topics(&context.permissions, &mut topics, by_id.as_deref());
+    let controller = context.broker.controller.controller_node().await;
+    let (brokers, controller_id) = context.broker.node.view.with(|view| {
+        add_partitions(&metadata, view, &mut topics);
+        (list_brokers(&metadata, view), metadata.controller_id(view, controller))
+    });
     if context.version == 0 {
         topics.iter_mut().flat_map(|topic| &mut topic.partitions).for_each(omit_offline_replicas);
     }
-    hide_unauthorized_topics(&context.permissions, &mut topics, by_id.as_deref());
     finish_interception(&context, &faults)?;
     Ok(Some(MetadataResponse {
-        brokers: list_brokers(&context, &metadata),
+        brokers,
         cluster_id: metadata.image.cluster_id.clone(),
-        controller_id: metadata.controller_id(&context.broker.controller, &context.broker.node.view).await,
+        controller_id,
         topics,
         cluster_authorized_operations: authorized_cluster_operations(
             &context.permissions,
@@ -306,7 +312,7 @@ fn describe_requested_topic(
     };
     match found {
         Some(topic) if metadata.has_passed_gate || allows_stale_reads(topic) => {
-            describe_topic(context, request, metadata, topic)
+            describe_topic(context, request, topic)
         }
         _ => {
             let code = if metadata.has_passed_gate { absent_code } else { ErrorCode::LEADER_NOT_AVAILABLE };
@@ -315,19 +321,14 @@ fn describe_requested_topic(
     }
 }
 
-fn describe_topic(
-    context: &Context,
-    request: &MetadataRequest,
-    metadata: &MetadataView,
-    topic: &Topic,
-) -> MetadataResponseTopic {
-    let partitions = metadata.list_partitions(&context.broker.node.view, topic, 0, usize::MAX);
+/// Describes a topic without its partitions, which [`add_partitions`] adds.
+fn describe_topic(context: &Context, request: &MetadataRequest, topic: &Topic) -> MetadataResponseTopic {
     MetadataResponseTopic {
         error_code: ErrorCode::NONE,
         name: Some(topic.name.to_string()),
         topic_id: topic.id,
         is_internal: topic.is_internal(),
-        partitions: partitions.into_iter().map(MetadataResponsePartition::from).collect(),
+        partitions: Vec::new(),
         topic_authorized_operations: authorized_topic_operations(
             &context.permissions,
             request.include_topic_authorized_operations,
@@ -360,8 +361,17 @@ fn topic_error(
     MetadataResponseTopic { error_code, name, topic_id, topic_authorized_operations, ..Default::default() }
 }
 
-fn list_brokers(context: &Context, metadata: &MetadataView) -> Vec<MetadataResponseBroker> {
-    let listed = metadata.list_brokers(&context.broker.node.view, false).into_iter();
+fn add_partitions(metadata: &MetadataView, view: &ClusterView, topics: &mut [MetadataResponseTopic]) {
+    for described in topics.iter_mut().filter(|described| described.error_code.is_none()) {
+        if let Some(topic) = metadata.image.topic_by_id(described.topic_id) {
+            let partitions = metadata.list_partitions(view, topic, 0, usize::MAX);
+            described.partitions = partitions.into_iter().map(MetadataResponsePartition::from).collect();
+        }
+    }
+}
+
+fn list_brokers(metadata: &MetadataView, view: &ClusterView) -> Vec<MetadataResponseBroker> {
+    let listed = metadata.list_brokers(view, false).into_iter();
     listed
         .map(|listed| MetadataResponseBroker {
             node_id: listed.id.0,
