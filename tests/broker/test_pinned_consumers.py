@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import asyncio
 import itertools
 
+from aiokafka import AIOKafkaConsumer
 from kafka import KafkaConsumer, TopicPartition
 
 import chronik
 from chronik.testing import Connection
+from tests.support.tiers import slow
 
 TOPIC_AUTHORIZATION_FAILED = 29
 
@@ -48,3 +51,18 @@ def test_a_forwarded_read_counts_toward_the_clients_quota(chronik_cluster_factor
     with Connection(node.pinned_bootstrap_servers, client_id="reports") as connection:
         assert connection.ask("Fetch", 11, topics=topics)["throttle_time_ms"] > 0
     assert (node.stats()["fetches_forwarded"], cluster.stats()["fetches_served_as_leader"]) == (1, 0)
+
+
+@slow("waits until the link counts as cut")
+def test_a_new_aiokafka_consumer_reads_all_partitions_across_a_cut_link(chronik_cluster_factory):
+    cluster = chronik_cluster_factory(3, topics={"orders": 3})
+    follower = cluster.followers("orders")[0]
+    cluster.cut(cluster.leader("orders"), follower)
+    written = cluster.produce_many("orders", range(9))
+
+    async def consume():
+        address = follower.pinned_bootstrap_servers
+        async with AIOKafkaConsumer("orders", bootstrap_servers=address, auto_offset_reset="earliest") as consumer:
+            return {(await asyncio.wait_for(consumer.getone(), 30)).value for _ in written}
+
+    assert asyncio.run(consume()) == {record.value for record in written}

@@ -1,4 +1,4 @@
-//! Tests of reads on the pinned address of a node that lacks some of the partitions.
+//! Tests of reads on the pinned address of a node that lacks some of the partitions, or the link to their leader.
 
 use chronik_broker::Connection;
 use chronik_wire::error_code::ErrorCode;
@@ -191,4 +191,99 @@ fn offsets_epochs_and_producers_are_looked_up_at_the_nodes_that_have_them() {
 
     cluster.kill(NodeId(2));
     assert_eq!(list(&mut cluster), [(OK, 0), (ErrorCode::NOT_LEADER_OR_FOLLOWER, -1), (OK, 2)]);
+}
+
+/// Creates topic `t` with three replicas and the record "a" in each partition. Returns a partition that node 2 leads.
+fn start_replicated_cluster(consistency: &str) -> (TestCluster, usize) {
+    let mut cluster = TestCluster::start(3, &Options::default());
+    cluster.create_topic("t", 3, &[("chronik.read.consistency", consistency)]);
+    (0..3).for_each(|partition| produce_at_leader(&mut cluster, partition, "a"));
+    cluster.advance_ms(20);
+    let led = (0..3).position(|index| cluster.leader(cluster.partition_key("t", index)) == Some(NodeId(2)));
+    (cluster, led.expect("each node leads a partition"))
+}
+
+fn produce_at_leader(cluster: &mut TestCluster, partition: usize, value: &str) {
+    let leader = cluster.leader(cluster.partition_key("t", partition as i32)).expect("a leader");
+    let request = produce_request("t", partition as i32, single_record(value), -1, 1_000);
+    let response = cluster.call(leader, PRODUCE_VERSION, &request);
+    assert_eq!(response.responses[0].partition_responses[0].error_code, OK);
+}
+
+fn end_offset(cluster: &mut TestCluster, partition: usize) -> (ErrorCode, i64) {
+    let latest =
+        ListOffsetsPartition { partition_index: partition as i32, timestamp: -1, ..Default::default() };
+    let topics = vec![ListOffsetsTopic { name: "t".to_owned(), partitions: vec![latest] }];
+    let pending =
+        cluster.start_request(PINNED, true, 7, &ListOffsetsRequest { topics, ..Default::default() });
+    let found = &cluster.run(pending).expect("stays open").expect("responds").topics[0].partitions[0];
+    (found.error_code, found.offset)
+}
+
+fn forwarded_count(cluster: &TestCluster) -> u64 {
+    cluster.node(PINNED).counter_values()["fetches_forwarded"]
+}
+
+#[test]
+fn a_hosted_partition_is_read_through_a_detour_until_its_link_is_restored() {
+    for cuts in [&[(1, 2), (2, 1)][..], &[(2, 1)], &[(1, 2)]] {
+        let (mut cluster, partition) = start_replicated_cluster("linearizable");
+        cuts.iter().for_each(|(from, to)| cluster.cut_link(NodeId(*from), NodeId(*to)));
+        produce_at_leader(&mut cluster, partition, "b");
+        cluster.advance_ms(3_500);
+        assert_eq!(end_offset(&mut cluster, partition), (OK, 2), "{cuts:?}");
+        assert_eq!(fetch(&mut cluster, &fetch_all([0; 3], 0))[partition], (OK, "ab".to_owned()));
+        assert!(forwarded_count(&cluster) > 0, "{cuts:?}");
+
+        // The local replica catches up while a forwarded long poll waits.
+        let mut offsets = [1; 3];
+        offsets[partition] = 2;
+        let mut pending = Box::pin(start_fetch(&cluster, &new_connection(true), &fetch_all(offsets, 4_000)));
+        assert!(cluster.run_for_ms(100, pending.as_mut()).is_none());
+        cluster.heal_links();
+        assert!(cluster.run_for_ms(1_000, pending.as_mut()).is_none());
+        produce_at_leader(&mut cluster, partition, "c");
+        assert_eq!(cluster.run(pending)[partition], (OK, "c".to_owned()));
+
+        let forwarded = forwarded_count(&cluster);
+        assert_eq!(fetch(&mut cluster, &fetch_all([0; 3], 0))[partition], (OK, "abc".to_owned()));
+        assert_eq!(forwarded_count(&cluster), forwarded);
+    }
+}
+
+#[test]
+fn a_quiet_partition_of_a_session_takes_the_detour() {
+    let ((mut cluster, partition), connection) =
+        (start_replicated_cluster("linearizable"), new_connection(true));
+    let request = FetchRequest { session_epoch: 0, ..fetch_all([1; 3], 0) };
+    let pending = cluster.start_request_on(&connection, PINNED, FETCH_VERSION, &request);
+    let session_id = cluster.run(pending).unwrap().unwrap().session_id;
+    cluster.cut_link(NodeId(2), PINNED);
+    produce_at_leader(&mut cluster, partition, "b");
+    cluster.advance_ms(3_500);
+    let request = FetchRequest { session_id, session_epoch: 1, topics: Vec::new(), ..request };
+    assert_eq!(cluster.run(start_fetch(&cluster, &connection, &request)), [(OK, "b".to_owned())]);
+}
+
+#[test]
+fn a_follower_whose_link_is_briefly_silent_serves_the_read_itself() {
+    let (mut cluster, partition) = start_replicated_cluster("linearizable");
+    cluster.hold_link(NodeId(2), PINNED);
+    produce_at_leader(&mut cluster, partition, "b");
+    cluster.advance_ms(cluster.node(PINNED).broker.node().config.gate_cap_ms / 2);
+    let mut pending = Box::pin(start_fetch(&cluster, &new_connection(true), &fetch_all([1; 3], 1_000)));
+    assert!(cluster.run_for_ms(50, pending.as_mut()).is_none());
+    cluster.release_link(NodeId(2), PINNED);
+    assert_eq!(cluster.run(pending)[partition], (OK, "b".to_owned()));
+    assert_eq!(forwarded_count(&cluster), 0);
+}
+
+#[test]
+fn with_local_consistency_only_offset_lookups_take_the_detour() {
+    let (mut cluster, partition) = start_replicated_cluster("local");
+    cluster.cut_link(NodeId(2), PINNED);
+    produce_at_leader(&mut cluster, partition, "b");
+    cluster.advance_ms(3_500);
+    assert_eq!(end_offset(&mut cluster, partition), (OK, 2));
+    assert_eq!(fetch(&mut cluster, &fetch_all([0; 3], 0)), served(["a"; 3]));
 }

@@ -1,4 +1,5 @@
-//! Forwards the reads of a pinned address for the partitions that its node does not host.
+//! Forwards the reads of a pinned address for the partitions that its node does not host, or whose leader is behind a cut
+//! link.
 //!
 //! A client of the pinned address knows only this node. The node authorizes its request and charges its quota as
 //! usual, and sends one request to each other node that it needs, with the client's principal. That node passes its own
@@ -76,13 +77,32 @@ partition_lookups!(OffsetForLeaderEpochRequest, topic, partitions, |requested| r
 partition_lookups!(DescribeProducersRequest, name, partition_indexes, |index| index);
 
 impl Context {
+    /// Returns the partition's leader if only a detour reaches it. The local replica then receives no entries, and
+    /// cannot pass its read gate.
+    fn leader_behind_cut_link(&self, key: PartitionKey) -> Option<NodeId> {
+        let node = &self.broker.node;
+        // A link that becomes slow is silent for its new one-way delay, and the detour outlasts that silence by less
+        // than a peer timeout. The replica must serve the read itself if a round trip fits into the wait at its gate.
+        let slow_link_ms = node.config.gate_cap_ms / 2 + node.config.peer_timeout_ms;
+        node.with_cluster_view(|view| {
+            let (leader, _) = view.live_leader(key)?;
+            (view.detour_since_ms(leader)? + slow_link_ms < self.arrived_ms).then_some(leader)
+        })
+    }
+
     /// Returns the node to which this request's read of a partition is forwarded, or `None` if it is served here. That
-    /// is the leader. Without one, it is another replica, which lets the read wait for the election.
-    pub(super) fn forwarding_node(&self, image: &MetaImage, key: PartitionKey) -> Option<NodeId> {
+    /// is the leader. Without one, it is another replica, which lets the read wait for the election. A read that
+    /// `may_be_stale` stays at a local replica even if that is cut off from its leader.
+    pub(super) fn forwarding_node(
+        &self,
+        image: &MetaImage,
+        key: PartitionKey,
+        may_be_stale: bool,
+    ) -> Option<NodeId> {
         let node = &self.broker.node;
         let replicas = &self.connection.pinned.then(|| image.assignment(key))??.replicas;
         if replicas.contains(&node.config.node) {
-            return None;
+            return self.leader_behind_cut_link(key).filter(|_| !may_be_stale);
         }
         node.with_cluster_view(|view| {
             let leader = view.live_leader(key).map(|(leader, _)| leader);
@@ -109,7 +129,7 @@ impl Context {
         })
     }
 
-    /// Serves the partitions that this node hosts with `serve`, and forwards the others if the client is pinned.
+    /// Forwards the partitions that have a [`Context::forwarding_node`], and serves the others with `serve`.
     pub(crate) async fn serve_or_forward<Q, F>(
         self,
         mut request: Q,
@@ -122,7 +142,7 @@ impl Context {
         let (image, version) = (self.broker.node.image(), self.version);
         let route = |topic: &str, partition| {
             let found = find_partition(&image, &TopicNameOrId::Name(topic.to_owned()), partition)?;
-            self.forwarding_node(&image, found.key)
+            self.forwarding_node(&image, found.key, false)
         };
         let remote = if self.connection.pinned { request.split_off(route) } else { SortedMap::new() };
         let forwarded = join_all(remote.into_iter().map(|(node, request)| {

@@ -37,7 +37,7 @@ counters! {
     /// Partitions in Fetch responses that this node served without an error as a follower.
     fetches_served_as_follower,
     /// Partitions in Fetch responses on the pinned address that another node served without an error, because this
-    /// node has no replica of them. Neither node counts them as served.
+    /// node has no replica of them or no link to their leader. Neither node counts them as served.
     fetches_forwarded,
     /// Partitions in Fetch responses that only named a preferred read replica.
     preferred_replica_hints,

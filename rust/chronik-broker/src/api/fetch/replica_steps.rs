@@ -41,7 +41,7 @@ pub(crate) struct FetchTarget {
     pub(crate) key: PartitionKey,
     /// The topic's `chronik.read.consistency`, which decides whether a read must pass the read gate.
     pub(crate) consistency: ReadConsistency,
-    /// The node that serves the partition, if the client is pinned to this node and the partition is not hosted here.
+    /// The node that serves the partition, if the client is pinned to this node and this node cannot serve it.
     pub(crate) forward_to: Option<NodeId>,
 }
 

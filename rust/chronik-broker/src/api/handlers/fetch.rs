@@ -36,7 +36,7 @@
 //! pinned address. A follower that cannot pass its gate redirects such a consumer back to the leader, if it
 //! knows one, and the leader then serves the consumer for a while.
 //!
-//! On the pinned address, partitions that this node does not host are forwarded (see `fetch/request/forwarding`).
+//! On the pinned address, partitions that this node cannot serve are forwarded (see `fetch/request/forwarding`).
 //!
 //! # Quotas
 //!

@@ -242,6 +242,11 @@ impl ClusterView {
         self.detours.remove(&peer).is_some()
     }
 
+    /// Returns when the current detour to `peer` began.
+    pub(crate) fn detour_since_ms(&self, peer: NodeId) -> Option<u64> {
+        self.detours.get(&peer).map(|detour| detour.since_ms)
+    }
+
     pub(crate) fn has_detours(&self) -> bool {
         !self.detours.is_empty()
     }

@@ -24,7 +24,7 @@ use crate::shard::errors;
 const FORWARD_VERSION: i16 = 16;
 
 impl ActiveFetch {
-    /// Sends the `Resolved` partitions that this node does not host to other nodes.
+    /// Sends the `Resolved` partitions that this node cannot serve to other nodes.
     pub(super) fn forward_partitions(&mut self) {
         for (node, request) in self.requests_by_node(PartitionFetch::is_resolved) {
             let mut senders = SortedMap::new();

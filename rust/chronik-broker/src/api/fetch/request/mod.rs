@@ -13,6 +13,7 @@ use std::collections::HashSet;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use chronik_metadata::ReadConsistency;
 use chronik_replica::{Charge, GateDeadline, Host, Ticket, Witnesses};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::fetch::FetchRequest;
@@ -152,7 +153,8 @@ impl ActiveFetch {
             if let Some(found) = find_partition(&image, &part.topic, part.request.partition) {
                 let settings = broker.topic_configs.get(&image, &found.topic, &broker.node.config);
                 self.subscription.watch(part, found.key);
-                let forward_to = self.context.forwarding_node(&image, found.key);
+                let may_be_stale = settings.read_consistency == ReadConsistency::Local;
+                let forward_to = self.context.forwarding_node(&image, found.key, may_be_stale);
                 part.on_resolved(FetchTarget {
                     key: found.key,
                     consistency: settings.read_consistency,
