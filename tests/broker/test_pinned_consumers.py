@@ -4,8 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+import time
 
 from aiokafka import AIOKafkaConsumer
+from confluent_kafka import AcknowledgeType, ShareConsumer
+from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, ResourceType
 from kafka import KafkaConsumer, TopicPartition
 
 import chronik
@@ -66,3 +69,27 @@ def test_a_new_aiokafka_consumer_reads_all_partitions_across_a_cut_link(chronik_
             return {(await asyncio.wait_for(consumer.getone(), 30)).value for _ in written}
 
     assert asyncio.run(consume()) == {record.value for record in written}
+
+
+@slow("waits for the assignment of a share group")
+def test_a_pinned_share_consumer_accepts_the_records_of_all_leaders(chronik_cluster_factory):
+    cluster = chronik_cluster_factory(3, topics={"orders": 6})
+    written = cluster.produce_many("orders", range(60))
+    settings = {"bootstrap.servers": cluster.nodes[0].pinned_bootstrap_servers}
+    earliest = ConfigEntry("share.auto.offset.reset", "earliest", incremental_operation=AlterConfigOpType.SET)
+    group = ConfigResource(ResourceType.GROUP, "workers", incremental_configs=[earliest])
+    admin = AdminClient(settings)
+    admin.incremental_alter_configs([group])[group].result(timeout=30)
+
+    consumer = ShareConsumer(settings | {"group.id": "workers", "share.acknowledgement.mode": "explicit"})
+    consumed, deadline = [], time.monotonic() + 30
+    try:
+        consumer.subscribe(["orders"])
+        while len(consumed) < len(written) and time.monotonic() < deadline:
+            for message in consumer.poll(timeout=1):
+                consumed.append((message.value(), message.delivery_count()))
+                consumer.acknowledge(message, AcknowledgeType.ACCEPT)
+            assert not any(consumer.commit_sync(timeout=30).values())
+    finally:
+        consumer.close()
+    assert sorted(consumed) == sorted((record.value, 1) for record in written)

@@ -235,6 +235,10 @@ pub const SHARE_LOAD_MS: u64 = 10_000;
 pub const SHARE_WRITE_MS: u64 = 5_000;
 /// Timeout of a single request to a share coordinator on another node.
 pub const SHARE_CALL_MS: u64 = 1_000;
+/// How long a share session of another node may stay unused after its acquisition locks have expired.
+pub const FORWARDED_SHARE_SESSION_IDLE_MS: u64 = 60_000;
+/// How often a node tries to close a share session that it has opened at another node.
+pub const FORWARDED_SHARE_CLOSE_ATTEMPTS_MAX: usize = 10;
 /// Maximum records in one write to a dead-letter queue.
 pub const DEAD_LETTER_RECORDS_MAX: usize = 1_000;
 /// Maximum bytes that one such write reads and writes, unless a single batch or record is larger.

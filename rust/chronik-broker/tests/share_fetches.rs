@@ -2,6 +2,7 @@
 //! is acquired by only one of them at a time, even if a consumer, the leader or the share coordinator fails.
 
 mod dead_letters;
+mod pinned;
 
 use std::future::Future;
 use std::task::Poll;

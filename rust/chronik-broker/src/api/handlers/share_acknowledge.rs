@@ -6,7 +6,7 @@
 //!
 //! Version 2 can renew acquisition locks (KIP-1222).
 //!
-//! Not supported: forwarding from the pinned address, as for ShareFetch.
+//! On the pinned address, partitions with another leader are forwarded (see `api/share_groups/forwarding`).
 //!
 //! Tests: tests/share_fetches.rs, tests/clients/test_java.py.
 
@@ -15,8 +15,10 @@ use chronik_wire::error_response::TopicNameOrId;
 use chronik_wire::messages::share_acknowledge::{
     PartitionData, ShareAcknowledgeRequest, ShareAcknowledgeResponse, ShareAcknowledgeTopicResponse,
 };
+use futures_util::future::join_all;
 
 use super::{Context, HandlerResult};
+use crate::api::share_groups::forwarding::{RemoteLeader, group_by_node};
 use crate::api::share_groups::partitions::leader_hints;
 use crate::limits;
 use crate::shard::share_groups::acknowledgements::PartitionAcknowledgements;
@@ -94,20 +96,24 @@ pub(super) async fn submit_acknowledgements(
     acknowledgements: Vec<PartitionAcknowledgements>,
     renews: bool,
 ) -> Vec<ErrorCode> {
-    let may_read = |((topic, _), _): &PartitionAcknowledgements| {
-        context.permissions.authorize_topic_name_or_id(&TopicNameOrId::Id(*topic))
-    };
-    let denials: Vec<Option<ErrorCode>> =
-        acknowledgements.iter().map(|entry| may_read(entry).err()).collect();
-    let allowed = acknowledgements
-        .into_iter()
-        .zip(&denials)
-        .filter(|(_, denial)| denial.is_none())
-        .map(|(entry, _)| entry);
-    let codes = context.broker.share_leaders.acknowledge(member, allowed.collect(), renews).await;
-    let mut codes = codes.into_iter();
-    let code = |denial: Option<ErrorCode>| {
-        denial.or_else(|| codes.next()).unwrap_or(ErrorCode::UNKNOWN_SERVER_ERROR)
-    };
-    denials.into_iter().map(code).collect()
+    let mut codes = vec![ErrorCode::UNKNOWN_SERVER_ERROR; acknowledgements.len()];
+    let mut allowed = Vec::new();
+    for (position, (partition, batches)) in acknowledgements.into_iter().enumerate() {
+        match context.permissions.authorize_topic_name_or_id(&TopicNameOrId::Id(partition.0)) {
+            Ok(()) => allowed.push((position, (partition, batches))),
+            Err(code) => codes[position] = code,
+        }
+    }
+    let (member, by_node) = (&member, group_by_node(context, allowed, |(_, (partition, _))| *partition));
+    let results = join_all(by_node.into_iter().map(|(node, entries)| async move {
+        let (positions, entries): (Vec<usize>, _) = entries.into_iter().unzip();
+        let codes = if node == context.broker.node.config.node {
+            context.broker.share_leaders.acknowledge(member.clone(), entries, renews).await
+        } else {
+            RemoteLeader { context, member, node }.acknowledge(entries, renews).await
+        };
+        positions.into_iter().zip(codes)
+    }));
+    results.await.into_iter().flatten().for_each(|(position, code)| codes[position] = code);
+    codes
 }

@@ -12,8 +12,8 @@
 //!
 //! Version 2 adds strict record limits (KIP-1206) and lock renewal (KIP-1222).
 //!
-//! Not supported: forwarding from the pinned address. Partitions with another leader get
-//! NOT_LEADER_OR_FOLLOWER there.
+//! On the pinned address, partitions with another leader are forwarded (see `api/share_groups/forwarding`). The leaders
+//! take turns, and a response has the records of one of them.
 //!
 //! Tests: tests/share_fetches.rs, tests/clients/test_java.py.
 
@@ -24,17 +24,21 @@ use std::task::Poll;
 
 use chronik_coordinator::share::{AcquireMode, AcquireRequest, AcquiredRange};
 use chronik_replica::{Charge, GateDeadline, Watch};
+use chronik_sorted::SortedMap;
 use chronik_wire::codec::Records;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::TopicNameOrId;
 use chronik_wire::messages::share_fetch::{
     AcquiredRecords, PartitionData, ShareFetchRequest, ShareFetchResponse, ShareFetchableTopicResponse,
 };
+use chronik_wire::types::{NodeId, Offset};
+use futures_util::future::select_all;
 use tokio::sync::{oneshot, watch};
 
 use super::share_acknowledge::submit_acknowledgements;
 use super::{Context, HandlerResult};
 use crate::api::admin::throttling::{charge_and_throttle, find_quota};
+use crate::api::share_groups::forwarding::{RemoteLeader, close_when_idle, group_by_node, is_probe};
 use crate::api::share_groups::partitions::{LedPartition, confirm_leadership, gate_error_code, leader_hints};
 use crate::limits;
 use crate::shard::response_memory;
@@ -45,7 +49,7 @@ use crate::state::counters::increment;
 use crate::state::quotas::{Quota, QuotaType};
 use crate::state::runtime::timeout_at;
 use crate::state::share_groups::leader_requests::{AcquiredBatches, ShareLeaderRequest};
-use crate::state::share_groups::sessions::{SessionPlan, ShareMember};
+use crate::state::share_groups::sessions::{EPOCH_OPEN, SessionPlan, ShareMember};
 use crate::state::share_groups::table::ShareHandle;
 
 const RENEWALS_FROM: i16 = 2;
@@ -74,6 +78,17 @@ pub(crate) async fn handle(
     {
         return Err(CloseReason::TooManyItems("too many partitions in ShareFetch request"));
     }
+    if is_probe(&context, &request) {
+        let Some(mut activity) = context.broker.node.share.watch_session(&member) else {
+            return error_response(ErrorCode::SHARE_SESSION_NOT_FOUND);
+        };
+        tokio::select! {
+            biased;
+            _ = activity.changed() => {}
+            () = ActiveShareFetch::new(&context, &member, &request).probe(listed_partitions(&request)) => {}
+        }
+        return Ok(Some(ShareFetchResponse::default()));
+    }
     let plan = match begin_session(&context, &member, &request) {
         Ok(plan) => plan,
         Err(ErrorCode::SHARE_SESSION_LIMIT_REACHED) => {
@@ -89,14 +104,27 @@ pub(crate) async fn handle(
     let acknowledged: Vec<SharePartitionId> =
         acknowledgements.iter().map(|(partition, _)| *partition).collect();
     let acknowledging = submit_acknowledgements(&context, member.clone(), acknowledgements, renews);
+    let by_node = group_by_node(&context, partitions, |partition| *partition);
+    let forwards = by_node.keys().any(|node| *node != context.broker.node.config.node);
+    let fetch = ActiveShareFetch::new(&context, &member, &request);
+    let fetching = async {
+        if forwards {
+            // Boxed, so that this case does not enlarge the future of every request.
+            Box::pin(fetch.run_at_nodes(by_node.into_iter().collect())).await
+        } else {
+            fetch.run(by_node.into_iter().flat_map(|(_, partitions)| partitions).collect()).await
+        }
+    };
     let fetching = async {
         tokio::select! {
             biased;
             () = context.connection.disconnected() => Err(CloseReason::Abandoned),
-            parts = ActiveShareFetch::new(&context, &member, &request).run(partitions) => Ok(parts),
+            parts = fetching => Ok(parts),
         }
     };
-    let (codes, parts) = tokio::join!(acknowledging, fetching);
+    // Two requests of a forwarded session must not be in flight together, because they could overtake each other.
+    let (codes, parts) =
+        if forwards { (acknowledging.await, fetching.await) } else { tokio::join!(acknowledging, fetching) };
     if plan.closes_session {
         context.broker.node.share.close_session(&member, None);
     }
@@ -107,6 +135,13 @@ pub(crate) async fn handle(
 fn wait_deadline_ms(context: &Context, request: &ShareFetchRequest) -> u64 {
     let wait_ms = u64::try_from(request.max_wait_ms).unwrap_or(0).min(limits::FETCH_WAIT_MS_MAX);
     context.arrived_ms + wait_ms
+}
+
+fn listed_partitions(request: &ShareFetchRequest) -> Vec<SharePartitionId> {
+    let topics = request.topics.iter();
+    topics
+        .flat_map(|topic| topic.partitions.iter().map(|entry| (topic.topic_id, entry.partition_index)))
+        .collect()
 }
 
 /// Removes the acknowledgement batches from the request and returns them by partition.
@@ -131,6 +166,18 @@ struct SharePartitionFetch {
     memory: Option<Charge>,
 }
 
+impl SharePartitionFetch {
+    fn new(partition: SharePartitionId, error: ErrorCode) -> SharePartitionFetch {
+        SharePartitionFetch {
+            partition,
+            leader: None,
+            error,
+            acquired: AcquiredBatches::default(),
+            memory: None,
+        }
+    }
+}
+
 /// The fetching half of a ShareFetch request in progress.
 struct ActiveShareFetch {
     context: Context,
@@ -142,6 +189,8 @@ struct ActiveShareFetch {
     quota: Option<Quota>,
     gate_deadline: GateDeadline,
     long_poll_deadline_ms: u64,
+    /// Whether the records that are found stay available.
+    is_probe: bool,
 }
 
 /// The per-partition results of a share fetch, and the quota to charge for them.
@@ -168,7 +217,14 @@ impl ActiveShareFetch {
             quota,
             gate_deadline: context.fetch_gate_deadline(long_poll_deadline_ms - context.arrived_ms),
             long_poll_deadline_ms,
+            is_probe: false,
         }
+    }
+
+    /// Waits like [`ActiveShareFetch::run`], but acquires nothing.
+    async fn probe(self, partitions: Vec<SharePartitionId>) {
+        let mode = AcquireMode::RecordLimit;
+        ActiveShareFetch { is_probe: true, mode, records_max: 1, bytes_max: 1, ..self }.run(partitions).await;
     }
 
     async fn run(self, partitions: Vec<SharePartitionId>) -> ShareFetchResult {
@@ -184,13 +240,7 @@ impl ActiveShareFetch {
                 Ok(leader) => (Some(leader), ErrorCode::NONE),
                 Err(code) => (None, code),
             };
-            SharePartitionFetch {
-                partition,
-                leader,
-                error,
-                acquired: AcquiredBatches::default(),
-                memory: None,
-            }
+            SharePartitionFetch { leader, ..SharePartitionFetch::new(partition, error) }
         };
         let mut parts: Vec<SharePartitionFetch> = partitions.into_iter().zip(led).map(part).collect();
         self.acquire_records(&mut parts).await;
@@ -241,7 +291,12 @@ impl ActiveShareFetch {
                 mode: self.mode,
             };
             let (reply, receiver) = oneshot::channel();
-            let message = ShareLeaderRequest::Fetch { request: acquire, bytes_max: bytes_max - bytes, reply };
+            let message = ShareLeaderRequest::Fetch {
+                request: acquire,
+                bytes_max: bytes_max - bytes,
+                is_probe: self.is_probe,
+                reply,
+            };
             let result = async {
                 handle.inbox.send(message).await.map_err(|_| ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
                 receiver.await.map_err(|_| ErrorCode::NOT_LEADER_OR_FOLLOWER)?
@@ -295,6 +350,126 @@ impl ActiveShareFetch {
     }
 }
 
+/// A fetch on the pinned address, of partitions with different leaders.
+impl ActiveShareFetch {
+    /// Returns the records of the first node that has any, so that no locks are held during a wait for another node.
+    async fn run_at_nodes(self, mut nodes: Vec<(NodeId, Vec<SharePartitionId>)>) -> ShareFetchResult {
+        let (share, runtime) = (&self.context.broker.node.share, &*self.context.broker.runtime);
+        let last_source = share.with_forwarding(&self.member, |forwarding| forwarding.last_source);
+        let first = nodes.partition_point(|(node, _)| Some(*node) <= last_source);
+        nodes.rotate_left(first);
+        // The session's own rotation could put the same partition first in every turn of a node.
+        for (_, partitions) in &mut nodes {
+            let first = runtime.random_u64() % partitions.len() as u64;
+            partitions.rotate_left(first as usize);
+        }
+        let mut parts = SortedMap::new();
+        for partition in nodes.iter().flat_map(|(_, partitions)| partitions) {
+            parts.insert(*partition, SharePartitionFetch::new(*partition, ErrorCode::NONE));
+        }
+        let (mut unvisited, mut probes) = (nodes.iter(), Vec::new());
+        let mut deadline_ms = self.long_poll_deadline_ms;
+        loop {
+            let visited @ (node, partitions) = match unvisited.next() {
+                Some(next) => next,
+                None if runtime.now_ms() >= deadline_ms => break,
+                None if probes.is_empty() => break runtime.sleep_until(deadline_ms).await,
+                None => {
+                    let ended =
+                        timeout_at(runtime, deadline_ms, select_all(std::mem::take(&mut probes))).await;
+                    let Some((next, _, others)) = ended else { break };
+                    probes = others;
+                    next
+                }
+            };
+            let results = self.acquire_at(*node, partitions).await;
+            let has_records = results.iter().any(|part| !part.acquired.ranges.is_empty());
+            let has_error = results.iter().any(|part| part.error != ErrorCode::NONE);
+            parts.extend(results.into_iter().map(|part| (part.partition, part)));
+            if has_records {
+                share.with_forwarding(&self.member, |forwarding| forwarding.last_source.replace(*node));
+                break;
+            } else if has_error {
+                // A late failure keeps the client from retrying in a tight loop.
+                deadline_ms = deadline_ms.min(self.context.arrived_ms + limits::GATE_WAIT_MS_MIN);
+            } else {
+                let probe = self.probe_at(*node, partitions);
+                probes.push(Box::pin(async move {
+                    probe.await;
+                    visited
+                }));
+            }
+        }
+        drop(probes);
+        ShareFetchResult { parts: parts.into_values().collect(), quota: self.quota }
+    }
+
+    /// Returns a fetch of local partitions with the same limits, whose deadlines count from now.
+    fn local_step(&self, wait_ms: u64) -> ActiveShareFetch {
+        let context = Context { arrived_ms: self.context.broker.runtime.now_ms(), ..self.context.clone() };
+        ActiveShareFetch {
+            gate_deadline: context.fetch_gate_deadline(wait_ms),
+            long_poll_deadline_ms: context.arrived_ms + wait_ms,
+            context,
+            member: self.member.clone(),
+            quota: None,
+            ..*self
+        }
+    }
+
+    async fn probe_at(&self, node: NodeId, partitions: &[SharePartitionId]) {
+        let ActiveShareFetch { context, member, .. } = self;
+        let wait_ms = self.long_poll_deadline_ms.saturating_sub(context.broker.runtime.now_ms());
+        if node == context.broker.node.config.node {
+            self.local_step(wait_ms).probe(partitions.to_vec()).await;
+        } else {
+            RemoteLeader { context, member, node }.probe(partitions, wait_ms).await;
+        }
+    }
+
+    /// Acquires the records that are available at `node`. The result may omit partitions without records or an error.
+    async fn acquire_at(&self, node: NodeId, partitions: &[SharePartitionId]) -> Vec<SharePartitionFetch> {
+        let ActiveShareFetch { context, member, .. } = self;
+        let config = &context.broker.node.config;
+        if node == config.node {
+            return self.local_step(0).run(partitions.to_vec()).await.parts;
+        }
+        let bytes_max = self.bytes_max.min(response_memory::allowance(&config.memory));
+        let request = ShareFetchRequest {
+            max_bytes: bytes_max.min(limits::FORWARDED_FETCH_BYTES_MAX) as i32,
+            max_records: self.records_max as i32,
+            batch_size: self.batch_records as i32,
+            share_acquire_mode: if self.mode == AcquireMode::RecordLimit {
+                ACQUIRE_MODE_RECORD_LIMIT
+            } else {
+                0
+            },
+            ..ShareFetchRequest::default()
+        };
+        let Some(response) = RemoteLeader { context, member, node }.acquire(partitions, request).await else {
+            let failed = |partition| SharePartitionFetch::new(partition, ErrorCode::NOT_LEADER_OR_FOLLOWER);
+            return partitions.iter().copied().map(failed).collect();
+        };
+        let range = |records: &AcquiredRecords| AcquiredRange {
+            first: Offset(records.first_offset),
+            last: Offset(records.last_offset),
+            delivery_count: records.delivery_count,
+        };
+        let mut parts = Vec::new();
+        for topic in response.responses {
+            parts.extend(topic.partitions.iter().map(|data| SharePartitionFetch {
+                acquired: AcquiredBatches {
+                    batches: data.records.chunks().to_vec(),
+                    ranges: data.acquired_records.iter().map(range).collect(),
+                },
+                memory: response_memory::charge(&config.memory, data.records.len()),
+                ..SharePartitionFetch::new((topic.topic_id, data.partition_index), data.error_code)
+            }));
+        }
+        parts
+    }
+}
+
 /// Completes when any receiver changes or its sender is dropped. Never completes if `receivers` is empty.
 async fn wait_for_any_change(receivers: Vec<&mut watch::Receiver<u64>>) {
     let mut changes: Vec<_> = receivers.into_iter().map(|receiver| Box::pin(receiver.changed())).collect();
@@ -327,12 +502,14 @@ fn build_response(
     let mut results: Vec<(SharePartitionId, PartitionData)> = Vec::new();
     let mut bytes = 0;
     for part in fetched.parts {
-        context.broker.node.counters.count_partition_error(part.error);
+        if !context.connection.is_forwarded {
+            context.broker.node.counters.count_partition_error(part.error);
+            context.broker.node.topic_traffic.count_fetched(part.partition.0, &part.acquired.batches);
+        }
         if !is_first && part.error == ErrorCode::NONE && part.acquired.ranges.is_empty() {
             continue;
         }
         bytes += part.acquired.batches.iter().map(|batch| batch.len()).sum::<usize>();
-        context.broker.node.topic_traffic.count_fetched(part.partition.0, &part.acquired.batches);
         results.push((part.partition, to_partition_data(part)));
     }
     for (partition, code) in acknowledgements {
@@ -402,10 +579,24 @@ fn begin_session(
     request: &ShareFetchRequest,
 ) -> Result<SessionPlan, ErrorCode> {
     let node = &context.broker.node;
-    let plan = node.share.begin_fetch(member, request, sessions_max(&node.config, &node.image()))?;
+    let is_forwarded = context.connection.is_forwarded;
+    // A repeated request must not reset the epoch of a forwarded session.
+    if is_forwarded && request.share_session_epoch == EPOCH_OPEN && node.share.watch_session(member).is_some()
+    {
+        return Err(ErrorCode::INVALID_SHARE_SESSION_EPOCH);
+    }
+    let mut plan = node.share.begin_fetch(member, request, sessions_max(&node.config, &node.image()))?;
     if let Some(session_number) = plan.opened_session {
         increment(&node.counters.share_sessions_opened);
-        context.connection.share_sessions.register(&node.share, member, session_number);
+        if is_forwarded {
+            close_when_idle(context, member.clone(), session_number);
+        } else {
+            context.connection.share_sessions.register(&node.share, member, session_number);
+        }
+    }
+    if is_forwarded {
+        // The client's own session decides which partitions are fetched, and in which order.
+        plan.partitions = listed_partitions(request);
     }
     Ok(plan)
 }

@@ -86,7 +86,7 @@ impl ShareLeaders {
     ) -> ShareHandle {
         let (inbox, requests) = mpsc::channel(limits::SHARE_REQUESTS_QUEUED_MAX);
         let (changes, changed) = watch::channel(0);
-        let leader_id = self.share.next_leader_number();
+        let leader_id = self.share.next_number();
         let new = || ShareHandle { epoch, number: leader_id, inbox, changes: changed };
         let (handle, is_new) = self.share.get_or_insert_handle(group, key, new, epoch);
         if is_new {
@@ -275,12 +275,18 @@ impl ShareLeader {
         // Expire locks first, so that the request sees the current state.
         self.expire_locks();
         match leader_request {
-            ShareLeaderRequest::Fetch { request, bytes_max, reply } => {
+            ShareLeaderRequest::Fetch { request, bytes_max, is_probe, reply } => {
                 if reply.is_closed() {
                     return;
                 }
-                let acquired = self.read_and_acquire(&request, bytes_max).await;
-                if let Err(Ok(undelivered)) = reply.send(acquired) {
+                let mut acquired = self.read_and_acquire(&request, bytes_max).await;
+                if is_probe && let Ok(available) = &mut acquired {
+                    self.share.undo_acquire(&request.member, &available.ranges);
+                    available.batches.clear();
+                }
+                if let Err(Ok(undelivered)) = reply.send(acquired)
+                    && !is_probe
+                {
                     // The fetch stopped waiting, so the member never received the records.
                     self.share.undo_acquire(&request.member, &undelivered.ranges);
                     self.wake_fetches();

@@ -13,6 +13,8 @@ pub(crate) enum ShareLeaderRequest {
     Fetch {
         request: AcquireRequest,
         bytes_max: usize,
+        /// Whether to only report the ranges that the request could acquire, and leave them available.
+        is_probe: bool,
         reply: oneshot::Sender<Result<AcquiredBatches, ErrorCode>>,
     },
     /// Applies a member's acknowledgements.

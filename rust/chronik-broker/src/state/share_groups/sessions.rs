@@ -10,12 +10,13 @@ use std::sync::Arc;
 use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::share_fetch::ShareFetchRequest;
-use chronik_wire::types::TopicId;
+use chronik_wire::types::{NodeId, TopicId};
+use tokio::sync::{oneshot, watch};
 
 use crate::limits;
 
-const EPOCH_OPEN: i32 = 0;
-const EPOCH_CLOSE: i32 = -1;
+pub(crate) const EPOCH_OPEN: i32 = 0;
+pub(crate) const EPOCH_CLOSE: i32 = -1;
 
 /// A topic id and a partition index, as share requests identify a partition.
 pub(crate) type SessionPartition = (TopicId, i32);
@@ -38,6 +39,31 @@ struct Session {
     /// The session epoch that the next request must carry.
     epoch: i32,
     partitions: SortedSet<SessionPartition>,
+    /// Changes with each request, and closes with the session.
+    activity: watch::Sender<()>,
+    forwarding: Forwarding,
+}
+
+/// The state of a member on the pinned address (see `api/share_groups/forwarding`).
+#[derive(Debug, Default)]
+pub(crate) struct Forwarding {
+    pub(crate) sessions: SortedMap<NodeId, ForwardedSession>,
+    /// The node that returned the member's last records.
+    pub(crate) last_source: Option<NodeId>,
+}
+
+/// A session that this node has opened at another node. Dropping it closes that session.
+#[derive(Debug)]
+pub(crate) struct ForwardedSession {
+    /// The member id under which the other node knows the session.
+    pub(crate) alias: String,
+    /// The session epoch of the next request.
+    pub(crate) epoch: i32,
+    pub(crate) _close_on_drop: oneshot::Sender<()>,
+}
+
+pub(crate) fn next_epoch(epoch: i32) -> i32 {
+    epoch.checked_add(1).unwrap_or(1)
 }
 
 /// The share sessions of one node, by group id and member id.
@@ -101,13 +127,20 @@ impl ShareSessions {
             if request.topics.iter().any(has_acknowledgements) {
                 return Err(ErrorCode::INVALID_REQUEST);
             }
-            self.sessions.remove(&key);
+            let forwarding =
+                self.sessions.remove(&key).map(|replaced| replaced.forwarding).unwrap_or_default();
             if self.sessions.len() >= sessions_max {
                 return Err(ErrorCode::SHARE_SESSION_LIMIT_REACHED);
             }
             self.last_number += 1;
             let number = self.last_number;
-            let session = Session { number, epoch: 1, partitions: requested.collect() };
+            let session = Session {
+                number,
+                epoch: 1,
+                partitions: requested.collect(),
+                activity: watch::Sender::new(()),
+                forwarding,
+            };
             let plan = SessionPlan { opened_session: Some(number), ..session.build_plan(EPOCH_OPEN)? };
             self.sessions.insert(key, session);
             return Ok(plan);
@@ -138,6 +171,16 @@ impl ShareSessions {
         session.map_or_else(Vec::new, |session| session.partitions.iter().copied().collect())
     }
 
+    pub(super) fn watch(&self, share_member: &ShareMember) -> Option<watch::Receiver<()>> {
+        let session = self.sessions.get(&(share_member.group.clone(), share_member.member.clone()))?;
+        Some(session.activity.subscribe())
+    }
+
+    pub(super) fn forwarding(&mut self, share_member: &ShareMember) -> Option<&mut Forwarding> {
+        let session = self.sessions.get_mut(&(share_member.group.clone(), share_member.member.clone()))?;
+        Some(&mut session.forwarding)
+    }
+
     /// Advances the session of a ShareAcknowledge request, and returns the request's plan.
     ///
     /// # Errors
@@ -165,7 +208,8 @@ impl ShareSessions {
         if session.epoch != epoch {
             return Err(ErrorCode::INVALID_SHARE_SESSION_EPOCH);
         }
-        session.epoch = session.epoch.checked_add(1).unwrap_or(1);
+        session.epoch = next_epoch(epoch);
+        session.activity.send_replace(());
         Ok(session)
     }
 

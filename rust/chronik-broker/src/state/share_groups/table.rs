@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 
 use super::leader_requests::ShareLeaderRequest;
-use super::sessions::{SessionPartition, SessionPlan, ShareMember, ShareSessions};
+use super::sessions::{Forwarding, SessionPartition, SessionPlan, ShareMember, ShareSessions};
 
 /// A handle for sending requests to the leader of one share-partition.
 #[derive(Clone)]
@@ -67,6 +67,20 @@ impl ShareTable {
         self.sessions.lock().partitions(share_member)
     }
 
+    /// Returns a receiver that changes with each request of a member's session, and closes with that session.
+    pub(crate) fn watch_session(&self, share_member: &ShareMember) -> Option<watch::Receiver<()>> {
+        self.sessions.lock().watch(share_member)
+    }
+
+    /// Calls `access` with the forwarding state of a member. Returns `None` if the member has no session.
+    pub(crate) fn with_forwarding<R>(
+        &self,
+        share_member: &ShareMember,
+        access: impl FnOnce(&mut Forwarding) -> Option<R>,
+    ) -> Option<R> {
+        self.sessions.lock().forwarding(share_member).and_then(access)
+    }
+
     /// Closes a member's session and releases its acquired records. With `number`, does so only if the
     /// session has that number.
     pub(crate) fn close_session(&self, share_member: &ShareMember, number: Option<u64>) {
@@ -81,8 +95,8 @@ impl ShareTable {
         self.handles.lock().get(&(group.clone(), key)).cloned()
     }
 
-    /// Returns a unique number for a new leader.
-    pub(crate) fn next_leader_number(&self) -> u64 {
+    /// Returns a unique number for a new leader or a forwarded session.
+    pub(crate) fn next_number(&self) -> u64 {
         self.last_number.fetch_add(1, Ordering::Relaxed) + 1
     }
 
