@@ -360,12 +360,18 @@ fn a_late_command_does_not_delete_a_topic_that_was_created_again() {
     let request =
         DeleteTopicsRequest { topic_names: vec!["t".to_owned()], timeout_ms: 5_000, ..Default::default() };
     let late = abandon(&mut cluster, 4, &request);
-    let closed = closed_connection(&mut cluster, THREE);
     assert_eq!(cluster.call(THREE, 4, &request).responses[0].error_code, ErrorCode::NONE);
     cluster.create_topic("t", 1, &[]);
     arrive(&mut cluster, late);
-    let queued = cluster.start_request_on(&closed, THREE, 4, &request);
-    assert!(cluster.run(queued).is_err());
+    assert!(cluster.node(ONE).broker.node().image().topic("t").is_some());
+
+    // Node 2 would repeat this lost command, although its client has reconnected.
+    let closed = closed_connection(&mut cluster, TWO);
+    let mut retrying = pin!(cluster.start_request_on(&closed, TWO, 4, &request));
+    detain_call(&mut cluster, retrying.as_mut());
+    assert_eq!(cluster.call(TWO, 4, &request).responses[0].error_code, ErrorCode::NONE);
+    cluster.create_topic("t", 1, &[]);
+    assert!(cluster.run(retrying).is_err());
     assert!(cluster.node(ONE).broker.node().image().topic("t").is_some());
 }
 
