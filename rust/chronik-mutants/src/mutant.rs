@@ -413,6 +413,9 @@ MissingVoterHibernates = "missing-voter-hibernates",
     TransactionRequestUnfenced = "transaction-request-unfenced",
     /// A late request changes the state of a share-partition. Caught by: a start offset that is lost.
     ShareStateUnfenced = "share-state-unfenced",
+    /// The forwarded share sessions of a node have the same member id. Caught by: a late acknowledgement that applies to a
+    /// later delivery.
+    ShareAliasReused = "share-alias-reused",
     /// A late command changes the Schema Registry. Caught by: a setting that goes back.
     RegistryWriteUnfenced = "registry-write-unfenced",
     /// A late command changes the metadata. Caught by: the deletion of a topic that was created again.
@@ -512,6 +515,7 @@ impl Mutant {
                 | Mutant::DeletionUnfenced
                 | Mutant::TransactionRequestUnfenced
                 | Mutant::ShareStateUnfenced
+                | Mutant::ShareAliasReused
                 | Mutant::RegistryWriteUnfenced
                 | Mutant::ControllerCommandUnfenced
         )

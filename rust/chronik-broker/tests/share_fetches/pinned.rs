@@ -239,3 +239,13 @@ fn nothing_is_forwarded_while_a_leader_may_run_an_earlier_release() {
     assert_eq!(data.error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
     assert_eq!(cluster.counter_total("share_sessions_opened"), 1);
 }
+
+/// Checks that each scenario fails when its mutant (injected bug) is enabled.
+#[cfg(feature = "mutants")]
+#[test]
+fn scenarios_kill_their_mutants() {
+    crate::harness::assert_mutant_killed(
+        chronik_mutants::Mutant::ShareAliasReused,
+        a_late_acknowledgement_does_not_apply_to_a_later_delivery,
+    );
+}

@@ -21,6 +21,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use chronik_mutants::{Mutant, is_injected};
 use chronik_sorted::SortedMap;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::level::Level;
@@ -184,7 +185,7 @@ impl RemoteLeader<'_> {
             "{:08x}{:016x}{:x}",
             node.config.node.0,
             node.config.incarnation,
-            node.share.next_number()
+            if is_injected(Mutant::ShareAliasReused) { 0 } else { node.share.next_number() }
         );
         let session = ForwardedSession {
             _close_on_drop: self.close_on_drop(&alias),

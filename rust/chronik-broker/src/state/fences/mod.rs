@@ -39,8 +39,9 @@
 //! | Schema Registry command | registry coordinator | `RegistryScope` |
 //! | controller command | metadata | `Commands`, and `Topic`, `Broker` or `Settings` |
 //!
-//! Two requests have Kafka's own fences instead. A batch that a client sends directly to the leader has its producer's
-//! sequence number. A partition that a leader adds to a transaction has that transaction's epoch (KIP-890).
+//! Three requests have Kafka's own fences instead. A batch that a client sends directly to the leader has its producer's
+//! sequence number. A partition that a leader adds to a transaction has that transaction's epoch (KIP-890). A forwarded share
+//! fetch or acknowledgement has a member id and a session epoch (`api/share_groups/forwarding`).
 //!
 //! `shard/internal_rpc/leader_calls` sends and retries these requests. Below cluster level 8, messages have no fence. Their
 //! call id then serves as the sequence number, so only condition 1 applies between nodes.
