@@ -290,6 +290,18 @@ fn a_commit_of_a_closed_connection_runs_unless_a_later_one_has() {
 }
 
 #[test]
+fn a_commit_of_a_closed_connection_follows_the_detour_before_the_next_request_does() {
+    let mut cluster = start();
+    commit(&mut cluster, ONE, 1);
+    let closed = closed_connection(&mut cluster, TWO);
+    cluster.hold_link(TWO, ONE);
+    cluster.hold_link(ONE, TWO);
+    let last = cluster.start_request_on(&closed, TWO, COMMIT_VERSION, &commit_request(2));
+    cluster.run(last).unwrap();
+    assert_eq!(committed(&mut cluster), 2);
+}
+
+#[test]
 fn the_commits_of_a_pinned_connection_overlap_and_keep_their_order() {
     let mut cluster = start();
     cluster.round_trip_ms = 20;

@@ -59,7 +59,8 @@ impl LeaderCalls {
     /// Sends a request immediately, and again whenever the leader finds its fence stale.
     ///
     /// The future yields `None` if the result is unknown: the deadline has passed, the leader has changed, or the route
-    /// that the request took has failed.
+    /// that the request took has failed. A client's request follows a detour instead, because the next request of its
+    /// connection would overtake it there. The fence admits only one of the copies.
     pub(crate) fn call(
         &self,
         leader: Leader,
@@ -69,18 +70,25 @@ impl LeaderCalls {
     ) -> Result<LocalFuture<Option<CallResponse>>, TooManyCalls> {
         let (this, requester, node) = (self.clone(), requester.clone(), leader.node);
         // The caller may know of a leader that is not announced yet, so only a change of the view counts.
-        let (route, was_replaced) = self.view.with(|view| (view.next_hop(node), leader.is_replaced(view)));
-        let is_lost = move |view: &ClusterView| {
-            ![route, Some(node)].contains(&view.next_hop(node)) || (!was_replaced && leader.is_replaced(view))
-        };
+        let (mut route, was_replaced) =
+            self.view.with(|view| (view.next_hop(node), leader.is_replaced(view)));
+        let has_moved = move |view: &ClusterView| !was_replaced && leader.is_replaced(view);
         let mut call = self.send(node, &requester, None, &message)?;
         // A client's request keeps its position among the requests of its connection.
         let sequence = requester.connection().map(|_| call.id());
+        let follows_detours = sequence.is_some() && self.rpc.sends_fences();
         Ok(Box::pin(async move {
             loop {
-                let response = this.await_unless(call, deadline_ms, &is_lost).await?;
-                if response != CallResponse::StaleFence || !requester.renew_fence().await {
-                    return Some(response);
+                let is_lost = |view: &ClusterView| {
+                    has_moved(view) || ![route, Some(node)].contains(&view.next_hop(node))
+                };
+                match this.await_unless(call, deadline_ms, &is_lost).await {
+                    Some(CallResponse::StaleFence) if requester.renew_fence().await => {}
+                    None if follows_detours && this.runtime.now_ms() < deadline_ms => {
+                        route =
+                            Some(this.view.with(|view| view.next_hop(node).filter(|_| !has_moved(view)))?);
+                    }
+                    response => return response,
                 }
                 call = this.send(node, &requester, sequence, &message).ok()?;
             }
