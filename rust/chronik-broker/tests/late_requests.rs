@@ -257,6 +257,32 @@ fn a_late_commit_does_not_replace_one_that_another_leader_stored() {
 }
 
 #[test]
+fn commits_and_the_deletion_of_their_group_fence_each_other() {
+    let (mut cluster, delete) = (start(), DeleteGroupsRequest { groups_names: vec!["g".to_owned()] });
+    let late = abandon(&mut cluster, 2, &delete);
+    commit(&mut cluster, THREE, 2);
+    arrive(&mut cluster, late);
+    assert_eq!(committed(&mut cluster), 2);
+
+    let late = abandon(&mut cluster, COMMIT_VERSION, &commit_request(3));
+    assert_eq!(cluster.call(ONE, 2, &delete).results[0].error_code, ErrorCode::NONE);
+    arrive(&mut cluster, late);
+    assert_eq!(cluster.call(ONE, 2, &delete).results[0].error_code, ErrorCode::GROUP_ID_NOT_FOUND);
+}
+
+#[test]
+fn a_late_commit_does_not_replace_the_offset_of_a_transaction() {
+    let mut cluster = start();
+    let producer = cluster.init_producer();
+    let late = abandon(&mut cluster, COMMIT_VERSION, &commit_request(0));
+    let offsets = txn_offset_commit_request(&producer, "g");
+    cluster.call(ONE, 5, &offsets);
+    assert_eq!(cluster.call(ONE, 5, &commit_transaction_request(&producer)).error_code, ErrorCode::NONE);
+    arrive(&mut cluster, late);
+    assert_eq!(committed(&mut cluster), offsets.topics[0].partitions[0].committed_offset);
+}
+
+#[test]
 fn a_lost_commit_fails_and_does_not_run_at_the_next_coordinator() {
     for moves in [false, true] {
         let mut cluster = start();

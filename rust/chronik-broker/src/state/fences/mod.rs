@@ -29,11 +29,11 @@
 //! | transaction marker | partition | `Markers` |
 //! | forwarded batch, dead letter | partition | `Batches` |
 //! | DeleteRecords | partition | `LogStart` |
-//! | OffsetCommit of a member | group coordinator | `MemberOffsets` |
-//! | other OffsetCommit, OffsetDelete | group coordinator | `Offset` |
-//! | TxnOffsetCommit | group coordinator | `TransactionalOffsets`; a marker also makes it stale |
+//! | OffsetCommit | group coordinator | `MemberOffsets` or `Offset`; fenced by `Group` too |
+//! | TxnOffsetCommit | group coordinator | the same; fenced by `Markers` too |
+//! | OffsetDelete | group coordinator | `Offset` |
 //! | JoinGroup, SyncGroup, LeaveGroup, heartbeats of the newer protocols | group coordinator | `Member` |
-//! | DeleteGroups, changes to the offsets of a share group | group coordinator | `Group` |
+//! | DeleteGroups, changes to the offsets of a share group | group coordinator | `Group`; fenced by `GroupOffsets` too |
 //! | InitProducerId, AddPartitionsToTxn, AddOffsetsToTxn, EndTxn | transaction coordinator | `Transaction` |
 //! | share state | share coordinator | `SharePartition` |
 //! | Schema Registry command | registry coordinator | `RegistryScope` |

@@ -34,14 +34,15 @@ pub(crate) enum Subject<'a> {
         topic: &'a str,
         partition: i32,
     },
-    /// The offsets that a producer id commits.
-    TransactionalOffsets(i64),
     /// A member of a group, by its member id or its instance id.
     Member {
         group: &'a str,
         id: &'a str,
     },
+    /// The deletion or reset of a group.
     Group(&'a str),
+    /// Any commit to a group.
+    GroupOffsets(&'a str),
     Transaction(&'a str),
     SharePartition(&'a str, PartitionKey),
     /// A subject or context of the Schema Registry. The empty name stands for the global settings and associations.
@@ -79,14 +80,16 @@ impl Subject<'_> {
 #[derive(Default)]
 pub(crate) struct Subjects {
     pub(super) changed: SmallVec<[u64; 2]>,
-    /// A subject that the request does not change, but whose changes fence it.
-    pub(super) precondition: Option<u64>,
+    /// Subjects that the request does not change, but whose changes fence it.
+    pub(super) preconditions: SmallVec<[u64; 2]>,
+    /// A subject that the request changes, but in any order with other such requests.
+    pub(super) shared: Option<u64>,
 }
 
 impl<'a> FromIterator<Subject<'a>> for Subjects {
     fn from_iter<I: IntoIterator<Item = Subject<'a>>>(subjects: I) -> Subjects {
         let fenced = subjects.into_iter().filter(|subject| !subject.is_unfenced_by_mutant());
-        Subjects { changed: fenced.map(hash_of).collect(), precondition: None }
+        Subjects { changed: fenced.map(hash_of).collect(), ..Subjects::default() }
     }
 }
 
@@ -99,7 +102,26 @@ impl From<Subject<'_>> for Subjects {
 impl Subjects {
     /// Whether the request needs no fence.
     pub(super) fn is_empty(&self) -> bool {
-        self.changed.is_empty()
+        self.changed.is_empty() && self.preconditions.is_empty()
+    }
+
+    fn fenced_by(mut self, subject: Subject<'_>) -> Subjects {
+        self.preconditions.push(hash_of(subject));
+        self
+    }
+
+    fn sharing(self, subject: Subject<'_>) -> Subjects {
+        Subjects { shared: Some(hash_of(subject)), ..self }
+    }
+
+    /// `offsets` counts only for a client without membership.
+    fn of_commit<'a>(group: &str, member: &str, offsets: impl Iterator<Item = Subject<'a>>) -> Subjects {
+        let changed: Subjects = if member.is_empty() {
+            offsets.collect()
+        } else {
+            Subject::MemberOffsets { group, member }.into()
+        };
+        changed.fenced_by(Subject::Group(group)).sharing(Subject::GroupOffsets(group))
     }
 
     pub(crate) fn of_group_request(GroupRequest { call, caller }: &GroupRequest) -> Subjects {
@@ -110,17 +132,15 @@ impl Subjects {
             partition,
         };
         match call {
-            GroupCall::OffsetCommit(commit) if !commit.member_id.is_empty() => {
-                Subject::MemberOffsets { group: &commit.group_id, member: &commit.member_id }.into()
-            }
-            GroupCall::OffsetCommit(commit) => (commit.topics.iter())
-                .flat_map(|topic| {
+            GroupCall::OffsetCommit(commit) => {
+                let offsets = commit.topics.iter().flat_map(|topic| {
                     topic
                         .partitions
                         .iter()
                         .map(|at| offset(&commit.group_id, &topic.name, at.partition_index))
-                })
-                .collect(),
+                });
+                Subjects::of_commit(&commit.group_id, &commit.member_id, offsets)
+            }
             GroupCall::OffsetDelete(delete) => (delete.topics.iter())
                 .flat_map(|topic| {
                     topic
@@ -129,11 +149,17 @@ impl Subjects {
                         .map(|at| offset(&delete.group_id, &topic.name, at.partition_index))
                 })
                 .collect(),
-            // Without the precondition, the offsets of an aborted transaction could join the next one.
-            GroupCall::TxnOffsetCommit(commit) => Subjects {
-                precondition: Some(hash_of(Subject::Markers(commit.producer_id))),
-                ..Subject::TransactionalOffsets(commit.producer_id).into()
-            },
+            GroupCall::TxnOffsetCommit(commit) => {
+                let offsets = commit.topics.iter().flat_map(|topic| {
+                    topic
+                        .partitions
+                        .iter()
+                        .map(|at| offset(&commit.group_id, &topic.name, at.partition_index))
+                });
+                // The offsets of an aborted transaction must not join the next one.
+                Subjects::of_commit(&commit.group_id, &commit.member_id, offsets)
+                    .fenced_by(Subject::Markers(commit.producer_id))
+            }
             GroupCall::Join(join) => {
                 member(&join.group_id, &join.member_id, join.group_instance_id.as_deref()).collect()
             }
@@ -153,7 +179,9 @@ impl Subjects {
             }
             GroupCall::DeleteGroup { group_id }
             | GroupCall::ShareResetStates { group_id, .. }
-            | GroupCall::ShareDeleteStates { group_id, .. } => Subject::Group(group_id).into(),
+            | GroupCall::ShareDeleteStates { group_id, .. } => {
+                Subjects::from(Subject::Group(group_id)).fenced_by(Subject::GroupOffsets(group_id))
+            }
             // These write no records, or come from the coordinator's own node.
             GroupCall::Heartbeat(_)
             | GroupCall::OffsetFetch { .. }

@@ -81,7 +81,7 @@ impl FenceTable {
         now: u64,
     ) -> Result<(), LateRequest> {
         let key_of = |subject: &u64| hash_of((leadership.map(|(log, _)| log), subject));
-        for key in subjects.changed.iter().chain(&subjects.precondition).map(key_of) {
+        for key in subjects.changed.iter().chain(&subjects.preconditions).map(key_of) {
             if self.is_overtaken(key, fence) && !is_injected(Mutant::OvertakenRequestRuns) {
                 return Err(LateRequest::Overtaken);
             }
@@ -94,6 +94,7 @@ impl FenceTable {
             return Err(LateRequest::Stale);
         }
         subjects.changed.iter().for_each(|subject| self.record(key_of(subject), fence, now));
+        subjects.shared.iter().for_each(|subject| self.record(key_of(subject), fence.never_stale(), now));
         Ok(())
     }
 
