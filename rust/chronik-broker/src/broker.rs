@@ -37,6 +37,7 @@ use crate::shard::response_memory;
 use crate::shard::schemas::client::RegistryClient;
 use crate::shard::scrub::pass::start_scrubbing;
 use crate::state::connection::{Connection, RequestClass};
+use crate::state::fences::requester::Requester;
 use crate::state::hosts::Hosts;
 use crate::state::internal_rpc::message::{ForwardedClient, NodeMessage};
 use crate::state::node_state::NodeState;
@@ -157,7 +158,7 @@ impl Broker {
 
     /// Records that a connection is open and has nothing more to read, so that its client has not given up any request yet.
     pub fn on_client_present(&self, connection: &Connection) {
-        self.parts.node.fences.on_client_present(&connection.requester, connection.pinned);
+        self.parts.node.fences.on_client_present(&connection.requester);
     }
 
     /// Ends the fetch sessions of a connection.
@@ -221,7 +222,7 @@ impl Broker {
         validate_only: bool,
         deadline_ms: u64,
     ) -> CreateTopicResults {
-        self.parts.topics.create(topics, validate_only, deadline_ms).await
+        self.parts.topics.create(&Requester::ThisNode, topics, validate_only, deadline_ms).await
     }
 
     /// Starts moving the replicas off a node, and returns warnings about the consequences.

@@ -407,9 +407,9 @@ fn a_late_command_does_not_delete_a_topic_that_was_created_again() {
     let closed = closed_connection(&mut cluster, TWO);
     let mut retrying = pin!(cluster.start_request_on(&closed, TWO, 4, &request));
     detain_call(&mut cluster, retrying.as_mut());
-    assert_eq!(cluster.call(TWO, 4, &request).responses[0].error_code, ErrorCode::NONE);
+    assert_eq!(cluster.call(THREE, 4, &request).responses[0].error_code, ErrorCode::NONE);
     cluster.create_topic("t", 1, &[]);
-    assert!(cluster.run(retrying).is_err());
+    cluster.run(retrying).unwrap();
     assert!(cluster.node(ONE).broker.node().image().topic("t").is_some());
 }
 

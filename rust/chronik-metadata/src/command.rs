@@ -497,7 +497,7 @@ pub struct ConfigChange {
 coded_struct!(ConfigChange { resource: ConfigResource, change: ConfigUpdate });
 
 /// A resource that can have configuration overrides.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ConfigResource {
     /// A topic, by name.
     Topic(String),

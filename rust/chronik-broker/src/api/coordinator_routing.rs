@@ -85,13 +85,12 @@ impl Context {
     }
 
     /// Whether this request's connection is closed, and its client has since sent this node another request for the coordinator
-    /// of `name`, or for the controller. This protects the requests that reach their log without the client's fence.
-    pub(super) fn is_superseded(&self, name: Option<&str>) -> bool {
+    /// of `name`. This takes the place of the fence below cluster level 8.
+    fn is_superseded(&self, name: &str) -> bool {
         let Context { connection, client_id, .. } = self;
         let subject =
             Subject::Client { address: connection.peer.ip(), client_id: client_id.as_deref(), name };
-        connection.is_client()
-            && self.broker.node.fences.is_superseded(&connection.requester, connection.is_closed(), subject)
+        self.broker.node.fences.is_superseded(&connection.requester, connection.is_closed(), subject)
     }
 
     /// Calls the coordinator of `group`. Returns an error reply if the coordinator is not active on this node
@@ -369,8 +368,7 @@ impl Context {
         let Err(NoCoordinator::Elsewhere(node, key)) = self.await_local_coordinator::<K>(name).await else {
             return None;
         };
-        let is_late =
-            !self.broker.node.rpc.sends_fences() && !is_read(Q::KEY) && self.is_superseded(Some(name));
+        let is_late = !self.broker.node.rpc.sends_fences() && !is_read(Q::KEY) && self.is_superseded(name);
         let response =
             if is_late { None } else { self.forward_to_coordinator(Leader::of(key, node), request).await };
         response.or_else(|| {

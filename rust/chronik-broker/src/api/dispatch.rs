@@ -1,8 +1,6 @@
 //! Dispatches a request frame to the handler of its API. One table lists the handlers of all supported APIs.
 
-use std::future::poll_fn;
 use std::rc::Rc;
-use std::task::Poll;
 
 use bytes::Bytes;
 use chronik_mutants::{Mutant, is_injected};
@@ -188,9 +186,6 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
         write_order,
     };
     let mut encoded = match check_reachable(&context, api.key) {
-        Ok(()) if is_offered && changes_metadata(api.key) => {
-            unless_superseded(context.clone(), (api.run)(context, header, reader)).await
-        }
         Ok(()) if is_offered => (api.run)(context, header, reader).await,
         // The presented Kafka release lacks this API version, so close the connection, as Kafka does. Doing
         // so this late records the request and the reason on the timeline.
@@ -259,42 +254,6 @@ fn is_lookup_or_setup_api(api: ApiKey) -> bool {
             api,
             ApiKey::ApiVersions | ApiKey::FindCoordinator | ApiKey::InitProducerId | ApiKey::Metadata
         )
-}
-
-/// Runs an admin request until its client has closed the connection and sent another. The check precedes every step,
-/// because each attempt to reach the controller gets a new fence.
-fn unless_superseded(
-    context: Context,
-    mut request: LocalFuture<EncodedResponse>,
-) -> LocalFuture<EncodedResponse> {
-    Box::pin(poll_fn(move |task| {
-        if context.is_superseded(None) {
-            Poll::Ready(Err(CloseReason::Abandoned))
-        } else {
-            request.as_mut().poll(task)
-        }
-    }))
-}
-
-/// Whether a request makes the controller replace something that another request may have changed.
-fn changes_metadata(api: ApiKey) -> bool {
-    use ApiKey::*;
-    matches!(
-        api,
-        CreateTopics
-            | DeleteTopics
-            | CreatePartitions
-            | AlterPartitionReassignments
-            | UnregisterBroker
-            | AlterConfigs
-            | IncrementalAlterConfigs
-            | AlterClientQuotas
-            | CreateAcls
-            | DeleteAcls
-            | AlterUserScramCredentials
-            | RenewDelegationToken
-            | ExpireDelegationToken
-    )
 }
 
 /// Waits until the node has applied all changes to users and ACLs from before its start. With older metadata

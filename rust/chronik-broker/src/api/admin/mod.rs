@@ -19,7 +19,7 @@ pub(crate) async fn commit_and_propagate(
     action: Action,
 ) -> Result<CommandReply, ItemError> {
     let deadline_ms = context.admin_deadline_ms();
-    let reply = context.broker.controller.call(action, deadline_ms).await;
+    let reply = context.broker.controller.call_for(&context.connection.requester, action, deadline_ms).await;
     let reply = reply.map_err(|error| errors::to_item_error(&error))?;
     if !context.broker.controller.await_topics_on_live_nodes(reply.offset, &[], deadline_ms).await {
         let message =

@@ -60,7 +60,7 @@ async fn alter_quotas(
     let reply = if request.validate_only {
         broker.controller.dry_run(action, deadline_ms).await
     } else {
-        broker.controller.call(action, deadline_ms).await
+        broker.controller.call_for(&context.connection.requester, action, deadline_ms).await
     };
     let reply = reply.map_err(|error| errors::to_item_error(&error))?;
     let ReplyBody::QuotasAltered(mut outcomes) = reply.body else {

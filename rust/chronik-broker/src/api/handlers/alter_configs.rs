@@ -31,7 +31,11 @@ pub(crate) async fn handle(
 ) -> HandlerResult<AlterConfigsResponse> {
     let changes = request.resources.iter().map(|resource| to_config_change(&context, resource)).collect();
     let deadline_ms = context.admin_deadline_ms();
-    let outcomes = context.broker.configs.alter(changes, request.validate_only, deadline_ms).await;
+    let outcomes = context
+        .broker
+        .configs
+        .alter(&context.connection.requester, changes, request.validate_only, deadline_ms)
+        .await;
     let response = |(resource, outcome): (AlterConfigsResource, Result<(), chronik_metadata::ItemError>)| {
         let error = outcome.err();
         AlterConfigsResourceResponse {

@@ -30,7 +30,8 @@ pub(crate) async fn handle(
     let partitions = request.topics.iter().flat_map(to_reassignments).collect();
     let action =
         Action::AlterReassignments(AlterReassignments { partitions, allow_replication_factor_change: allow });
-    let call_result = context.broker.controller.call(action, deadline_ms).await;
+    let call_result =
+        context.broker.controller.call_for(&context.connection.requester, action, deadline_ms).await;
     let outcome = match call_result {
         Ok(reply) => match reply.body {
             ReplyBody::ReassignmentsAltered(outcomes) => {

@@ -58,8 +58,11 @@ pub(crate) async fn handle(
     let throttle_time_ms = mutations.throttle_time_ms();
     let admissible = request.topics.into_iter().zip(&admitted).filter(|(_, admitted)| admitted.is_ok());
     let increases = admissible.map(|(topic, _)| to_partition_increase(topic)).collect();
-    let outcomes =
-        context.broker.topics.create_partitions(increases, request.validate_only, deadline_ms).await;
+    let outcomes = context
+        .broker
+        .topics
+        .create_partitions(&context.connection.requester, increases, request.validate_only, deadline_ms)
+        .await;
     let mut outcomes = outcomes.into_iter();
     let results = names.into_iter().zip(admitted).map(|(name, admitted)| {
         let error = admitted.and_then(|()| next_outcome(&mut outcomes)).err();

@@ -53,7 +53,11 @@ pub(crate) async fn handle(
     let throttle_time_ms = mutations.throttle_time_ms();
     let creatable = topics.iter().zip(&admitted).filter(|(_, admitted)| admitted.is_ok());
     let creatable = creatable.map(|(topic, _)| topic.clone()).collect();
-    let outcomes = context.broker.topics.create(creatable, request.validate_only, deadline_ms).await;
+    let outcomes = context
+        .broker
+        .topics
+        .create(&context.connection.requester, creatable, request.validate_only, deadline_ms)
+        .await;
     let mut outcomes = outcomes.into_iter().map(|(_, outcome)| outcome);
     let image = context.broker.node.image();
     let results = topics.iter().zip(admitted).map(|(topic, admitted)| {

@@ -197,26 +197,15 @@ async fn propose_deletion(
                 gate.await.map_err(|_| not_leader)?.await.map_err(|_| not_leader)?.map_err(|_| not_leader)?;
             let deadline = GateDeadline::at(deadline_ms.min(context.gate_deadline_ms()));
             context.broker.hosts.await_acknowledged(key, pass, deadline).await.map_err(|_| not_leader)?;
-            let moved =
-                timeout_at(&*context.broker.runtime, deadline_ms, move_unless_late(context, key, offset));
-            Ok(ProposedDeletion::Local(key, moved.await.ok_or(ErrorCode::REQUEST_TIMED_OUT)??))
-        }
-    }
-}
-
-/// Checks the request's fence, because a late request for the high watermark would delete later records.
-async fn move_unless_late(context: &Context, key: PartitionKey, offset: i64) -> Result<Offset, ErrorCode> {
-    loop {
-        let (fences, requester) =
-            (Arc::clone(&context.broker.node.fences), context.connection.requester.clone());
-        let moved = context.broker.hosts.run_on_host(key, move |host| {
-            let admitted = fences.admit_to_replica((host, key), &requester, &Subject::LogStart.into());
-            admitted.map(|()| move_log_start(host, key, offset))
-        });
-        match moved.await {
-            Ok(Ok(moved)) => return moved.map_err(|error| to_error_code(&error)),
-            Ok(Err(_late)) if context.connection.requester.renew_fence().await => {}
-            Ok(Err(_)) | Err(_) => return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
+            // A late request for the high watermark would delete later records.
+            let moved = context.broker.node.fences.run_on_replica(
+                (&context.broker.hosts, key),
+                &context.connection.requester,
+                Subject::LogStart.into(),
+                move |host| move_log_start(host, key, offset),
+            );
+            let new_start = moved.await.ok_or(not_leader)?.map_err(|error| to_error_code(&error))?;
+            Ok(ProposedDeletion::Local(key, new_start))
         }
     }
 }

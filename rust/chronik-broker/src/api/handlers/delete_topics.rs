@@ -48,7 +48,8 @@ pub(crate) async fn handle(
         requested.iter().map(to_topic_ref).map(|topic| topic.and_then(&mut admit)).collect();
     let throttle_time_ms = mutations.throttle_time_ms();
     let valid = refs.iter().filter_map(|topic| topic.as_ref().ok().cloned()).collect();
-    let mut outcomes = context.broker.topics.delete(valid, deadline_ms).await.into_iter();
+    let mut outcomes =
+        context.broker.topics.delete(&context.connection.requester, valid, deadline_ms).await.into_iter();
     let responses = requested.into_iter().zip(refs).map(|(requested, topic)| match topic {
         Err(error) => error_result(requested, error),
         Ok(_) => match outcomes.next() {

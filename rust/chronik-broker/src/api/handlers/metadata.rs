@@ -253,7 +253,8 @@ async fn auto_create_topics(
         return creation_errors;
     }
     let deadline_ms = context.arrived_ms + limits::INTERNAL_CALL_TIMEOUT_MS;
-    let outcomes = context.broker.topics.create(missing, false, deadline_ms).await;
+    let outcomes =
+        context.broker.topics.create(&context.connection.requester, missing, false, deadline_ms).await;
     metadata.image = context.broker.node.image();
     let mut created_concurrently = Vec::new();
     for (name, outcome) in outcomes {

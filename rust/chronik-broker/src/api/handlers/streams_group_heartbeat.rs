@@ -20,6 +20,7 @@ use super::{Context, HandlerResult};
 use crate::limits;
 use crate::shard::admin::topics::check_new_topic;
 use crate::state::connection::CloseReason;
+use crate::state::fences::requester::Requester;
 
 /// The replication factor that selects the cluster's default.
 const DEFAULT_REPLICATION: i16 = -1;
@@ -87,14 +88,14 @@ async fn create_internal_topics(context: &Context, topics: Vec<TopicInfo>) -> St
         }
     }
     let mut creatable = Vec::new();
-    let checked = broker.topics.create(candidates.clone(), true, deadline_ms).await;
+    let checked = broker.topics.create(&Requester::ThisNode, candidates.clone(), true, deadline_ms).await;
     for (topic, (name, outcome)) in candidates.into_iter().zip(checked) {
         match outcome {
             Ok(_) => creatable.push(topic),
             Err(error) => failures.push((name, error)),
         }
     }
-    for (name, outcome) in broker.topics.create(creatable, false, deadline_ms).await {
+    for (name, outcome) in broker.topics.create(&Requester::ThisNode, creatable, false, deadline_ms).await {
         failures.extend(outcome.err().map(|error| (name, error)));
     }
     let mut messages = Vec::new();

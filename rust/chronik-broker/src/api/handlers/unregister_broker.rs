@@ -24,7 +24,13 @@ pub(crate) async fn handle(
     let (id, deadline_ms) = (NodeId(request.broker_id), context.admin_deadline_ms());
     // No replica moves, so the disks do not matter.
     let reply = match context.broker.removal.check_removal(id, &DiskUsage::default(), deadline_ms).await {
-        Ok(_) => context.broker.controller.call(Action::UnregisterBroker { id }, deadline_ms).await,
+        Ok(_) => {
+            context
+                .broker
+                .controller
+                .call_for(&context.connection.requester, Action::UnregisterBroker { id }, deadline_ms)
+                .await
+        }
         Err(error) => Err(error),
     };
     let outcome = reply.and_then(|reply| match reply.body {

@@ -19,6 +19,7 @@ use chronik_wire::types::NodeId;
 use crate::shard::errors;
 use crate::shard::internal_rpc::controller::{ControllerClient, ControllerError};
 use crate::state::config::BrokerConfig;
+use crate::state::fences::requester::Requester;
 use crate::state::metadata::MetadataState;
 
 /// Kafka's config resource type for a topic.
@@ -113,6 +114,7 @@ impl ConfigAdmin {
     /// `validate_only`, nothing is changed. Returns one result per input, in the same order.
     pub(crate) async fn alter(
         &self,
+        requester: &Requester,
         checked_changes: Vec<CheckedConfigChange>,
         validate_only: bool,
         deadline_ms: u64,
@@ -123,7 +125,7 @@ impl ConfigAdmin {
         let outcomes = if valid_count == 0 {
             Vec::new()
         } else {
-            let result = self.submit_changes(changes, validate_only, deadline_ms).await;
+            let result = self.submit_changes(requester, changes, validate_only, deadline_ms).await;
             result.unwrap_or_else(|error| vec![Err(error); valid_count])
         };
         let mut outcomes = outcomes.into_iter();
@@ -144,6 +146,7 @@ impl ConfigAdmin {
 
     async fn submit_changes(
         &self,
+        requester: &Requester,
         resources: Vec<ConfigChange>,
         validate_only: bool,
         deadline_ms: u64,
@@ -152,7 +155,7 @@ impl ConfigAdmin {
         let reply = if validate_only {
             self.controller.dry_run(action, deadline_ms).await
         } else {
-            self.controller.call(action, deadline_ms).await
+            self.controller.call_for(requester, action, deadline_ms).await
         };
         let reply = reply.map_err(|error| errors::to_item_error(&error))?;
         let ReplyBody::ConfigsAltered(outcomes) = reply.body else {

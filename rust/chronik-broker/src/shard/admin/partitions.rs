@@ -11,6 +11,7 @@ use crate::shard::admin::topics::TopicAdmin;
 use crate::shard::errors;
 use crate::shard::internal_rpc::controller::ControllerError;
 use crate::shard::metadata::topics::is_internal;
+use crate::state::fences::requester::Requester;
 
 impl TopicAdmin {
     /// Adds partitions to each topic independently, and waits until every live node can serve them. With
@@ -20,6 +21,7 @@ impl TopicAdmin {
     /// leaders by `deadline_ms`.
     pub(crate) async fn create_partitions(
         &self,
+        requester: &Requester,
         requests: Vec<MorePartitions>,
         validate_only: bool,
         deadline_ms: u64,
@@ -37,7 +39,7 @@ impl TopicAdmin {
         let outcomes = if valid_count == 0 {
             Vec::new()
         } else {
-            let result = self.submit_create_partitions(valid, validate_only, deadline_ms).await;
+            let result = self.submit_create_partitions(requester, valid, validate_only, deadline_ms).await;
             result.unwrap_or_else(|error| vec![Err(error); valid_count])
         };
         let mut outcomes = outcomes.into_iter();
@@ -50,6 +52,7 @@ impl TopicAdmin {
 
     async fn submit_create_partitions(
         &self,
+        requester: &Requester,
         topics: Vec<MorePartitions>,
         validate_only: bool,
         deadline_ms: u64,
@@ -59,7 +62,7 @@ impl TopicAdmin {
         let reply = if validate_only {
             self.controller.dry_run(action, deadline_ms).await
         } else {
-            self.controller.call(action, deadline_ms).await
+            self.controller.call_for(requester, action, deadline_ms).await
         };
         let reply = reply.map_err(|error| errors::to_item_error(&error))?;
         let ReplyBody::PartitionsCreated(outcomes) = reply.body else {

@@ -24,6 +24,7 @@ use crate::shard::internal_rpc::controller::{ControllerClient, ControllerError};
 use crate::shard::metadata::topics::is_internal;
 use crate::state::cluster::shared_view::SharedView;
 use crate::state::config::BrokerConfig;
+use crate::state::fences::requester::Requester;
 use crate::state::metadata::MetadataState;
 use crate::state::runtime::{Runtime, random_u128};
 
@@ -101,6 +102,7 @@ impl TopicAdmin {
     /// `deadline_ms`.
     pub(crate) async fn create(
         &self,
+        requester: &Requester,
         mut topics: Vec<NewTopic>,
         validate_only: bool,
         deadline_ms: u64,
@@ -120,7 +122,7 @@ impl TopicAdmin {
         } else if validate_only {
             self.dry_run_creation(topics, deadline_ms).await
         } else {
-            self.submit_creation(topics, deadline_ms).await
+            self.submit_creation(requester, topics, deadline_ms).await
         };
         match outcomes {
             Ok(outcomes) => outcomes,
@@ -132,7 +134,12 @@ impl TopicAdmin {
     ///
     /// A topic gets REQUEST_TIMED_OUT if it was deleted but some live node has not applied the deletion by
     /// `deadline_ms`.
-    pub(crate) async fn delete(&self, topics: Vec<TopicRef>, deadline_ms: u64) -> DeleteTopicResults {
+    pub(crate) async fn delete(
+        &self,
+        requester: &Requester,
+        topics: Vec<TopicRef>,
+        deadline_ms: u64,
+    ) -> DeleteTopicResults {
         let rejections = self.deletion_rejections(&topics);
         let valid: Vec<TopicRef> = topics
             .iter()
@@ -140,7 +147,7 @@ impl TopicAdmin {
             .filter(|(_, rejection)| rejection.is_none())
             .map(|(topic, _)| topic.clone())
             .collect();
-        let mut outcomes = self.submit_deletion(valid, deadline_ms).await.into_iter();
+        let mut outcomes = self.submit_deletion(requester, valid, deadline_ms).await.into_iter();
         let outcome = |rejection: Option<ItemError>| match rejection {
             Some(error) => Err(error),
             None => outcomes.next().map_or_else(|| Err(missing_result_error()), |(_, outcome)| outcome),
@@ -246,12 +253,13 @@ impl TopicAdmin {
 
     async fn submit_creation(
         &self,
+        requester: &Requester,
         topics: Vec<NewTopic>,
         deadline_ms: u64,
     ) -> Result<CreateTopicResults, ItemError> {
         let reply = self
             .controller
-            .call(self.build_create_topics_action(topics), deadline_ms)
+            .call_for(requester, self.build_create_topics_action(topics), deadline_ms)
             .await
             .map_err(|error| errors::to_item_error(&error))?;
         let ReplyBody::TopicsCreated(mut outcomes) = reply.body else {
@@ -292,12 +300,17 @@ impl TopicAdmin {
         topics.iter().map(check_topic).collect()
     }
 
-    async fn submit_deletion(&self, topics: Vec<TopicRef>, deadline_ms: u64) -> DeleteTopicResults {
+    async fn submit_deletion(
+        &self,
+        requester: &Requester,
+        topics: Vec<TopicRef>,
+        deadline_ms: u64,
+    ) -> DeleteTopicResults {
         if topics.is_empty() {
             return DeleteTopicResults::new();
         }
         let action = Action::DeleteTopics(DeleteTopics { topics: topics.clone() });
-        let error = match self.controller.call(action, deadline_ms).await {
+        let error = match self.controller.call_for(requester, action, deadline_ms).await {
             Ok(reply) => match reply.body {
                 ReplyBody::TopicsDeleted(mut outcomes) => {
                     if !self.controller.await_topics_on_live_nodes(reply.offset, &[], deadline_ms).await {

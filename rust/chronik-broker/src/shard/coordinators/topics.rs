@@ -13,6 +13,7 @@ use chronik_wire::types::{PartitionIndex, PartitionKey, TopicId};
 use crate::shard::admin::topics::TopicAdmin;
 use crate::shard::internal_rpc::controller::ControllerClient;
 use crate::state::config::BrokerConfig;
+use crate::state::fences::requester::Requester;
 use crate::state::metadata::MetadataState;
 
 /// The smallest value of `segment.bytes`.
@@ -222,7 +223,9 @@ impl InternalTopics {
     /// TOPIC_ALREADY_EXISTS and wait until the topic appears in the local image.
     pub(super) async fn create_topic(&self, topic: InternalTopic, deadline_ms: u64) {
         let new_topic = topic.default_definition(&self.config, &self.metadata.image());
-        for (name, outcome) in self.topics.create(vec![new_topic], false, deadline_ms).await {
+        for (name, outcome) in
+            self.topics.create(&Requester::ThisNode, vec![new_topic], false, deadline_ms).await
+        {
             match outcome {
                 Ok(_) => {
                     tracing::info!(node = self.config.node.0, topic = %name, "created internal topic")

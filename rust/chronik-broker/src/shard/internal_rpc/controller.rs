@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use chronik_metadata::{Action, Command, CommandReply, ItemError, ReplyBody};
-use chronik_replica::{Acks, AppendError, DiskMonitor, Role};
+use chronik_replica::{Acks, AppendError, DiskMonitor, Host, Role};
 use chronik_wire::batch::BatchBuilder;
 use chronik_wire::codec::EncodeError;
 use chronik_wire::error_code::ErrorCode;
@@ -113,6 +113,16 @@ impl ControllerClient {
         action: Action,
         deadline_ms: u64,
     ) -> Result<CommandReply, ControllerError> {
+        self.call_for(&Requester::ThisNode, action, deadline_ms).await
+    }
+
+    /// Like [`ControllerClient::call`], but every attempt has the fence of `requester`.
+    pub(crate) async fn call_for(
+        &self,
+        requester: &Requester,
+        action: Action,
+        deadline_ms: u64,
+    ) -> Result<CommandReply, ControllerError> {
         increment(&self.counters.controller_calls);
         // Use the higher cluster level: the one in the metadata image can be ahead of the one stored on the
         // disk, for example while the disk is full.
@@ -129,14 +139,15 @@ impl ControllerClient {
             let target = self.controller_node().await.or_else(|| self.choose_relay_node(attempt));
             match target {
                 Some(node) if node == self.config.node => {
-                    if let Some(reply) =
-                        self.apply_locally((&command, &bytes), Requester::ThisNode, deadline_ms).await
+                    if let Some(reply) = self.apply_locally((&command, &bytes), requester, deadline_ms).await
                     {
                         return Ok(reply);
                     }
                 }
                 Some(node) => {
-                    if let Some(reply) = self.apply_remotely(node, bytes.clone(), deadline_ms).await? {
+                    if let Some(reply) =
+                        self.apply_remotely(node, requester, bytes.clone(), deadline_ms).await?
+                    {
                         return Ok(reply);
                     }
                 }
@@ -195,7 +206,7 @@ impl ControllerClient {
     async fn apply_locally(
         &self,
         (command, bytes): (&Command, &Bytes),
-        requester: Requester,
+        requester: &Requester,
         deadline_ms: u64,
     ) -> Option<CommandReply> {
         let id = command.id;
@@ -206,12 +217,10 @@ impl ControllerClient {
             return Some(rejection);
         }
         let batch = build_command_batch(bytes, self.runtime.wall_ms())?;
-        let (fences, subjects) = (Arc::clone(&self.leaders.fences), Subjects::of_controller_command(command));
-        let queued = self.hosts.run_on_host(PartitionKey::META, move |host| {
-            fences.admit_to_replica((host, PartitionKey::META), &requester, &subjects).ok()?;
-            Some(host.append(PartitionKey::META, batch, Acks::All, deadline_ms))
-        });
-        match queued.await.ok()??.await.ok()? {
+        let (log, subjects) = (PartitionKey::META, Subjects::of_controller_command(command));
+        let append = move |host: &mut Host| host.append(log, batch, Acks::All, deadline_ms);
+        let queued = self.leaders.fences.run_on_replica((&self.hosts, log), requester, subjects, append);
+        match queued.await?.await.ok()? {
             Ok(_) => self.metadata.cached_reply(id),
             Err(AppendError::TimedOut | AppendError::NotEnoughReplicasAfterAppend) => {
                 self.metadata.cached_reply(id)
@@ -234,6 +243,7 @@ impl ControllerClient {
     async fn apply_remotely(
         &self,
         node: NodeId,
+        requester: &Requester,
         command: Bytes,
         deadline_ms: u64,
     ) -> Result<Option<CommandReply>, ControllerError> {
@@ -241,7 +251,7 @@ impl ControllerClient {
         let message =
             move |call_id, fence| NodeMessage::ControllerCall { call_id, fence, command: command.clone() };
         let controller = Leader::of(PartitionKey::META, node);
-        Ok(match self.leaders.call(controller, &Requester::ThisNode, resend_ms, Box::new(message))?.await {
+        Ok(match self.leaders.call(controller, requester, resend_ms, Box::new(message))?.await {
             Some(CallResponse::Bytes(reply)) => CommandReply::decode(&reply).ok(),
             _ => None,
         })
@@ -268,14 +278,12 @@ impl ControllerClient {
     ) {
         let deadline_ms = self.runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS;
         let reply = match Command::decode(&command) {
-            Ok(decoded) => {
-                match self.apply_locally((&decoded, &command), requester.clone(), deadline_ms).await {
-                    None if !self.membership.is_known_node(from) => {
-                        self.relay_to_controller(command, deadline_ms).await
-                    }
-                    reply => reply,
+            Ok(decoded) => match self.apply_locally((&decoded, &command), &requester, deadline_ms).await {
+                None if !self.membership.is_known_node(from) => {
+                    self.relay_to_controller(command, deadline_ms).await
                 }
-            }
+                reply => reply,
+            },
             Err(error) => {
                 tracing::warn!(
                     node = self.config.node.0,
@@ -301,7 +309,7 @@ impl ControllerClient {
     async fn relay_to_controller(&self, command: Bytes, deadline_ms: u64) -> Option<CommandReply> {
         let own_id = self.config.node;
         let controller = self.controller_node().await.filter(|node| *node != own_id)?;
-        self.apply_remotely(controller, command, deadline_ms).await.ok().flatten()
+        self.apply_remotely(controller, &Requester::ThisNode, command, deadline_ms).await.ok().flatten()
     }
 }
 

@@ -23,6 +23,7 @@ use crate::shard::context::ShardContext;
 use crate::shard::internal_rpc::controller::ControllerClient;
 use crate::shard::internal_rpc::leader_calls::Leader;
 use crate::shard::internal_rpc::peer_requests::{PeerRequests, RequestOrigin};
+use crate::state::fences::requester::Requester;
 
 const PRODUCE_VERSION: i16 = 13;
 const ENABLE_KEY: &str = "errors.deadletterqueue.group.enable";
@@ -117,7 +118,7 @@ impl DeadLetterWriter {
         let configs = configs.map(|(key, value)| (key.to_owned(), Some(value.to_owned()))).into();
         let topic = NewTopic { configs, ..topic_with_defaults(name.to_owned()) };
         check_new_topic(&image, &topic).map_err(|error| error.message)?;
-        match self.topics.create(vec![topic], false, self.deadline_ms()).await.pop() {
+        match self.topics.create(&Requester::ThisNode, vec![topic], false, self.deadline_ms()).await.pop() {
             Some((_, Err(error))) => Err(format!("cannot create topic {name:?}: {}", error.message)),
             _ => Ok(()),
         }

@@ -37,7 +37,7 @@
 //! | InitProducerId, AddPartitionsToTxn, AddOffsetsToTxn, EndTxn | transaction coordinator | `Transaction` |
 //! | share state | share coordinator | `SharePartition` |
 //! | Schema Registry command | registry coordinator | `RegistryScope` |
-//! | controller command | metadata | `Commands`, and `Topic`, `Broker` or `Settings` |
+//! | controller command | metadata | the resource, such as `Topic` or `Config`, or else `Commands` |
 //!
 //! Three requests have Kafka's own fences instead. A batch that a client sends directly to the leader has its producer's
 //! sequence number. A partition that a leader adds to a transaction has that transaction's epoch (KIP-890). A forwarded share
@@ -50,18 +50,20 @@ pub(crate) mod requester;
 pub(crate) mod subject;
 mod table;
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use chronik_replica::{Host, LeaderChange, Term};
 use chronik_sorted::SortedMap;
 use chronik_wire::types::{LeaderEpoch, NodeId, PartitionKey};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 
 use self::requester::{KnownTimes, Requester};
 use self::subject::{Subject, Subjects};
 use self::table::FenceTable;
 pub(crate) use self::table::LateRequest;
+use crate::state::hosts::Hosts;
 use crate::state::internal_rpc::message::{LogicalTime, RequestFence};
 
 /// A node's logical time, the requests that it has admitted, and what it knows of its peers' times.
@@ -71,7 +73,7 @@ pub(crate) struct Fences {
     tick: AtomicU64,
     table: Mutex<FenceTable>,
     /// Has one entry for each node that has connected. Connections keep earlier versions of the map.
-    peer_times: Mutex<Arc<SortedMap<NodeId, LogicalTime>>>,
+    peer_times: RwLock<Arc<SortedMap<NodeId, LogicalTime>>>,
 }
 
 impl Fences {
@@ -90,7 +92,7 @@ impl Fences {
 
     /// Records a time that `peer` has reported. Releases before 0.8 report none.
     pub(crate) fn on_peer_time(&self, peer: NodeId, time: Option<LogicalTime>) {
-        let (Some(time), mut times) = (time, self.peer_times.lock()) else { return };
+        let (Some(time), mut times) = (time, self.peer_times.write()) else { return };
         if times
             .get(&peer)
             .is_none_or(|known| known.incarnation != time.incarnation || known.tick < time.tick)
@@ -99,15 +101,15 @@ impl Fences {
         }
     }
 
-    /// Records that a client is still connected. Only a client of the pinned address needs the times of the peers.
-    pub(crate) fn on_client_present(&self, client: &Requester, is_pinned: bool) {
-        let peers = is_pinned.then(|| Arc::clone(&self.peer_times.lock()));
+    /// Records that a client is still connected.
+    pub(crate) fn on_client_present(&self, client: &Requester) {
+        let peers = Arc::clone(&self.peer_times.read());
         client.set_known_times(KnownTimes { own: self.now().tick, peers });
     }
 
     /// Returns the time for the fence of a request to `peer`.
     pub(crate) fn time_of(&self, peer: NodeId, requester: &Requester) -> LogicalTime {
-        let times = requester.peer_times().unwrap_or_else(|| Arc::clone(&self.peer_times.lock()));
+        let times = requester.peer_times().unwrap_or_else(|| Arc::clone(&self.peer_times.read()));
         times.get(&peer).copied().unwrap_or_default()
     }
 
@@ -153,6 +155,29 @@ impl Fences {
     ) -> Result<(), LateRequest> {
         let leader = host.replica(log).filter(|replica| replica.is_leader());
         leader.map_or(Ok(()), |leader| self.admit(log, leader.term(), requester, subjects))
+    }
+
+    /// Runs `change` on the replica's shard unless the request is late. A stale fence is renewed if possible.
+    pub(crate) async fn run_on_replica<R: Send + 'static>(
+        self: &Arc<Self>,
+        (hosts, log): (&Hosts, PartitionKey),
+        requester: &Requester,
+        mut subjects: Subjects,
+        mut change: impl FnOnce(&mut Host) -> R + Send + 'static,
+    ) -> Option<R> {
+        loop {
+            let (fences, sender) = (Arc::clone(self), requester.clone());
+            let attempt = hosts.run_on_host(log, move |host| {
+                match fences.admit_to_replica((host, log), &sender, &subjects) {
+                    Ok(()) => ControlFlow::Break(change(host)),
+                    Err(_late) => ControlFlow::Continue((subjects, change)),
+                }
+            });
+            (subjects, change) = match attempt.await.ok()? {
+                ControlFlow::Break(result) => return Some(result),
+                ControlFlow::Continue(unused) => requester.renew_fence().await.then_some(unused)?,
+            };
+        }
     }
 
     fn admit(

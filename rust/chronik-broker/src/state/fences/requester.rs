@@ -43,7 +43,7 @@ pub(crate) struct ClientPresence {
 #[derive(Debug, Clone)]
 pub(super) struct KnownTimes {
     pub(super) own: u64,
-    pub(super) peers: Option<Arc<SortedMap<NodeId, LogicalTime>>>,
+    pub(super) peers: Arc<SortedMap<NodeId, LogicalTime>>,
 }
 
 /// One call from another node.
@@ -131,7 +131,7 @@ impl Requester {
     }
 
     pub(super) fn peer_times(&self) -> Option<Arc<SortedMap<NodeId, LogicalTime>>> {
-        self.known_times()?.peers
+        Some(self.known_times()?.peers)
     }
 
     fn known_times(&self) -> Option<KnownTimes> {

@@ -7,10 +7,10 @@ use chronik_coordinator::groups::{GroupCall, GroupRequest};
 use chronik_coordinator::registry;
 use chronik_coordinator::share::{ShareCall, ShareRequest};
 use chronik_coordinator::transactions::TransactionRequest;
-use chronik_metadata::command::TopicRef;
+use chronik_metadata::command::{ConfigResource, TopicRef};
 use chronik_metadata::{Action, Command};
 use chronik_mutants::{Mutant, is_injected};
-use chronik_wire::types::{NodeId, PartitionKey};
+use chronik_wire::types::{NodeId, PartitionIndex, PartitionKey};
 use smallvec::SmallVec;
 
 /// The first version of AddPartitionsToTxn that partition leaders send instead of clients.
@@ -47,17 +47,22 @@ pub(crate) enum Subject<'a> {
     SharePartition(&'a str, PartitionKey),
     /// A subject or context of the Schema Registry. The empty name stands for the global settings and associations.
     RegistryScope(&'a str),
-    /// The order of a node's commands to the controller.
+    /// The order of a node's controller commands that have none of the following subjects.
     Commands(NodeId),
     Topic(&'a str),
     Broker(NodeId),
-    /// All configurations, ACLs, quotas, credentials and reassignments, which operators change rarely.
-    Settings,
-    /// A client's requests to the coordinator for `name`, or to the controller. See [`super::Fences::is_superseded`].
+    Config(&'a ConfigResource),
+    Replicas(&'a str, PartitionIndex),
+    Quotas(&'a [(String, Option<String>)]),
+    /// The credentials of a user, or a delegation token.
+    Credentials(&'a str),
+    AclCreations,
+    AclDeletions,
+    /// A client's requests to the coordinator for `name`. See [`super::Fences::is_superseded`].
     Client {
         address: IpAddr,
         client_id: Option<&'a str>,
-        name: Option<&'a str>,
+        name: &'a str,
     },
 }
 
@@ -229,32 +234,44 @@ impl Subjects {
     }
 
     pub(crate) fn of_controller_command(Command { id, action }: &Command) -> Subjects {
-        let mut subjects = vec![Subject::Commands(id.node)];
         match action {
             Action::CreateTopics(create) => {
-                subjects.extend(create.topics.iter().map(|topic| Subject::Topic(&topic.name)));
+                create.topics.iter().map(|topic| Subject::Topic(&topic.name)).collect()
             }
             Action::CreatePartitions(create) => {
-                subjects.extend(create.topics.iter().map(|topic| Subject::Topic(&topic.name)));
+                create.topics.iter().map(|topic| Subject::Topic(&topic.name)).collect()
             }
-            Action::DeleteTopics(delete) => {
-                subjects.extend(delete.topics.iter().filter_map(|topic| match topic {
+            Action::DeleteTopics(delete) => (delete.topics.iter())
+                .filter_map(|topic| match topic {
                     TopicRef::Name(name) => Some(Subject::Topic(name)),
+                    // A topic id is never used again.
                     TopicRef::Id(_) => None,
-                }))
-            }
-            Action::RegisterBroker(broker) => subjects.push(Subject::Broker(broker.id)),
-            Action::DrainBroker(drain) => subjects.push(Subject::Broker(drain.id)),
+                })
+                .collect(),
+            Action::RegisterBroker(broker) => Subject::Broker(broker.id).into(),
+            Action::DrainBroker(drain) => Subject::Broker(drain.id).into(),
             Action::UnregisterBroker { id } | Action::CancelRemoval { id } | Action::ReadmitBroker { id } => {
-                subjects.push(Subject::Broker(*id));
+                Subject::Broker(*id).into()
             }
-            Action::AlterConfigs(_)
-            | Action::AlterReassignments(_)
-            | Action::AlterQuotas(_)
-            | Action::CreateAcls { .. }
-            | Action::DeleteAcls { .. }
-            | Action::AlterScramCredentials(_)
-            | Action::ExpireDelegationToken { .. } => subjects.push(Subject::Settings),
+            Action::AlterConfigs(alter) => {
+                alter.resources.iter().map(|change| Subject::Config(&change.resource)).collect()
+            }
+            Action::AlterReassignments(alter) => {
+                alter.partitions.iter().map(|at| Subject::Replicas(&at.topic, at.partition)).collect()
+            }
+            Action::AlterQuotas(alter) => {
+                alter.entries.iter().map(|change| Subject::Quotas(&change.entity)).collect()
+            }
+            Action::AlterScramCredentials(alter) => {
+                alter.changes.iter().map(|((user, _), _)| Subject::Credentials(user)).collect()
+            }
+            Action::ExpireDelegationToken { id, .. } => Subject::Credentials(id).into(),
+            Action::CreateAcls { .. } => {
+                Subjects::default().sharing(Subject::AclCreations).fenced_by(Subject::AclDeletions)
+            }
+            Action::DeleteAcls { .. } => {
+                Subjects::default().sharing(Subject::AclDeletions).fenced_by(Subject::AclCreations)
+            }
             // These concern only their sender, only add something, or name the state that they replace.
             Action::SetClusterId { .. }
             | Action::AllocateProducerIds { .. }
@@ -264,9 +281,8 @@ impl Subjects {
             | Action::NameListeners(_)
             | Action::DeclarePolicy(_)
             | Action::CreateDelegationToken(_)
-            | Action::RaiseLevel { .. } => {}
+            | Action::RaiseLevel { .. } => Subject::Commands(id.node).into(),
         }
-        Subjects::from_iter(subjects)
     }
 }
 
