@@ -37,14 +37,17 @@ pub const ZERO_COPY_MIN_BYTES: usize = 512;
 /// Default of `max.message.bytes`: largest batch a producer may send, in bytes.
 pub const MAX_BATCH_BYTES: usize = 1_048_588;
 
-/// Maximum decompressed size of a batch that is decompressed in memory, as in compaction. It is therefore
-/// also the limit for a compressed batch that is produced to a compacted topic.
+/// Maximum size of a batch, or of one record of a stream, that is decompressed in memory.
 pub const MAX_DECOMPRESSED_BYTES: usize = 64 * 1024 * 1024;
 
-/// Maximum decompressed size of a batch whose records are streamed, as in produce validation and timestamp
+/// Maximum decompressed size of a batch whose records are streamed, as in validation, compaction and timestamp
 /// search. It bounds CPU time rather than memory. Real batches are smaller: 1 MiB of compressed identical
 /// records expands to a few hundred MiB.
 pub const MAX_STREAMED_BYTES: usize = 512 * 1024 * 1024;
+
+/// How much compaction may enlarge a batch beyond twice its size, in bytes. The broker may compress less well than the
+/// producer did.
+pub const MAX_REWRITE_GROWTH_BYTES: usize = 4 * 1024 * 1024;
 
 /// Maximum ratio of uncompressed to compressed size that a Snappy block may declare. No valid block reaches
 /// it.

@@ -36,6 +36,8 @@ impl AbortedRanges {
 pub(super) struct FilteredBatch {
     pub(super) batch: Bytes,
     pub(super) first_removable: Option<Offset>,
+    /// Whether the batch is kept whole because it cannot be rewritten. It may then hold superseded records.
+    pub(super) is_unfiltered: bool,
 }
 
 /// The filter of one compaction pass: the newest offset of each key in the dirty range, and the bounds of the
@@ -45,6 +47,8 @@ pub(super) struct BatchFilter<'a> {
     pub(super) aborted: &'a AbortedRanges,
     pub(super) tombstones_below: Offset,
     pub(super) log_start: Offset,
+    /// Whether an earlier batch is unfiltered. Tombstones are then kept, because that batch may hold their keys.
+    pub(super) follows_unfiltered: bool,
 }
 
 impl BatchFilter<'_> {
@@ -60,6 +64,7 @@ impl BatchFilter<'_> {
             keep.then(|| FilteredBatch {
                 batch: batch.bytes().clone(),
                 first_removable: Some(header.base_offset),
+                is_unfiltered: false,
             })
         } else {
             self.filter_records(batch)
@@ -76,17 +81,19 @@ impl BatchFilter<'_> {
             }
             keep
         });
-        match retained {
-            Ok(Retained::Nothing) => None,
-            Ok(Retained::Some(bytes)) => Some(FilteredBatch { batch: bytes, first_removable }),
-            Ok(Retained::All) => Some(FilteredBatch { batch: batch.bytes().clone(), first_removable }),
-            Err(_) => Some(FilteredBatch { batch: batch.bytes().clone(), first_removable: None }),
-        }
+        let is_unfiltered = retained.is_err();
+        let batch = match retained {
+            Ok(Retained::Nothing) => return None,
+            Ok(Retained::Some(bytes)) => bytes,
+            Ok(Retained::All) | Err(_) => batch.bytes().clone(),
+        };
+        Some(FilteredBatch { batch, first_removable, is_unfiltered })
     }
 
-    fn should_keep(&self, record: &RecordParts<'_>) -> bool {
+    fn should_keep(&self, record: &RecordParts) -> bool {
         let Some(key) = record.key else { return false };
         let expired = record.is_tombstone
+            && !self.follows_unfiltered
             && (record.offset < self.tombstones_below || is_injected(Mutant::TombstoneDroppedEarly));
         let newer_than =
             if is_injected(Mutant::NewestValueDropped) { record.offset.0 - 1 } else { record.offset.0 };

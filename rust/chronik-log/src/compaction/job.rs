@@ -35,6 +35,8 @@ pub(crate) struct Pass {
     pub(crate) retained_to: Offset,
     /// The first tombstone or transaction marker that was retained.
     pub(crate) removable_from: Option<Offset>,
+    /// Whether a batch was retained because it cannot be rewritten.
+    pub(crate) has_unfiltered: bool,
 }
 
 /// The state of the log that a job needs, captured when the job is created.
@@ -231,6 +233,7 @@ impl CompactionJob {
                     aborted,
                     tombstones_below: pass.tombstones_below,
                     log_start: input.log_start,
+                    follows_unfiltered: pass.has_unfiltered,
                 };
                 pass.filtered_to = header.next_offset();
                 self.last_removed = None;
@@ -238,6 +241,7 @@ impl CompactionJob {
                     self.written_bytes += writer.write(&header, retained.batch)?;
                     pass.retained_to = pass.filtered_to;
                     pass.removable_from = pass.removable_from.or(retained.first_removable);
+                    pass.has_unfiltered |= retained.is_unfiltered;
                 } else {
                     self.last_removed = Some((header, batch));
                 }

@@ -1,12 +1,11 @@
 //! The map from each key to its newest offset, like the `OffsetMap` of Kafka's log cleaner.
 //!
-//! A key is stored as a 128-bit hash, so an entry takes 24 bytes regardless of the key's length. Two keys
-//! with the same hash would be treated as one, which is negligibly unlikely. The hash has no random seed, so
-//! it is the same on all replicas.
+//! A key is stored as its [`KeyFingerprint`], so an entry takes 24 bytes regardless of the key's length.
 
 use std::collections::HashMap;
-use std::hash::{BuildHasherDefault, DefaultHasher, Hash, Hasher};
+use std::hash::{BuildHasherDefault, Hasher};
 
+use chronik_wire::batch::KeyFingerprint;
 use chronik_wire::types::Offset;
 
 /// A hasher for map keys that are already hashes.
@@ -29,37 +28,14 @@ impl Hasher for PassThroughHasher {
     }
 }
 
-#[derive(PartialEq, Eq)]
-struct Fingerprint {
-    primary: u64,
-    secondary: u64,
-}
-
-impl Hash for Fingerprint {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        state.write_u64(self.primary);
-    }
-}
-
-impl Fingerprint {
-    fn from_key(key: &[u8]) -> Fingerprint {
-        let mut hasher = DefaultHasher::new();
-        hasher.write(key);
-        let primary = hasher.finish();
-        // Derive the second 64 bits by feeding one more byte to the same hasher.
-        hasher.write_u8(0xC4);
-        Fingerprint { primary, secondary: hasher.finish() }
-    }
-}
-
 /// The largest offset at which each key was seen.
 #[derive(Default)]
 pub(super) struct NewestOffsets {
-    by_key: HashMap<Fingerprint, Offset, BuildHasherDefault<PassThroughHasher>>,
+    by_key: HashMap<KeyFingerprint, Offset, BuildHasherDefault<PassThroughHasher>>,
 }
 
 /// The memory per slot of the hash table, including its control byte.
-const SLOT_BYTES: usize = size_of::<(Fingerprint, Offset)>() + 1;
+const SLOT_BYTES: usize = size_of::<(KeyFingerprint, Offset)>() + 1;
 
 /// The number of slots of a key map: a power of two, of which the table fills seven eighths.
 #[derive(Clone, Copy, Debug)]
@@ -86,14 +62,14 @@ impl NewestOffsets {
     }
 
     /// Records that `key` occurs at `offset`.
-    pub(super) fn insert(&mut self, key: &[u8], offset: Offset) {
-        let newest = self.by_key.entry(Fingerprint::from_key(key)).or_insert(offset);
+    pub(super) fn insert(&mut self, key: KeyFingerprint, offset: Offset) {
+        let newest = self.by_key.entry(key).or_insert(offset);
         *newest = offset.max(*newest);
     }
 
     /// Whether `key` was seen at an offset larger than `offset`.
-    pub(super) fn is_superseded(&self, key: &[u8], offset: Offset) -> bool {
-        self.by_key.get(&Fingerprint::from_key(key)).is_some_and(|newest| *newest > offset)
+    pub(super) fn is_superseded(&self, key: KeyFingerprint, offset: Offset) -> bool {
+        self.by_key.get(&key).is_some_and(|newest| *newest > offset)
     }
 
     /// Whether the keys of `records` more records fit. An empty map grows for any batch.
@@ -110,18 +86,19 @@ mod tests {
     fn largest_offset_wins_regardless_of_insertion_order() {
         let mut newest = NewestOffsets::default();
         for (key, offset) in [(&b"a"[..], 5), (b"b", 6), (b"a", 9), (b"a", 2), (b"", 1)] {
-            newest.insert(key, Offset(offset));
+            newest.insert(KeyFingerprint::of(key), Offset(offset));
         }
         assert_eq!(newest.by_key.len(), 3);
-        assert!(newest.is_superseded(b"a", Offset(5)) && !newest.is_superseded(b"a", Offset(9)));
-        assert!(!newest.is_superseded(b"b", Offset(6)) && !newest.is_superseded(b"c", Offset(0)));
+        let is_superseded = |key, offset| newest.is_superseded(KeyFingerprint::of(key), Offset(offset));
+        assert!(is_superseded(b"a", 5) && !is_superseded(b"a", 9));
+        assert!(!is_superseded(b"b", 6) && !is_superseded(b"c", 0));
     }
 
     #[test]
     fn similar_keys_do_not_collide() {
         let mut newest = NewestOffsets::default();
         for number in 0..50_000_u32 {
-            newest.insert(&number.to_be_bytes(), Offset(i64::from(number)));
+            newest.insert(KeyFingerprint::of(&number.to_be_bytes()), Offset(i64::from(number)));
         }
         assert_eq!(newest.by_key.len(), 50_000);
     }

@@ -23,6 +23,7 @@
 //!   and removed, and so are records without a key.
 //! - Tombstones and transaction markers below [`tombstones_below`](CompactionPlan::tombstones_below) are
 //!   removed.
+//! - A batch that cannot be decoded or rewritten is kept whole, and so are the tombstones after it.
 //! - The batch that ends at `up_to` is kept, without records if necessary, so that consumers advance to the
 //!   end.
 //!

@@ -831,6 +831,38 @@ fn prefix_transfer_can_be_repeated_after_a_crash() {
     }
 }
 
+/// Compacts a log with the batch `first`, which has the key 1, and a tombstone for that key. Returns the offsets of the
+/// remaining batches that have records.
+fn compact_with_expired_tombstone(first: Bytes) -> Vec<i64> {
+    let mut history = History::default();
+    history.push(EntryKind::Batch, first);
+    history.push_batch(BatchBuilder::new(), &[(1, true)], true);
+    history.push_batch(BatchBuilder::new(), &[(2, false)], true);
+    let mut log = open_log(&MemDisk::new(), &config(1 << 20, 0));
+    append_history(&mut log, &history, history.entries.len());
+    let plan = CompactionPlan { up_to: history.end, tombstones_below: history.end, file_bytes: 1 << 20 };
+    assert!(compact(&mut log, &history, plan).unwrap());
+    let batches = read_all_batches(&log, usize::MAX).into_iter();
+    batches.map(|batch| BatchView::parse(batch).unwrap().header().base_offset.0).collect()
+}
+
+#[test]
+fn a_batch_of_any_decompressed_size_is_compacted() {
+    let value = vec![0; chronik_wire::limits::MAX_DECOMPRESSED_BYTES + 1];
+    let batch = BatchBuilder::new().compression(Compression::Zstd).record(0, Some(&[1]), Some(&value));
+    assert_eq!(compact_with_expired_tombstone(batch.build().unwrap()), [2]);
+}
+
+#[test]
+fn tombstones_are_kept_after_a_batch_that_cannot_be_decoded() {
+    let mut batch = BatchBuilder::new().record(0, Some(&[1]), Some(b"old")).build_mut().unwrap();
+    // The header count of the record becomes negative.
+    *batch.last_mut().unwrap() = 1;
+    let crc = chronik_wire::crc::crc32c(&batch[21..]);
+    batch[17..21].copy_from_slice(&crc.to_be_bytes());
+    assert_eq!(compact_with_expired_tombstone(batch.freeze()), [0, 1, 2]);
+}
+
 #[test]
 fn outdated_compaction_result_is_discarded() {
     let history = sample_history();

@@ -1,12 +1,15 @@
-//! Decompresses the records of a batch as a stream, so that they can be validated without holding their
-//! values in memory.
+//! Decompresses the records of a batch as a stream, so that they can be validated or compacted without holding their
+//! keys and values in memory.
 
+use std::hash::{DefaultHasher, Hasher};
 use std::io::BufRead;
+use std::ops::Range;
 
 use super::decoders::Decompressor;
 use super::fast_path::{ScannedRecord, scan_simple_record};
-use super::varint::{ByteSource, RecordParseError};
-use super::{BatchError, BatchView, Compression, HEADER_BYTES};
+use super::records::{RecordParts, parse_record};
+use super::varint::{ByteSource, Cursor, RecordParseError};
+use super::{BatchError, BatchHeader, BatchView, Compression, HEADER_BYTES, KeyFingerprint};
 
 /// A streaming reader over the decompressed records of a batch.
 pub(super) struct DecompressedStream {
@@ -19,6 +22,8 @@ pub(super) struct DecompressedStream {
     /// The decompression or size-limit error that ended the stream. It takes precedence over the parse error
     /// that it causes.
     stream_error: Option<BatchError>,
+    /// If set, it receives the next key.
+    key_hasher: Option<DefaultHasher>,
 }
 
 impl DecompressedStream {
@@ -26,7 +31,15 @@ impl DecompressedStream {
     pub(super) fn new(batch: &BatchView, limit: usize) -> Result<DecompressedStream, BatchError> {
         let codec = batch.header().attributes.compression()?;
         let reader = codec.decompressing_reader(batch.bytes().slice(HEADER_BYTES..))?;
-        Ok(DecompressedStream { codec, reader, position: 0, limit, end: limit, stream_error: None })
+        Ok(DecompressedStream {
+            codec,
+            reader,
+            position: 0,
+            limit,
+            end: limit,
+            stream_error: None,
+            key_hasher: None,
+        })
     }
 
     /// Returns the error to report for the record at `index`: the stream's error if there is one, otherwise
@@ -58,6 +71,40 @@ impl DecompressedStream {
         Ok(Some(record))
     }
 
+    /// Reads the record at `index` of the batch with this header.
+    pub(super) fn read_parts(&mut self, header: &BatchHeader, index: i32) -> Result<RecordParts, BatchError> {
+        let block = self.reader.fill_buf().map_err(|error| self.codec.decompress_error(error))?;
+        let allowed = &block[..block.len().min(self.limit - self.position)];
+        // Most records are within one block, where parsing is several times as fast.
+        if let Ok(raw) = parse_record(&mut Cursor::new(allowed, 0)) {
+            let key = raw.key.clone().map(|key| KeyFingerprint::of(&allowed[key]));
+            self.reader.consume(raw.end);
+            self.position += raw.end;
+            return Ok(raw.to_parts(header, key));
+        }
+        self.key_hasher = Some(DefaultHasher::new());
+        let raw = parse_record(self).map_err(|error| self.take_error(index, error))?;
+        let key = self.key_hasher.take().filter(|_| raw.key.is_some()).map(KeyFingerprint::finish);
+        Ok(raw.to_parts(header, key))
+    }
+
+    /// Reads `length` bytes, and passes them to `visit` in chunks.
+    fn read_chunks(&mut self, length: usize, mut visit: impl FnMut(&[u8])) -> Result<(), RecordParseError> {
+        if length > self.end.saturating_sub(self.position) {
+            return Err(RecordParseError::FieldBeyondEnd);
+        }
+        let end = self.position + length;
+        while self.position < end {
+            let remaining = end - self.position;
+            let block = self.fill_buffer()?;
+            let count = block.len().min(remaining);
+            visit(&block[..count]);
+            self.reader.consume(count);
+            self.position += count;
+        }
+        Ok(())
+    }
+
     /// Returns the buffered bytes, decompressing more if needed. The result is never empty.
     fn fill_buffer(&mut self) -> Result<&[u8], RecordParseError> {
         match self.reader.fill_buf() {
@@ -87,17 +134,18 @@ impl ByteSource for DecompressedStream {
     }
 
     fn skip(&mut self, length: usize) -> Result<(), RecordParseError> {
-        if length > self.end.saturating_sub(self.position) {
-            return Err(RecordParseError::FieldBeyondEnd);
-        }
-        let end = self.position + length;
-        while self.position < end {
-            let remaining = end - self.position;
-            let skipped = self.fill_buffer()?.len().min(remaining);
-            self.reader.consume(skipped);
-            self.position += skipped;
-        }
-        Ok(())
+        self.read_chunks(length, |_| ())
+    }
+
+    fn skip_key(&mut self) -> Result<Option<Range<usize>>, RecordParseError> {
+        let Some(mut hasher) = self.key_hasher.take() else { return self.skip_nullable_field() };
+        let length = match self.varint()? {
+            -1 => return Ok(None),
+            length => usize::try_from(length).map_err(|_| RecordParseError::NegativeLength)?,
+        };
+        self.read_chunks(length, |chunk| hasher.write(chunk))?;
+        self.key_hasher = Some(hasher);
+        Ok(Some(self.position - length..self.position))
     }
 
     fn enter_record(&mut self, length: usize) -> Result<(), RecordParseError> {

@@ -9,6 +9,7 @@
 //! - [`validate_produced`] validates the header of a produced batch, and [`validate_records`] its records.
 //! - [`stamp`] writes the base offset and leader epoch in place.
 //! - [`BatchView::records`] decompresses the records, up to a size limit, and iterates over them.
+//!   [`RecordStream`] holds only one of them at a time.
 //! - [`EndTransaction`] parses a commit or abort marker.
 //! - [`BatchBuilder`] builds batches.
 //! - [`retain_records`] and [`recompress`] rewrite batches, for compaction and for topics that set
@@ -23,12 +24,15 @@ mod end_transaction;
 mod error;
 mod fast_path;
 mod header;
+mod key_fingerprint;
 mod lz4;
 mod produced;
+mod record_stream;
 mod record_validation;
 mod records;
 mod reused;
 mod rewrite;
+mod selection;
 mod snappy;
 mod stamp;
 mod uniform;
@@ -40,7 +44,9 @@ pub use compression_type::Compression;
 pub use end_transaction::EndTransaction;
 pub use error::BatchError;
 pub use header::{Attributes, BatchHeader, HEADER_BYTES, MAGIC, OVERHEAD_BYTES, assert_batches_in_range};
+pub use key_fingerprint::KeyFingerprint;
 pub use produced::{BatchLimits, validate_produced};
+pub use record_stream::RecordStream;
 pub use record_validation::{
     RecordRules, RecordViolation, RecordsSummary, find_first_record_since, validate_records,
     validate_records_up_to,

@@ -8,7 +8,7 @@ use super::records::parse_record;
 use super::uniform::{RecordLayout, count_uniform_records};
 use super::varint::{ByteSource, Cursor};
 use super::{BatchError, BatchView, Compression};
-use crate::limits::{MAX_DECOMPRESSED_BYTES, MAX_REJECTED_RECORDS, MAX_STREAMED_BYTES};
+use crate::limits::{MAX_REJECTED_RECORDS, MAX_STREAMED_BYTES};
 use crate::types::Offset;
 
 /// The timestamp value of a record without a timestamp.
@@ -80,10 +80,7 @@ pub fn validate_records_up_to(
         return check_no_trailing_bytes(batch, records.next_position == records.payload.len())
             .map(|()| summary);
     }
-    // Compacted topics get the lower limit on the decompressed size: compaction decompresses a whole batch in
-    // memory, and can never remove a batch that it cannot read.
-    let limit = if rules.requires_key { MAX_DECOMPRESSED_BYTES } else { MAX_STREAMED_BYTES };
-    let stream = DecompressedStream::new(batch, limit.min(decompressed_bytes))?;
+    let stream = DecompressedStream::new(batch, MAX_STREAMED_BYTES.min(decompressed_bytes))?;
     let mut records = CompressedScanner { stream, record_bytes_max: rules.decompressed_record_bytes_max };
     let summary = validate_each_record(batch, rules, &mut records)?;
     check_no_trailing_bytes(batch, records.stream.is_at_end()?).map(|()| summary)

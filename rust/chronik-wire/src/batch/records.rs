@@ -6,6 +6,7 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use super::fast_path::ScannedRecord;
+use super::key_fingerprint::KeyFingerprint;
 use super::varint::{ByteSource, Cursor, RecordParseError};
 use super::{BatchError, BatchHeader};
 use crate::types::Offset;
@@ -24,11 +25,11 @@ pub struct Record {
 
 /// The fields of a record that compaction needs to decide whether to keep it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct RecordParts<'a> {
+pub struct RecordParts {
     pub offset: Offset,
     /// In milliseconds since the Unix epoch.
     pub timestamp: i64,
-    pub key: Option<&'a [u8]>,
+    pub key: Option<KeyFingerprint>,
     /// Whether the value is null, which deletes the key on a compacted topic.
     pub is_tombstone: bool,
 }
@@ -92,18 +93,6 @@ impl RecordIter {
         }
         Ok(RecordIter { header: *header, records, position: 0, index: 0 })
     }
-
-    fn to_record(&self, raw: RawRecord) -> Record {
-        let header = &self.header;
-        let slice = |range: Range<usize>| self.records.slice(range);
-        Record {
-            offset: raw.offset(header),
-            timestamp: raw.timestamp(header),
-            key: raw.key.map(slice),
-            value: raw.value.map(slice),
-            headers: Headers { bytes: slice(raw.headers), count: raw.header_count },
-        }
-    }
 }
 
 impl Iterator for RecordIter {
@@ -118,7 +107,7 @@ impl Iterator for RecordIter {
             Ok(raw) => {
                 self.index += 1;
                 self.position = raw.end;
-                Some(Ok(self.to_record(raw)))
+                Some(Ok(raw.into_record(&self.header, &self.records)))
             }
             Err(error) => {
                 self.index = self.header.record_count;
@@ -126,28 +115,6 @@ impl Iterator for RecordIter {
             }
         }
     }
-}
-
-/// Calls `visit` with each record of the decompressed `payload` and the byte range that the record occupies.
-pub(super) fn for_each_record(
-    header: &BatchHeader,
-    payload: &[u8],
-    mut visit: impl FnMut(RecordParts<'_>, Range<usize>),
-) -> Result<(), BatchError> {
-    let mut cursor = Cursor::new(payload, 0);
-    for index in 0..header.record_count {
-        let from = cursor.position();
-        let raw = parse_record(&mut cursor)
-            .map_err(|error| BatchError::Record { index, reason: error.reason() })?;
-        let parts = RecordParts {
-            offset: raw.offset(header),
-            timestamp: raw.timestamp(header),
-            key: raw.key.and_then(|key| payload.get(key)),
-            is_tombstone: raw.value.is_none(),
-        };
-        visit(parts, from..raw.end);
-    }
-    Ok(())
 }
 
 /// A parsed record, with its key, value and headers as byte ranges of the decompressed payload.
@@ -173,6 +140,23 @@ impl RawRecord {
         }
     }
 
+    /// `bytes` is the input from which the record was parsed.
+    pub(super) fn into_record(self, header: &BatchHeader, bytes: &Bytes) -> Record {
+        let slice = |range: Range<usize>| bytes.slice(range);
+        Record {
+            offset: self.offset(header),
+            timestamp: self.timestamp(header),
+            key: self.key.map(slice),
+            value: self.value.map(slice),
+            headers: Headers { bytes: slice(self.headers), count: self.header_count },
+        }
+    }
+
+    pub(super) const fn to_parts(&self, header: &BatchHeader, key: Option<KeyFingerprint>) -> RecordParts {
+        let (offset, timestamp) = (self.offset(header), self.timestamp(header));
+        RecordParts { offset, timestamp, key, is_tombstone: self.value.is_none() }
+    }
+
     pub(super) const fn to_scanned(&self) -> ScannedRecord {
         ScannedRecord {
             timestamp_delta: self.timestamp_delta,
@@ -196,7 +180,7 @@ pub(super) fn parse_record(source: &mut impl ByteSource) -> Result<RawRecord, Re
     let _attributes = source.byte()?;
     let timestamp_delta = source.varlong()?;
     let offset_delta = source.varint()?;
-    let key = source.skip_nullable_field()?;
+    let key = source.skip_key()?;
     let value = source.skip_nullable_field()?;
     let header_count = source.varint()?;
     if header_count < 0 {

@@ -8,11 +8,14 @@ use std::io::{self, Read, Write};
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use super::records::{RecordParts, for_each_record};
+use super::decompressed_stream::DecompressedStream;
+use super::record_stream::EncodedRecords;
+use super::records::RecordParts;
+use super::selection::{SelectedRecords, Selection};
 use super::stamp::put_field;
 use super::view::checksum;
 use super::{BatchError, BatchHeader, BatchView, Compression, HEADER_BYTES, OVERHEAD_BYTES, split_batches};
-use crate::limits::MAX_STREAMED_BYTES;
+use crate::limits::{MAX_REWRITE_GROWTH_BYTES, MAX_STREAMED_BYTES};
 use crate::types::Offset;
 
 /// The `max_timestamp` of a batch without records.
@@ -30,48 +33,41 @@ pub enum Retained {
     Nothing,
 }
 
-/// Calls `visit` for every record of a batch, decompressing them first where needed.
-pub fn visit_records(batch: &BatchView, mut visit: impl FnMut(RecordParts<'_>)) -> Result<(), BatchError> {
-    let uncompressed = batch.decompressed_payload()?;
-    for_each_record(batch.header(), &uncompressed, |parts, _| visit(parts))
+/// Calls `visit` for every record of a batch. The records are streamed.
+pub fn visit_records(batch: &BatchView, mut visit: impl FnMut(RecordParts)) -> Result<(), BatchError> {
+    let (header, mut stream) = (batch.header(), DecompressedStream::new(batch, MAX_STREAMED_BYTES)?);
+    (0..header.record_count).try_for_each(|index| stream.read_parts(header, index).map(&mut visit))
 }
 
 /// Filters a batch down to the records for which `keep` returns true. A rewritten batch has the same codec
-/// and a new CRC.
+/// and a new CRC. The records are streamed twice: first to decide, and then to copy.
 pub fn retain_records(
     batch: &BatchView,
-    mut keep: impl FnMut(RecordParts<'_>) -> bool,
+    mut keep: impl FnMut(RecordParts) -> bool,
 ) -> Result<Retained, BatchError> {
     let header = batch.header();
-    let uncompressed = batch.decompressed_payload()?;
-    let mut ranges: Vec<std::ops::Range<usize>> = Vec::new();
-    let (mut kept, mut seen, mut max_timestamp) = (0, 0, i64::MIN);
-    for_each_record(header, &uncompressed, |parts, range| {
-        seen += 1;
-        if !keep(parts) {
-            return;
-        }
-        kept += 1;
-        max_timestamp = max_timestamp.max(parts.timestamp);
-        match ranges.last_mut() {
-            Some(last) if last.end == range.start => last.end = range.end,
-            _ => ranges.push(range),
+    let (mut selection, mut kept, mut max_timestamp) = (Selection::default(), 0, i64::MIN);
+    visit_records(batch, |parts| {
+        let is_kept = keep(parts);
+        selection.push(is_kept);
+        if is_kept {
+            kept += 1;
+            max_timestamp = max_timestamp.max(parts.timestamp);
         }
     })?;
     if kept == 0 {
         return Ok(Retained::Nothing);
     }
-    if kept == seen {
+    if kept == header.record_count {
         return Ok(Retained::All);
     }
-    let mut records = Vec::with_capacity(ranges.iter().map(ExactSizeIterator::len).sum());
-    for range in ranges {
-        records.extend_from_slice(uncompressed.get(range).unwrap_or_default());
-    }
-    let codec = header.attributes.compression()?;
     let max_timestamp =
         if header.attributes.is_log_append_time() { header.max_timestamp } else { max_timestamp };
-    compress_and_assemble(batch, codec, &records, kept, max_timestamp).map(Retained::Some)
+    let (codec, max_bytes) =
+        (header.attributes.compression()?, 2 * batch.bytes().len() + MAX_REWRITE_GROWTH_BYTES);
+    let rewritten =
+        compress_after_header(batch, codec, &mut SelectedRecords::new(batch, selection)?, max_bytes)?;
+    complete_header(rewritten, header, codec, kept, max_timestamp).map(Retained::Some)
 }
 
 /// Returns the batches of a records field up to, but not including, the offset `end`. A batch that spans `end` is
@@ -104,7 +100,7 @@ pub fn records_before(records: Bytes, end: Offset) -> Result<Vec<Bytes>, BatchEr
 /// Returns the batch with all records removed and no maximum timestamp. It keeps its offset range, so that a
 /// consumer advances past it.
 pub fn without_records(batch: &BatchView) -> Result<Bytes, BatchError> {
-    compress_and_assemble(batch, Compression::None, &[], 0, NO_TIMESTAMP)
+    complete_header(copy_header(batch), batch.header(), Compression::None, 0, NO_TIMESTAMP)
 }
 
 /// Converts a control batch without records into an empty data batch with the same offset range. Returns
@@ -126,40 +122,29 @@ pub fn empty_marker_as_data(batch: &Bytes) -> Option<Bytes> {
     without_records(&BatchView::parse(data.freeze()).ok()?).ok()
 }
 
-/// Recompresses the batch with `codec`, streaming the records. Fails if the result exceeds `max_bytes`. A
-/// batch that already has this codec is returned unchanged, whatever its size.
+/// Recompresses the batch with `codec`, streaming the records. Fails if the result exceeds `max_bytes`.
 pub fn recompress(batch: &BatchView, codec: Compression, max_bytes: usize) -> Result<Bytes, BatchError> {
     let header = batch.header();
-    let from = header.attributes.compression()?;
-    if from == codec {
-        return Ok(batch.bytes().clone());
-    }
-    let mut uncompressed =
-        from.decompressing_reader(batch.bytes().slice(HEADER_BYTES..))?.take(MAX_STREAMED_BYTES as u64);
-    let mut output = BoundedPayload { payload: Vec::new(), batch_bytes: HEADER_BYTES, max_bytes };
-    let compressed = codec.compress_into(&mut uncompressed, &mut output);
-    if output.batch_bytes > max_bytes {
-        return Err(BatchError::TooLarge { bytes: output.batch_bytes, max: max_bytes });
-    }
-    compressed.map_err(|error| compress_error(codec, error))?;
-    assemble_batch(batch, codec, &output.payload, header.record_count, header.max_timestamp)
+    let rewritten = compress_after_header(batch, codec, &mut EncodedRecords::new(batch)?, max_bytes)?;
+    complete_header(rewritten, header, codec, header.record_count, header.max_timestamp)
 }
 
 /// Fails as soon as the batch is too large, because a weaker codec can multiply its size.
-struct BoundedPayload {
-    payload: Vec<u8>,
-    batch_bytes: usize,
+struct BoundedBatch {
+    bytes: BytesMut,
+    /// Includes the write that has failed.
+    length: usize,
     max_bytes: usize,
 }
 
-impl Write for BoundedPayload {
+impl Write for BoundedBatch {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.batch_bytes += bytes.len();
-        if self.batch_bytes > self.max_bytes {
-            Err(io::ErrorKind::FileTooLarge.into())
-        } else {
-            self.payload.write(bytes)
+        self.length += bytes.len();
+        if self.length > self.max_bytes {
+            return Err(io::ErrorKind::FileTooLarge.into());
         }
+        self.bytes.put_slice(bytes);
+        Ok(bytes.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -167,48 +152,49 @@ impl Write for BoundedPayload {
     }
 }
 
-/// Builds a batch from the header of `batch` and the uncompressed `records`, which it compresses with
-/// `codec`.
-fn compress_and_assemble(
+fn copy_header(batch: &BatchView) -> BytesMut {
+    BytesMut::from(batch.bytes().get(..HEADER_BYTES).unwrap_or_default())
+}
+
+/// Returns the unchanged header of `batch`, followed by the compressed `records`.
+fn compress_after_header(
     batch: &BatchView,
     codec: Compression,
-    records: &[u8],
-    count: i32,
-    max_timestamp: i64,
-) -> Result<Bytes, BatchError> {
-    if codec == Compression::None || records.is_empty() {
-        return assemble_batch(batch, codec, records, count, max_timestamp);
+    records: &mut dyn Read,
+    max_bytes: usize,
+) -> Result<BytesMut, BatchError> {
+    let mut output = BoundedBatch { bytes: copy_header(batch), length: HEADER_BYTES, max_bytes };
+    let compressed = codec.compress_into(records, &mut output);
+    if output.length > max_bytes {
+        return Err(BatchError::TooLarge { bytes: output.length, max: max_bytes });
     }
-    let compressed = codec.compress(records).map_err(|error| compress_error(codec, error))?;
-    assemble_batch(batch, codec, &compressed, count, max_timestamp)
+    compressed.map(|()| output.bytes).map_err(|error| compress_error(codec, error))
 }
 
 fn compress_error(codec: Compression, reason: impl ToString) -> BatchError {
     BatchError::Compress { codec, reason: reason.to_string() }
 }
 
-/// Joins the header of `batch` with a new payload, and updates the length, codec, maximum timestamp, record
-/// count and CRC.
-fn assemble_batch(
-    batch: &BatchView,
+/// Updates the length, codec, maximum timestamp, record count and CRC of a batch that has a new payload.
+fn complete_header(
+    mut batch: BytesMut,
+    header: &BatchHeader,
     codec: Compression,
-    payload: &[u8],
     count: i32,
     max_timestamp: i64,
 ) -> Result<Bytes, BatchError> {
-    let bytes = HEADER_BYTES + payload.len();
+    let bytes = batch.len();
     let length = i32::try_from(bytes - OVERHEAD_BYTES)
         .map_err(|_| compress_error(codec, format_args!("{bytes} bytes exceed the maximum batch size")))?;
-    let header: &BatchHeader = batch.header();
-    let mut out = BytesMut::with_capacity(bytes);
-    out.put_slice(batch.bytes().get(..HEADER_BYTES).unwrap_or_default());
-    out.put_slice(payload);
-    put_field(&mut out, 8, length.to_be_bytes());
-    put_field(&mut out, 21, header.attributes.with_compression(codec).0.to_be_bytes());
-    put_field(&mut out, 35, max_timestamp.to_be_bytes());
-    put_field(&mut out, 57, count.to_be_bytes());
-    update_checksum(&mut out);
-    Ok(out.freeze())
+    put_field(&mut batch, 8, length.to_be_bytes());
+    put_field(&mut batch, 21, header.attributes.with_compression(codec).0.to_be_bytes());
+    put_field(&mut batch, 35, max_timestamp.to_be_bytes());
+    put_field(&mut batch, 57, count.to_be_bytes());
+    update_checksum(&mut batch);
+    // The caches count a batch by its length, so it must not keep unused capacity.
+    let mut batch = Vec::from(batch);
+    batch.shrink_to_fit();
+    Ok(batch.into())
 }
 
 fn update_checksum(batch: &mut BytesMut) {
@@ -219,7 +205,11 @@ fn update_checksum(batch: &mut BytesMut) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::batch::BatchBuilder;
+    use crate::batch::{BatchBuilder, KeyFingerprint};
+
+    fn has_key(key: &[u8]) -> impl Fn(RecordParts) -> bool {
+        move |record| record.key == Some(KeyFingerprint::of(key))
+    }
 
     fn four_record_batch(codec: Compression) -> BatchView {
         let mut builder = BatchBuilder::new().compression(codec).base_offset(Offset(100)).producer(7, 1, 40);
@@ -235,8 +225,7 @@ mod tests {
         for codec in Compression::ALL {
             let batch = four_record_batch(codec);
             let all: Vec<_> = batch.records().unwrap().map(Result::unwrap).collect();
-            let Retained::Some(bytes) = retain_records(&batch, |record| record.key == Some(b"a")).unwrap()
-            else {
+            let Retained::Some(bytes) = retain_records(&batch, has_key(b"a")).unwrap() else {
                 panic!("two of four records are kept")
             };
             let compacted = BatchView::parse(bytes).unwrap();
@@ -279,17 +268,13 @@ mod tests {
     fn retain_in_two_passes_equals_retain_in_one() {
         for codec in Compression::ALL {
             let batch = four_record_batch(codec);
-            let Retained::Some(first) = retain_records(&batch, |record| record.key != Some(b"a")).unwrap()
+            let Retained::Some(first) = retain_records(&batch, |record| !has_key(b"a")(record)).unwrap()
             else {
                 panic!("b and c are kept")
             };
             let first = BatchView::parse(first).unwrap();
-            let stepwise = retain_records(&first, |record| record.key == Some(b"b")).unwrap();
-            assert_eq!(
-                stepwise,
-                retain_records(&batch, |record| record.key == Some(b"b")).unwrap(),
-                "{codec}"
-            );
+            let stepwise = retain_records(&first, has_key(b"b")).unwrap();
+            assert_eq!(stepwise, retain_records(&batch, has_key(b"b")).unwrap(), "{codec}");
         }
     }
 

@@ -71,6 +71,12 @@ pub(super) trait ByteSource {
         }
     }
 
+    /// Skips the field with a record's key.
+    #[inline(always)]
+    fn skip_key(&mut self) -> Result<Option<Range<usize>>, RecordParseError> {
+        self.skip_nullable_field()
+    }
+
     #[inline(always)]
     fn varint(&mut self) -> Result<i32, RecordParseError> {
         let value = match self.byte()? {

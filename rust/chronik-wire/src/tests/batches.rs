@@ -383,10 +383,33 @@ fn record_above_decompressed_limit_is_rejected_before_it_is_read() {
     let compressed = zstd::stream::encode_all(&length[..], 1).unwrap();
     let view = batch_with_raw_payload(Compression::Zstd, &compressed);
     let compacted = RecordRules { requires_key: true, ..RecordRules::default() };
-    for (rules, limit) in [(RecordRules::default(), MAX_STREAMED_BYTES), (compacted, MAX_DECOMPRESSED_BYTES)]
-    {
+    for rules in [RecordRules::default(), compacted] {
         let error = validate_records(&view, &rules).unwrap_err();
-        assert_eq!(error, BatchError::DecompressionBomb { codec: Compression::Zstd, limit });
+        assert_eq!(
+            error,
+            BatchError::DecompressionBomb { codec: Compression::Zstd, limit: MAX_STREAMED_BYTES }
+        );
+    }
+}
+
+#[test]
+fn large_keys_and_values_are_filtered_and_skipped_in_bounded_memory() {
+    let large = vec![b'x'; 8 << 20];
+    for codec in [Compression::Snappy, Compression::Lz4, Compression::Zstd] {
+        let builder = BatchBuilder::new().compression(codec).record(0, Some(&large), Some(b"dropped"));
+        let builder = builder.record(1, Some(b"a"), Some(&large)).record(2, Some(b"b"), None);
+        let batch = BatchView::parse(builder.build().unwrap()).unwrap();
+        let (large_key, mut retained, mut streamed) = (KeyFingerprint::of(&large), None, Vec::new());
+        let peak = peak_bytes(|| {
+            retained = Some(retain_records(&batch, |record| record.key != Some(large_key)));
+            streamed.extend(RecordStream::new(&batch, 1_000).unwrap());
+        });
+        assert!(peak < 2 << 20, "{codec} took {peak} bytes");
+        let Some(Ok(Retained::Some(retained))) = retained else { panic!("two of three records are kept") };
+        let expected: Vec<_> = batch.records().unwrap().skip(1).collect();
+        assert!(BatchView::parse(retained).unwrap().records().unwrap().eq(expected.clone()), "{codec}");
+        let too_large = Err(BatchError::DecompressionBomb { codec, limit: 1_000 });
+        assert_eq!(streamed, [too_large.clone(), too_large, expected[1].clone()]);
     }
 }
 

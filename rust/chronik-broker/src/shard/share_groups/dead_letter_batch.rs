@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use chronik_coordinator::share::DeadLetter;
-use chronik_wire::batch::{BatchBuilder, BatchView, HEADER_BYTES, Record};
+use chronik_wire::batch::{BatchBuilder, BatchView, HEADER_BYTES, Record, RecordStream};
 use chronik_wire::types::{Offset, PartitionIndex};
 
 use crate::limits;
@@ -26,7 +26,10 @@ impl DeadLetterTemplate {
     /// Builds a batch from the first letter and as many of the following ones as fit, with their keys and values from
     /// `originals`. Also returns the offsets that got only headers, because their original is missing or too large.
     pub(super) fn build(&self, letters: &[DeadLetter], originals: Vec<Bytes>) -> (BatchBuilder, Vec<Offset>) {
-        let batches = originals.into_iter().filter_map(|batch| BatchView::parse(batch).ok()?.records().ok());
+        // The original's headers are not copied, so it may be larger than its letter.
+        let original_bytes_max = self.bytes_max + limits::DEAD_LETTER_BYTES_MAX;
+        let batches = (originals.into_iter())
+            .filter_map(|batch| RecordStream::new(&BatchView::parse(batch).ok()?, original_bytes_max).ok());
         let mut originals = batches.flatten().filter_map(Result::ok).peekable();
         let (mut batch, mut uncopied) = (BatchBuilder::new(), Vec::new());
         for letter in letters {
