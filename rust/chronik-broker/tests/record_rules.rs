@@ -189,6 +189,28 @@ fn batch_that_exceeds_the_size_limit_after_recompression_is_rejected() {
 }
 
 #[test]
+fn lz4_batch_with_linked_blocks_is_stored_with_independent_ones() {
+    /// The frame's flags, block size and header checksum follow the batch header and a magic number.
+    const DESCRIPTOR: std::ops::Range<usize> = 65..68;
+    let builder = || BatchBuilder::new().compression(Compression::Lz4).record(NOW_MS, None, Some(b"v"));
+    let mut linked = builder().build_mut().expect("a batch");
+    linked[DESCRIPTOR].copy_from_slice(&[0x40, 0x40, 0xc0]);
+    let crc = chronik_wire::crc::crc32c(&linked[21..]);
+    linked[17..21].copy_from_slice(&crc.to_be_bytes());
+
+    let mut cluster = TestCluster::start(1, &Options::default());
+    for compression_type in ["producer", "lz4"] {
+        cluster.create_topic(compression_type, 1, &[("compression.type", compression_type)]);
+        let mut request = produce_request(compression_type, 0, builder(), -1, 1_000);
+        request.topic_data[0].partition_data[0].records = Some(linked.clone().freeze());
+        let response = cluster.call(LEADER, 7, &request);
+        assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::NONE);
+        let stored = cluster.fetch(LEADER, compression_type, 0, 0).records.to_bytes();
+        assert_eq!(stored[DESCRIPTOR], [0x60, 0x40, 0x82], "{compression_type}");
+    }
+}
+
+#[test]
 fn zstd_requires_produce_version_7() {
     let mut cluster = TestCluster::start(1, &Options::default());
     cluster.create_topic("t", 1, &[]);

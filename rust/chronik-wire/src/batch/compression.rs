@@ -73,6 +73,11 @@ impl Compression {
         }
     }
 
+    /// Whether every client can decompress the valid `input`. Java cannot decompress an LZ4 frame with linked blocks.
+    pub fn is_portable(self, input: &[u8]) -> bool {
+        self != Compression::Lz4 || !lz4::has_linked_blocks(input)
+    }
+
     /// Compresses the input with the default settings of the Java client.
     pub(super) fn compress(self, mut uncompressed: impl Read) -> io::Result<Vec<u8>> {
         let mut output = Vec::new();

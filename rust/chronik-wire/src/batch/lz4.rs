@@ -38,6 +38,11 @@ pub(super) struct Lz4Decoder {
     has_end_mark: bool,
 }
 
+/// Whether the blocks of a frame may refer to earlier ones.
+pub(super) fn has_linked_blocks(frame: &[u8]) -> bool {
+    frame.get(MAGIC.len()).is_some_and(|flags| flags & INDEPENDENT_BLOCKS == 0)
+}
+
 fn require(condition: bool, problem: &'static str) -> io::Result<()> {
     if condition { Ok(()) } else { Err(io::Error::other(problem)) }
 }
@@ -170,6 +175,12 @@ mod tests {
         for (content, frame) in frames(400_000) {
             assert!(Compression::Lz4.decompress(&frame).unwrap() == content);
         }
+    }
+
+    #[test]
+    fn frames_with_linked_blocks_are_not_portable() {
+        let portable: Vec<_> = frames(600).map(|(_, frame)| Compression::Lz4.is_portable(&frame)).collect();
+        assert_eq!(portable, [true, false].repeat(4));
     }
 
     #[test]

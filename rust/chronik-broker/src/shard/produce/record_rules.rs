@@ -1,5 +1,6 @@
 //! Applies a topic's settings to a produced batch: compacted topics require keys, timestamps must be within
-//! the configured bounds, and the batch is recompressed if the topic specifies another codec.
+//! the configured bounds, and the batch is recompressed if the topic specifies another codec, or if not every client
+//! could decompress it.
 
 use std::sync::Arc;
 
@@ -60,11 +61,11 @@ impl ProducedBatch {
 
     /// Estimates the memory of the preparation, in addition to the request.
     pub(crate) fn memory_bytes(&self) -> usize {
-        let window_bytes = self.codec().window_bytes(self.records.get(HEADER_BYTES..).unwrap_or_default());
-        window_bytes + self.new_codec().map_or(0, |_| 2 * self.max_bytes())
+        self.codec().window_bytes(self.payload())
+            + self.new_codec().map_or(0, |_| 2 * self.stored_bytes_max())
     }
 
-    /// Validates the batch, and recompresses it if the topic specifies another codec. Its maximum timestamp is set to
+    /// Validates the batch, and recompresses it if necessary. Its maximum timestamp is set to
     /// `wall_ms` for `LogAppendTime`, and is otherwise corrected to match the records.
     pub(crate) fn prepare(self) -> PrepareResult {
         let batch = self.validate_header()?;
@@ -98,8 +99,24 @@ impl ProducedBatch {
             .unwrap_or_default()
     }
 
+    fn payload(&self) -> &[u8] {
+        self.records.get(HEADER_BYTES..).unwrap_or_default()
+    }
+
+    /// Returns the codec with which the batch must be recompressed, if any.
     fn new_codec(&self) -> Option<Compression> {
-        self.settings.compression.filter(|codec| *codec != self.codec())
+        let codec = self.codec();
+        Some(self.settings.compression.unwrap_or(codec))
+            .filter(|stored| *stored != codec || !codec.is_portable(self.payload()))
+    }
+
+    /// Returns the largest size after recompression. `max.message.bytes` applies only to a change of codec, which the
+    /// topic's owner has chosen.
+    fn stored_bytes_max(&self) -> usize {
+        let keeps_codec = self.new_codec() == Some(self.codec());
+        let grown_bytes =
+            if keeps_codec { self.records.len() * limits::PORTABLE_BATCH_GROWTH_MAX } else { 0 };
+        self.max_bytes().max(grown_bytes).min(limits::BATCH_BYTES_MAX)
     }
 
     fn max_bytes(&self) -> usize {
@@ -134,7 +151,7 @@ impl ProducedBatch {
         }
         let (header, append_time_ms) = (*batch.header(), self.append_time_ms());
         let stored = match self.new_codec() {
-            Some(codec) => recompress(&batch, codec, self.max_bytes())?,
+            Some(codec) => recompress(&batch, codec, self.stored_bytes_max())?,
             None => batch.into_bytes(),
         };
         // A large batch is then the only user of its frame's buffer and is not copied. A small batch that still shares its
