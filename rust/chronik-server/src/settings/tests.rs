@@ -314,7 +314,7 @@ fn every_error_is_reported_on_its_own_line() {
         "node.toml:14: id: \"-3\" is not a valid node id; expected a number from 0 to 2147483647",
         "node.toml:13: a peer has no Raft address; add raft_port = PORT",
         "node.toml:3: durability: \"never\" is not a durability mode; expected fsync or os",
-        "node.toml:4: segment_size: \"1XB\" is not a valid size; expected an integer, optionally followed \
+        "node.toml:4: segment_size: \"1XB\" is not a valid size; expected a number of bytes, or a number followed \
          by KB, MB or GB",
         "node.toml:5: shards: \"0\" is not an integer from 1 to 64",
         "node.toml:17: num.partition is no Kafka key",
