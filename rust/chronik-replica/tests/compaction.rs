@@ -183,6 +183,23 @@ fn a_replica_that_compacts_late_ends_with_the_same_records() {
     assert_same_records_on_all_nodes(&mut world);
 }
 
+#[test]
+fn turning_compaction_off_suspends_a_pending_plan() {
+    let mut world = world_with_compacted_topic();
+    world.node(2).hold_compactions = true;
+    produce_keyed(&mut world, 1, 0, 80);
+    compact(&mut world, HOUR_MS);
+    let uncompacted = TopicSettings { compaction: None, ..compacted_topic_settings() };
+    world.host(2).set_topic_settings(KEY, uncompacted);
+    world.node(2).hold_compactions = false;
+    compact(&mut world, HOUR_MS);
+    assert_eq!(compacted_to(&world, 2), Offset::ZERO);
+
+    world.host(2).set_topic_settings(KEY, compacted_topic_settings());
+    world.settle();
+    assert_same_records_on_all_nodes(&mut world);
+}
+
 /// Returns a cluster in which the isolated node 3 has only the first 3 of 123 records, and the other nodes
 /// have compacted past them.
 fn world_with_a_follower_behind() -> World {

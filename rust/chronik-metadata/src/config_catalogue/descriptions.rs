@@ -506,7 +506,7 @@ static BROKERS: &[(&str, &str)] = &[
         "log.cleaner.backoff.ms",
         "How often the broker checks for partitions to compact. Values below 100 count as 100.",
     ),
-    ("log.cleaner.enable", "Whether this broker starts compactions of the partitions that it leads."),
+    ("log.cleaner.enable", "Whether this broker compacts its replicas."),
     ("log.cleaner.threads", "0 is the same as `log.cleaner.enable=false`. All other values are equivalent."),
     ("log.dir", "The data directory of a server that sets neither `data_dir` nor `log.dirs`."),
     (

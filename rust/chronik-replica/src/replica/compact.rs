@@ -4,7 +4,9 @@
 //! the plan in a background job (see `host/log_tasks`). A follower that is too far behind receives the
 //! compacted files instead (see `prefix_transfer`).
 
-use chronik_log::compaction::{AbortedRecords, CompactionDone, CompactionJob, CompactionResources};
+use chronik_log::compaction::{
+    AbortedRecords, CompactionDone, CompactionJob, CompactionPlan, CompactionResources,
+};
 use chronik_log::{DiskError, LogError};
 use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::level::Level;
@@ -18,9 +20,16 @@ use crate::memory::MemoryUse;
 use crate::shared::{Shared, WorkQueues};
 
 impl Replica {
-    /// Requests a compaction job if this replica has not executed the latest applied plan.
+    /// Returns the latest applied plan if this replica has yet to execute it. While the settings turn compaction off, the
+    /// plan is suspended.
+    pub(super) fn pending_plan(&self) -> Option<CompactionPlan> {
+        let compaction = &self.state.compaction;
+        let is_pending = self.settings.compaction.is_some() && !compaction.is_plan_executed(self.log());
+        compaction.current_plan().filter(|_| is_pending)
+    }
+
     pub(super) fn request_compaction_job(&self, queues: &mut WorkQueues) {
-        if !self.member.is_stopped() && !self.state.compaction.is_plan_executed(self.log()) {
+        if !self.member.is_stopped() && self.pending_plan().is_some() {
             queues.uncompacted.insert(self.key());
         }
     }
@@ -34,10 +43,7 @@ impl Replica {
 
     /// Returns the bytes that the current plan has yet to compact on this replica.
     pub fn compaction_backlog_bytes(&self) -> u64 {
-        let (log, compaction) = (self.log(), &self.state.compaction);
-        let Some(plan) = compaction.current_plan().filter(|_| !compaction.is_plan_executed(log)) else {
-            return 0;
-        };
+        let (log, Some(plan)) = (self.log(), self.pending_plan()) else { return 0 };
         log.dirty_bytes_below(plan.up_to) + log.compacted_prefix_info().map_or(0, |prefix| prefix.size_bytes)
     }
 
@@ -52,7 +58,7 @@ impl Replica {
         if member.is_stopped() || is_prefix_in_transfer {
             return None;
         }
-        let plan = self.state.compaction.current_plan()?;
+        let plan = self.pending_plan()?;
         let aborted = self.state.aborted.in_range(Offset::ZERO, plan.up_to).map(|aborted| AbortedRecords {
             producer_id: aborted.producer,
             first: aborted.first,

@@ -154,8 +154,7 @@ impl Replica {
 
     /// Whether a compaction is proposed but not applied, or applied but not yet executed on this replica.
     fn has_unfinished_compaction(&self) -> bool {
-        self.controls.is_compaction_pending(self.applied_index())
-            || !self.state.compaction.is_plan_executed(self.log())
+        self.controls.is_compaction_pending(self.applied_index()) || self.pending_plan().is_some()
     }
 
     /// Whether this replica has executed every compaction that it has applied and, if it is the leader, no

@@ -346,6 +346,7 @@ impl Replica {
 
     pub(crate) fn set_topic_settings(&mut self, settings: TopicSettings, shared: &mut Shared) {
         self.settings = settings;
+        self.request_compaction_job(&mut shared.queues);
         if !self.member.is_stopped() {
             self.complete_ready_appends(&shared.env);
             self.announce_isr(shared);
