@@ -158,6 +158,8 @@ fn replica_messages() -> Vec<ReplicaMessage> {
             changes: vec![(KEY, Some(acknowledging))],
         }),
         HeartbeatRequest,
+        CompactedRequest,
+        Compacted { end: Offset(310) },
     ]
 }
 

@@ -299,6 +299,11 @@ mutants! {
     /// Compaction drops tombstones before their retention has expired. Caught by: a tombstone that is missing
     /// before `delete.retention.ms` has passed.
     TombstoneDroppedEarly = "tombstone-dropped-early",
+    /// The retention of tombstones counts from the proposal of a compaction. Caught by: a tombstone that a slow replica
+    /// removes together with its old value.
+    TombstonesAgeFromProposal = "tombstones-age-from-proposal",
+    /// A replica serves old values although their compaction is confirmed. Caught by: the same at a new replica.
+    LateCompactionServes = "late-compaction-serves",
     /// Compaction drops the newest value of a key along with the older ones. Caught by: a lost key.
     NewestValueDropped = "newest-value-dropped",
     /// Compaction deletes the old files before it renames the new manifest into place. Caught by: a log that
@@ -496,6 +501,8 @@ impl Mutant {
                 | Mutant::CutLinkHidesPeer
                 | Mutant::LivePeerDisplaced
                 | Mutant::TombstoneDroppedEarly
+                | Mutant::TombstonesAgeFromProposal
+                | Mutant::LateCompactionServes
                 | Mutant::NewestValueDropped
                 | Mutant::OldFilesDeletedEarly
                 | Mutant::SnapshotChunksUnordered

@@ -3,28 +3,49 @@
 //! The leader proposes a plan as a control entry, so all replicas apply the same plan at the same index. Each
 //! replica then executes it in the background at its own pace; the result does not depend on when it does.
 //! This state records what must be compacted, and each replica's log records what has been compacted.
+//!
+//! A tombstone must outlive the values that it deletes by `delete.retention.ms`, so that period begins with a second
+//! entry, which confirms the compaction (see `replica/tombstones`). Lower cluster levels than 8 lack that entry, and count
+//! from the proposal of the plan.
 
 use bytes::BytesMut;
 use chronik_log::compaction::{CompactionPlan, CompactionRules};
 use chronik_log::{PartitionLog, compaction::CompactedInfo};
+use chronik_mutants::{Mutant, is_injected};
+use chronik_sorted::SortedMap;
 use chronik_wire::codec::{DecodeError, Reader, put_unsigned_varlong, put_varlong};
-use chronik_wire::types::Offset;
+use chronik_wire::level::Level;
+use chronik_wire::types::{NodeId, Offset};
 
 use crate::limits;
 
-/// Marks the start of the `delete.retention.ms` period for the tombstones below the offset `below`: at
-/// wall-clock time `since_ms`, the leader proposed a plan that compacts up to that offset.
+/// The start of the `delete.retention.ms` period for the tombstones and transaction markers below an offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct TombstoneMark {
-    below: Offset,
-    since_ms: i64,
+pub(crate) struct TombstoneMark {
+    pub(crate) below: Offset,
+    /// The wall-clock time, in milliseconds.
+    pub(crate) since_ms: i64,
 }
 
-/// The current compaction plan and the tombstone mark. Part of the replicated state, and stored in snapshots.
+impl TombstoneMark {
+    pub(crate) fn encode(self, out: &mut BytesMut) {
+        put_varlong(out, self.below.0);
+        put_varlong(out, self.since_ms);
+    }
+
+    pub(crate) fn decode(reader: &mut Reader) -> Result<TombstoneMark, DecodeError> {
+        Ok(TombstoneMark { below: Offset(reader.read_varlong()?), since_ms: reader.read_varlong()? })
+    }
+}
+
+/// The current compaction plan and the tombstone marks. Part of the replicated state, and stored in snapshots.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct CompactionState {
     current_plan: Option<CompactionPlan>,
-    mark: Option<TombstoneMark>,
+    /// When a plan was proposed.
+    proposed: Option<TombstoneMark>,
+    /// When the replicas had executed a plan.
+    confirmed: Option<TombstoneMark>,
 }
 
 impl CompactionState {
@@ -43,18 +64,46 @@ impl CompactionState {
             return;
         }
         self.current_plan = Some(plan);
-        if self.mark.is_none_or(|mark| plan.tombstones_below >= mark.below) {
-            self.mark = Some(TombstoneMark { below: plan.up_to, since_ms: now_ms });
+        if self.proposed.is_none_or(|mark| plan.tombstones_below >= mark.below) {
+            self.proposed = Some(TombstoneMark { below: plan.up_to, since_ms: now_ms });
         }
+    }
+
+    pub(crate) fn confirmed(&self) -> Option<TombstoneMark> {
+        self.confirmed
+    }
+
+    /// Returns the offset below which a compaction is confirmed.
+    pub(crate) fn confirmed_end(&self) -> Offset {
+        self.confirmed.map_or(Offset::ZERO, |mark| mark.below)
+    }
+
+    pub(crate) fn confirm(&mut self, mark: TombstoneMark) {
+        if mark.below > self.confirmed_end() {
+            self.confirmed = Some(mark);
+        }
+    }
+
+    /// Whether a confirmation up to `end` is useful now: `log` has tombstones for it, and none that still await the
+    /// expiry of the current mark, which it would replace.
+    pub(crate) fn needs_confirmation(&self, log: &PartitionLog, end: Offset) -> bool {
+        let Some(compacted) = log.compacted_prefix_info() else { return false };
+        let confirmed_end = self.confirmed_end();
+        end > confirmed_end
+            && compacted
+                .removable_from
+                .is_some_and(|first| first < end && first.max(compacted.tombstones_below) >= confirmed_end)
     }
 
     /// Returns the offset below which tombstones may be removed, because consumers have had
     /// `delete_retention_ms` to read them since they were first compacted. Only one mark is tracked at a
     /// time, so tombstones that are compacted after the current mark can be kept about twice as long.
-    fn tombstone_removal_limit(&self, now_ms: i64, rules: &CompactionRules) -> Offset {
+    fn tombstone_removal_limit(&self, now_ms: i64, rules: &CompactionRules, level: Level) -> Offset {
+        let is_confirmable = level >= Level::V8 && !is_injected(Mutant::TombstonesAgeFromProposal);
+        let mark = if is_confirmable { self.confirmed } else { self.proposed };
         let current_limit = self.current_plan.map_or(Offset::ZERO, |plan| plan.tombstones_below);
         let limit_ms = i64::try_from(rules.delete_retention_ms).unwrap_or(i64::MAX);
-        let expired_mark = self.mark.filter(|mark| now_ms.saturating_sub(mark.since_ms) >= limit_ms);
+        let expired_mark = mark.filter(|mark| now_ms.saturating_sub(mark.since_ms) >= limit_ms);
         expired_mark.map_or(current_limit, |mark| current_limit.max(mark.below))
     }
 
@@ -67,6 +116,7 @@ impl CompactionState {
         now_ms: i64,
         rules: &CompactionRules,
         limit: Offset,
+        level: Level,
     ) -> Option<CompactionPlan> {
         let allows_age = |age_ms: u64| log.config().can_reach_age(age_ms, now_ms);
         if !allows_age(rules.min_lag_ms) {
@@ -81,7 +131,7 @@ impl CompactionState {
             },
             ..*rules
         };
-        let tombstones_below = self.tombstone_removal_limit(now_ms, rules);
+        let tombstones_below = self.tombstone_removal_limit(now_ms, rules, level);
         let file_bytes = log.config().segment_bytes.clamp(1, limits::COMPACTED_FILE_BYTES_MAX);
         let current = self.current_plan;
         let new_end = log.due_compaction_end(now_ms, rules, limit);
@@ -108,26 +158,34 @@ impl CompactionState {
         })
     }
 
+    /// Encodes all but the confirmed mark, which snapshots store separately.
     pub(crate) fn encode(&self, out: &mut BytesMut) {
         let plan = self.current_plan.unwrap_or(CompactionPlan {
             up_to: Offset::UNKNOWN,
             tombstones_below: Offset::ZERO,
             file_bytes: 0,
         });
-        let mark = self.mark.unwrap_or(TombstoneMark { below: Offset::UNKNOWN, since_ms: 0 });
         encode_plan(&plan, out);
-        put_varlong(out, mark.below.0);
-        put_varlong(out, mark.since_ms);
+        self.proposed.unwrap_or(TombstoneMark { below: Offset::UNKNOWN, since_ms: 0 }).encode(out);
     }
 
     pub(crate) fn decode(reader: &mut Reader) -> Result<CompactionState, DecodeError> {
         let plan = decode_plan(reader)?;
-        let (below, since_ms) = (Offset(reader.read_varlong()?), reader.read_varlong()?);
         Ok(CompactionState {
             current_plan: (plan.up_to >= Offset::ZERO).then_some(plan),
-            mark: (below >= Offset::ZERO).then_some(TombstoneMark { below, since_ms }),
+            proposed: Some(TombstoneMark::decode(reader)?).filter(|mark| mark.below >= Offset::ZERO),
+            confirmed: None,
         })
     }
+}
+
+/// What a leader needs in order to confirm a compaction. It is not replicated.
+#[derive(Debug, Default)]
+pub(crate) struct CompactionReports {
+    /// The offset up to which each member has reported a compaction.
+    pub(crate) ends: SortedMap<NodeId, Offset>,
+    /// The wall-clock time minus the host's time at the last periodic check, because a report arrives without the former.
+    pub(crate) wall_clock_offset_ms: Option<i64>,
 }
 
 /// Appends the encoded plan to `out`.
@@ -156,21 +214,21 @@ mod tests {
     }
 
     #[test]
-    fn tombstones_are_kept_for_delete_retention_after_their_first_compaction() {
+    fn below_level_8_tombstones_age_from_the_proposal_of_their_first_compaction() {
         let rules = CompactionRules { delete_retention_ms: 100, ..CompactionRules::default() };
         let mut state = CompactionState::default();
-        assert_eq!(state.tombstone_removal_limit(1_000_000, &rules), Offset(0));
+        assert_eq!(state.tombstone_removal_limit(1_000_000, &rules, Level::V7), Offset(0));
         state.apply_plan(plan(50, 0), 1_000);
         state.apply_plan(plan(80, 0), 1_050);
-        assert_eq!(state.tombstone_removal_limit(1_099, &rules), Offset(0));
+        assert_eq!(state.tombstone_removal_limit(1_099, &rules, Level::V7), Offset(0));
         assert_eq!(
-            state.tombstone_removal_limit(1_100, &rules),
+            state.tombstone_removal_limit(1_100, &rules, Level::V7),
             Offset(50),
             "not 80: those were compacted later"
         );
         state.apply_plan(plan(90, 50), 1_110);
-        assert_eq!(state.tombstone_removal_limit(1_209, &rules), Offset(50));
-        assert_eq!(state.tombstone_removal_limit(1_210, &rules), Offset(90));
+        assert_eq!(state.tombstone_removal_limit(1_209, &rules, Level::V7), Offset(50));
+        assert_eq!(state.tombstone_removal_limit(1_210, &rules, Level::V7), Offset(90));
     }
 
     #[test]

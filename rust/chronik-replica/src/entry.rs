@@ -16,7 +16,7 @@ use chronik_wire::codec::{DecodeError, Reader, put_varlong};
 use chronik_wire::types::Offset;
 use raft::eraftpb::Entry;
 
-use crate::compaction::{decode_plan, encode_plan};
+use crate::compaction::{TombstoneMark, decode_plan, encode_plan};
 use crate::members::MemberChange;
 
 const CONTROL_MARK: &[u8] = b"c";
@@ -27,6 +27,7 @@ const COMPACT: u8 = 3;
 const RESTART_CHECKSUM: u8 = 4;
 const WRITE_TIME: u8 = 5;
 const EXPIRE_PRODUCERS: u8 = 6;
+const COMPACTED: u8 = 7;
 
 pub(crate) fn is_control(entry: &Entry) -> bool {
     entry.context.as_ref() == CONTROL_MARK
@@ -93,10 +94,12 @@ pub(crate) enum Control {
     Compact {
         /// How far to compact, and which tombstones to remove.
         plan: CompactionPlan,
-        /// The leader's wall-clock time, in milliseconds. The retention period of newly compacted tombstones
-        /// is measured from it.
+        /// The leader's wall-clock time, in milliseconds. Below cluster level 8, the retention period of newly
+        /// compacted tombstones is measured from it.
         now_ms: i64,
     },
+    /// Begins the retention period of tombstones, because the replicas have compacted them. Requires cluster level 8.
+    Compacted(TombstoneMark),
     /// Resets the log checksum to zero on all replicas, because one of them does not know its checksum.
     /// Requires cluster level 2.
     RestartChecksum,
@@ -122,6 +125,10 @@ impl Control {
                 out.put_u8(COMPACT);
                 encode_plan(&plan, &mut out);
                 put_varlong(&mut out, now_ms);
+            }
+            Control::Compacted(mark) => {
+                out.put_u8(COMPACTED);
+                mark.encode(&mut out);
             }
             Control::RestartChecksum => out.put_u8(RESTART_CHECKSUM),
             Control::ExpireProducers { before_ms, count } => {
@@ -150,6 +157,7 @@ impl Control {
                 forget_before_ms: reader.read_varlong()?,
             },
             COMPACT => Control::Compact { plan: decode_plan(&mut reader)?, now_ms: reader.read_varlong()? },
+            COMPACTED => Control::Compacted(TombstoneMark::decode(&mut reader)?),
             RESTART_CHECKSUM => Control::RestartChecksum,
             EXPIRE_PRODUCERS => {
                 Control::ExpireProducers { before_ms: reader.read_varlong()?, count: reader.read_u16()? }
@@ -187,7 +195,8 @@ mod tests {
         let clock = Control::ProducerClock { now_ms: 1_700_000_000_000, forget_before_ms: -1 };
         let plan = CompactionPlan { up_to: Offset(90), tombstones_below: Offset(7), file_bytes: 1 << 20 };
         let compact = Control::Compact { plan, now_ms: 1_700_000_000_000 };
-        for control in [Control::LogStart(Offset(12)), clock, compact, Control::RestartChecksum] {
+        let compacted = Control::Compacted(TombstoneMark { below: Offset(90), since_ms: 1_700_000_000_000 });
+        for control in [Control::LogStart(Offset(12)), clock, compact, compacted, Control::RestartChecksum] {
             assert_eq!(Control::decode(control.encode()), Ok(control));
         }
         assert_eq!(compact.encode(), b"\x03\xb4\x01\x0e\x80\x80@\x80\xa0\xab\xfe\xf9b"[..]);

@@ -201,6 +201,9 @@ pub enum ReadError {
     /// The requested offset is below the log start offset or above the high watermark.
     #[error("offset {offset} is outside [{log_start}, {high_watermark}]; reset the position")]
     OutOfRange { offset: Offset, log_start: Offset, high_watermark: Offset },
+    /// The other replicas have compacted the requested records, and this one has not yet.
+    #[error("partition {0:?} is not compacted yet on this node; retry, or read from another replica")]
+    NotCompacted(PartitionKey),
     /// The disk read failed, or the data is corrupt.
     #[error("log read failed: {0}")]
     Storage(#[source] chronik_log::LogError),

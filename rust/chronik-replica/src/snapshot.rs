@@ -14,7 +14,7 @@ use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::codec::{DecodeError, Reader, put_unsigned_varlong};
 use chronik_wire::types::Offset;
 
-use crate::compaction::CompactionState;
+use crate::compaction::{CompactionState, TombstoneMark};
 use crate::config::{StateMachine, StateMachineError};
 use crate::limits;
 use crate::producers::{AbortedTransactions, AppliedProducers, capacity};
@@ -24,6 +24,8 @@ const VERSION: u8 = 3;
 const VERSION_WITH_CHECKSUM: u8 = 4;
 /// The write times, followed by a snapshot of one of the other versions. Only entries of cluster level 7 create them.
 const VERSION_WITH_WRITE_TIMES: u8 = 5;
+/// A confirmed tombstone mark, followed by a snapshot of an earlier version. Only entries of cluster level 8 create one.
+const VERSION_WITH_TOMBSTONE_MARK: u8 = 6;
 
 /// The state that depends only on the applied entries, and is therefore the same at every replica.
 #[derive(Default)]
@@ -65,6 +67,10 @@ impl ReplicatedState {
 
     fn encode_own_part(&self, checksum: Option<u64>) -> BytesMut {
         let mut out = BytesMut::new();
+        if let Some(mark) = self.compaction.confirmed() {
+            out.put_u8(VERSION_WITH_TOMBSTONE_MARK);
+            mark.encode(&mut out);
+        }
         if let marks @ [_, ..] = self.write_times.marks() {
             out.put_u8(VERSION_WITH_WRITE_TIMES);
             put_unsigned_varlong(&mut out, marks.len() as u64);
@@ -143,6 +149,11 @@ fn decode(bytes: Bytes) -> Result<DecodedSnapshot, DecodeError> {
     let mut reader = Reader::new(bytes);
     reader.set_context("snapshot");
     let (mut version, mut write_times) = (reader.read_u8()?, WriteTimes::default());
+    let mut confirmed = None;
+    if version == VERSION_WITH_TOMBSTONE_MARK {
+        confirmed = Some(TombstoneMark::decode(&mut reader)?);
+        version = reader.read_u8()?;
+    }
     if version == VERSION_WITH_WRITE_TIMES {
         for _ in 0..reader.read_bounded_varint(chronik_log::limits::WRITE_TIMES_MAX)? {
             write_times.record(Offset(reader.read_i64()?), reader.read_i64()?);
@@ -156,7 +167,8 @@ fn decode(bytes: Bytes) -> Result<DecodedSnapshot, DecodeError> {
     };
     let producers = AppliedProducers::decode(&mut reader)?;
     let aborted = AbortedTransactions::decode(&mut reader)?;
-    let compaction = CompactionState::decode(&mut reader)?;
+    let mut compaction = CompactionState::decode(&mut reader)?;
+    confirmed.into_iter().for_each(|mark| compaction.confirm(mark));
     reader.set_context("state machine snapshot");
     let state_machine = match reader.read_u8()? {
         0 => None,
@@ -215,5 +227,9 @@ mod tests {
         copy.restore(bytes.clone()).unwrap();
         assert_eq!(copy.restore(state.encode(Some(7))).unwrap(), Some(7));
         assert_eq!(copy.encode(None), bytes);
+
+        state.compaction.confirm(TombstoneMark { below: Offset(3), since_ms: 2_000 });
+        copy.restore(state.encode(None)).unwrap();
+        assert_eq!(copy.compaction, state.compaction);
     }
 }

@@ -6,9 +6,10 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use chronik_log::{LogConfig, UnsyncedPolicy};
 use chronik_replica::testing::*;
-use chronik_replica::{CompactionRules, ReplicaMessage, TopicSettings};
+use chronik_replica::{Cleanup, CompactionRules, ReadError, ReplicaMessage, TopicSettings};
 use chronik_sorted::SortedMap;
 use chronik_wire::batch::{BatchBuilder, BatchView};
+use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset};
 
 const HOUR_MS: i64 = 3_600_000;
@@ -141,10 +142,7 @@ fn tombstones_expire_after_delete_retention_ms_without_new_writes() {
     let mut world = world_with_compacted_topic();
     produce_keyed(&mut world, 1, 0, 80);
     compact(&mut world, HOUR_MS);
-    let tombstones = |world: &mut World| {
-        let end = compacted_to(world, 2).0;
-        records(world, 2).iter().filter(|(offset, _, value)| value.is_none() && *offset < end).count()
-    };
+    let tombstones = |world: &mut World| compacted_tombstones(world, 2);
     let kept = tombstones(&mut world);
     assert!(kept > 0);
     compact(&mut world, HOUR_MS + 999);
@@ -181,6 +179,66 @@ fn a_replica_that_compacts_late_ends_with_the_same_records() {
     world.restart(2);
     world.tick_until("node 2 caught up", |world| compacted_to(world, 2) == compacted_to(world, 1));
     assert_same_records_on_all_nodes(&mut world);
+}
+
+fn compacted_tombstones(world: &mut World, node: i32) -> usize {
+    let end = compacted_to(world, node).0;
+    records(world, node).iter().filter(|(offset, _, value)| value.is_none() && *offset < end).count()
+}
+
+#[test]
+fn tombstones_age_from_the_compaction_of_the_slowest_replica() {
+    for (slow, loses_reports) in [(1, false), (2, false), (2, true)] {
+        let mut world = world_with_compacted_topic();
+        world.node(slow).hold_compactions = true;
+        produce_keyed(&mut world, 1, 0, 80);
+        compact(&mut world, HOUR_MS);
+        let kept = compacted_tombstones(&mut world, 3);
+        assert!(kept > 0);
+        compact(&mut world, 2 * HOUR_MS);
+        assert_eq!(records(&mut world, slow).len(), 80, "the slow replica serves the old values");
+
+        world.hold = Some(Box::new(move |envelope| {
+            loses_reports && matches!(envelope.message, ReplicaMessage::Compacted { .. })
+        }));
+        world.node(slow).hold_compactions = false;
+        world.settle();
+        world.held.clear();
+        world.release_held_messages();
+        for (after_ms, expected) in [(0, kept), (999, kept), (1_000, 0)] {
+            compact(&mut world, 2 * HOUR_MS + after_ms);
+            for node in 1..=3 {
+                assert_eq!(compacted_tombstones(&mut world, node), expected, "node {node}, {after_ms} ms");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_replica_that_missed_the_confirmation_serves_no_old_values() {
+    let mut world = world_with_compacted_topic();
+    world.node(2).hold_compactions = true;
+    produce_keyed(&mut world, 1, 0, 80);
+    // A requested cleanup waits for no follower.
+    while !world.host(1).run_cleanup_step(KEY, HOUR_MS, Cleanup { end: Offset::ZERO, is_forced: true }) {
+        world.settle();
+    }
+    let end = compacted_to(&world, 1);
+    let mut read_from = |from| world.host(2).read(KEY, from, Offset(80), usize::MAX, true);
+    assert!(matches!(read_from(Offset::ZERO), Err(ReadError::NotCompacted(_))));
+    assert!(read_from(end).is_ok());
+
+    world.node(2).hold_compactions = false;
+    world.settle();
+    assert_same_records_on_all_nodes(&mut world);
+}
+
+#[test]
+fn tombstones_expire_without_a_follower_that_needs_the_compacted_files() {
+    let mut world = world_with_a_follower_behind();
+    assert!(compacted_tombstones(&mut world, 1) > 0);
+    compact(&mut world, HOUR_MS + 1_000);
+    assert_eq!(compacted_tombstones(&mut world, 1), 0);
 }
 
 #[test]
@@ -371,7 +429,7 @@ fn an_idle_segment_is_closed_by_age_and_compacted() {
 }
 
 fn is_compaction_caught_up_on_all_nodes(world: &mut World, now_ms: i64) -> bool {
-    (1..=3).all(|node| world.host(node).replica(KEY).unwrap().is_compaction_caught_up(now_ms))
+    (1..=3).all(|node| world.host(node).replica(KEY).unwrap().is_compaction_caught_up(now_ms, Level::LATEST))
 }
 
 /// Configures all nodes to roll the active segment when it is one minute old.
@@ -481,6 +539,14 @@ mod mutants {
         assert_mutant_killed(
             Mutant::TombstoneDroppedEarly,
             tombstones_expire_after_delete_retention_ms_without_new_writes,
+        );
+        assert_mutant_killed(
+            Mutant::TombstonesAgeFromProposal,
+            tombstones_age_from_the_compaction_of_the_slowest_replica,
+        );
+        assert_mutant_killed(
+            Mutant::LateCompactionServes,
+            a_replica_that_missed_the_confirmation_serves_no_old_values,
         );
         assert_mutant_killed(Mutant::NewestValueDropped, all_replicas_compact_to_the_same_records);
         assert_mutant_killed(

@@ -143,7 +143,7 @@ pub(crate) fn from_replica_error(error: &ReplicaError) -> ErrorCode {
 pub(crate) fn from_read_error(error: &ReadError) -> ErrorCode {
     match error {
         ReadError::OutOfRange { .. } => ErrorCode::OFFSET_OUT_OF_RANGE,
-        ReadError::NotHosted { .. } => ErrorCode::NOT_LEADER_OR_FOLLOWER,
+        ReadError::NotHosted(_) | ReadError::NotCompacted(_) => ErrorCode::NOT_LEADER_OR_FOLLOWER,
         _ => ErrorCode::KAFKA_STORAGE_ERROR,
     }
 }

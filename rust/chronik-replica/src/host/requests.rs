@@ -207,7 +207,8 @@ impl Host {
     /// regardless of its size.
     ///
     /// # Errors
-    /// The replica is not hosted here or has stopped, `from` is out of range, or the log cannot be read.
+    /// The replica is not hosted here or has stopped, `from` is out of range or awaits a late compaction, or the log
+    /// cannot be read.
     pub fn read(
         &mut self,
         key: PartitionKey,

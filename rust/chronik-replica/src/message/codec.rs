@@ -41,6 +41,8 @@ coded_enum!(ReplicaMessage, "replica message" {
     16 => StatusResponse(response),
     17 => ReadsFailed,
     18 => HeartbeatRequest,
+    19 => CompactedRequest,
+    20 => Compacted { end as Varint },
 });
 
 coded_enum!(ReadIndexOutcome, "ReadIndex outcome" {

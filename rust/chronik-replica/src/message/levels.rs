@@ -44,6 +44,7 @@ impl ReplicaMessage {
                 Level::V7
             }
             ReplicaMessage::HeartbeatRequest => Level::V7,
+            ReplicaMessage::CompactedRequest | ReplicaMessage::Compacted { .. } => Level::V8,
             ReplicaMessage::Checksum { .. }
             | ReplicaMessage::ChecksumReply { .. }
             | ReplicaMessage::Diverged { .. }

@@ -18,7 +18,7 @@ pub(crate) use split::{is_oversized, split_append};
 use bytes::Bytes;
 use chronik_log::compaction::PrefixPosition;
 use chronik_log::{Index, Term};
-use chronik_wire::types::NodeId;
+use chronik_wire::types::{NodeId, Offset};
 use raft::eraftpb::{Message, MessageType};
 
 use crate::snapshot_transfer::SnapshotId;
@@ -144,6 +144,10 @@ pub enum ReplicaMessage {
     /// Reports that the sender does not agree with the leader's state, and receives no heartbeats (see
     /// `replica/hibernation`).
     HeartbeatRequest,
+    /// A leader's request for a `Compacted` message.
+    CompactedRequest,
+    /// Reports the offset up to which a follower has compacted its log (see `replica/tombstones`).
+    Compacted { end: Offset },
     /// The state of a leader that hibernates. A follower gets no ticks while it agrees with it.
     Hibernate {
         /// The leader's term.
@@ -210,6 +214,8 @@ impl ReplicaMessage {
             | ReplicaMessage::StatusResponse(_)
             | ReplicaMessage::ReadsFailed
             | ReplicaMessage::HeartbeatRequest
+            | ReplicaMessage::CompactedRequest
+            | ReplicaMessage::Compacted { .. }
             | ReplicaMessage::ReadIndexResponse { .. } => true,
             ReplicaMessage::PrefixRequest { .. }
             | ReplicaMessage::SnapshotOffer { .. }

@@ -152,6 +152,7 @@ impl Replica {
                 state.compaction.apply_plan(plan, now_ms);
                 self.request_compaction_job(queues);
             }
+            Control::Compacted(mark) => state.compaction.confirm(mark),
             Control::RestartChecksum => self.member.checksum.reset_to_zero(),
             Control::WriteTime { below, now_ms } => {
                 state.write_times.record(below, now_ms);

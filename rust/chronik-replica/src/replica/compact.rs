@@ -98,6 +98,7 @@ impl Replica {
             Ok(true) => {
                 if self.state.compaction.is_plan_executed(self.log()) {
                     shared.env.counters.compactions.increment();
+                    self.on_plan_executed(shared);
                 }
                 self.forget_compacted_aborts();
                 self.request_snapshot_job(shared);

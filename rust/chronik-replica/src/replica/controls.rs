@@ -1,5 +1,5 @@
 //! Control entries that a leader has requested and not applied yet. These Raft entries move the log start
-//! offset, date records, expire producers, start a compaction or restart the log checksums.
+//! offset, date records, expire producers, start or confirm a compaction, or restart the log checksums.
 //!
 //! Each kind has its own slot, so a request never displaces one of another kind. Whether an entry is in
 //! flight is derived from its index and the applied index: there is no flag that could outlive its operation.
@@ -33,6 +33,7 @@ pub(super) struct PendingControls {
     producer_clock: ControlSlot,
     producer_expiry: ControlSlot,
     compaction: ControlSlot,
+    tombstone_mark: ControlSlot,
     checksum_restart: ControlSlot,
     write_time: ControlSlot,
 }
@@ -45,6 +46,7 @@ impl PendingControls {
             Control::ProducerClock { .. } => &mut self.producer_clock,
             Control::ExpireProducers { .. } => &mut self.producer_expiry,
             Control::Compact { .. } => &mut self.compaction,
+            Control::Compacted(_) => &mut self.tombstone_mark,
             Control::RestartChecksum => &mut self.checksum_restart,
             Control::WriteTime { .. } => &mut self.write_time,
         };
@@ -69,6 +71,7 @@ impl PendingControls {
             &mut self.producer_clock,
             &mut self.producer_expiry,
             &mut self.compaction,
+            &mut self.tombstone_mark,
             &mut self.checksum_restart,
             &mut self.write_time,
         ] {
@@ -80,12 +83,13 @@ impl PendingControls {
         }
     }
 
-    fn slots(&self) -> [&ControlSlot; 6] {
+    fn slots(&self) -> [&ControlSlot; 7] {
         [
             &self.log_start,
             &self.producer_clock,
             &self.producer_expiry,
             &self.compaction,
+            &self.tombstone_mark,
             &self.checksum_restart,
             &self.write_time,
         ]
@@ -106,6 +110,10 @@ impl PendingControls {
 
     pub(super) fn is_compaction_pending(&self, applied: Index) -> bool {
         self.compaction.is_pending(applied)
+    }
+
+    pub(super) fn is_tombstone_mark_pending(&self, applied: Index) -> bool {
+        self.tombstone_mark.is_pending(applied)
     }
 
     pub(super) fn is_checksum_restart_pending(&self, applied: Index) -> bool {

@@ -7,6 +7,7 @@ use raft::eraftpb::Message;
 
 use super::learners::Learners;
 use super::raft_member::RaftMember;
+use crate::compaction::CompactionReports;
 use crate::ids::epoch_of;
 use crate::isr::IsrTracker;
 use crate::limits;
@@ -54,6 +55,7 @@ pub(super) struct Followers {
     /// The ISR that was last announced. `None` until the leader has applied an entry of its own term.
     announced_isr: Option<Vec<NodeId>>,
     pub(super) last_transfer: LastTransfer,
+    pub(super) compaction: CompactionReports,
 }
 
 impl Followers {

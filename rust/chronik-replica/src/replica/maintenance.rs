@@ -144,6 +144,7 @@ impl Replica {
         let Some(rules) = self.settings.compaction.filter(|_| self.member.is_established_leader()) else {
             return;
         };
+        self.check_confirmation(now_wall_ms, shared);
         if self.has_unfinished_compaction() {
             return;
         }
@@ -159,10 +160,10 @@ impl Replica {
 
     /// Whether this replica has executed every compaction that it has applied and, if it is the leader, no
     /// further one is due for its closed segments at this wall-clock time.
-    pub fn is_compaction_caught_up(&self, now_wall_ms: i64) -> bool {
+    pub fn is_compaction_caught_up(&self, now_wall_ms: i64, level: Level) -> bool {
         let rules = self.settings.compaction.filter(|_| self.is_leader());
         let next_plan = |rules| {
-            self.state.compaction.next_plan(self.log(), now_wall_ms, &rules, self.last_stable_offset())
+            self.state.compaction.next_plan(self.log(), now_wall_ms, &rules, self.last_stable_offset(), level)
         };
         !self.has_unfinished_compaction() && rules.and_then(next_plan).is_none()
     }
@@ -207,6 +208,7 @@ impl Replica {
         if !self.is_cleanup_idle() || self.log().next_snapshot_boundary(self.applied_index()).is_some() {
             return false;
         }
+        self.confirm_own_compaction(now_wall_ms, shared);
         let limit = self.last_stable_offset();
         self.propose_compaction(now_wall_ms, &rules, limit, &shared.env, &mut shared.queues);
         self.is_cleanup_idle()
@@ -220,7 +222,7 @@ impl Replica {
         env: &Environment,
         queues: &mut WorkQueues,
     ) {
-        let plan = self.state.compaction.next_plan(self.log(), now_wall_ms, rules, limit);
+        let plan = self.state.compaction.next_plan(self.log(), now_wall_ms, rules, limit, env.level);
         if let Some(plan) = plan.filter(|_| !self.member.is_stopped()) {
             self.propose_control(Control::Compact { plan, now_ms: now_wall_ms }, env, queues);
         }

@@ -61,6 +61,8 @@ impl Replica {
             ReplicaMessage::ChecksumReply { term, member, index, result } => {
                 self.on_checksum_reply((from, term), (member, index), result, shared);
             }
+            ReplicaMessage::CompactedRequest => self.report_compacted_end(shared),
+            ReplicaMessage::Compacted { end } => self.on_follower_compacted(from, end, shared),
             ReplicaMessage::Diverged { member } => self.on_diverged(from, member, shared),
             ReplicaMessage::ReadsFailed => {
                 if member.is_leader() && member.raft_id_of(from) != raft::INVALID_ID {

@@ -58,6 +58,7 @@ mod status;
 mod stop;
 mod suspension;
 mod throttling;
+mod tombstones;
 mod transactions;
 mod transfer;
 mod turn;

@@ -133,6 +133,9 @@ impl Replica {
         if from < self.log().log_start() || from > self.visible_end() {
             return Err(self.out_of_range_error(from));
         }
+        if self.must_compact_before_reading(from) {
+            return Err(ReadError::NotCompacted(self.key()));
+        }
         match self.log().read(from, up_to, max_bytes, at_least_one) {
             Ok(mut result) => {
                 // Serve a marker that compaction has emptied as an empty data batch, because kafka-python

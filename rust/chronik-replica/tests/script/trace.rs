@@ -64,6 +64,7 @@ impl MessageFormatter {
                 format!("status for request {}: {status}", response.ticket.0)
             }
 
+            ReplicaMessage::CompactedRequest | ReplicaMessage::Compacted { .. } => return None,
             ReplicaMessage::ReadsFailed => "reads have failed".to_owned(),
             ReplicaMessage::SnapshotOffer { id, .. } => format!("offers the snapshot at {}", id.index),
             ReplicaMessage::SnapshotRequest { position, .. } => format!("requests the chunk at {position}"),

@@ -82,8 +82,8 @@ fn describe_incomplete_isr(servers: &Servers, key: PartitionKey) -> Option<Strin
 fn describe_compaction_backlog(servers: &Servers, key: PartitionKey, now_us: u64) -> Option<String> {
     servers.healthy_replica_nodes(key).into_iter().find_map(|id| {
         let node = servers.node(id)?;
-        let is_behind =
-            !node.host_of(key).borrow().replica(key)?.is_compaction_caught_up(node.clock.wall_ms(now_us));
+        let host = node.host_of(key).borrow();
+        let is_behind = !host.replica(key)?.is_compaction_caught_up(node.clock.wall_ms(now_us), host.level());
         is_behind.then(|| format!("compaction has not caught up at node {id}"))
     })
 }
