@@ -175,6 +175,7 @@ impl NodeSetup {
                 disk_reserve_bytes: chronik_replica::limits::DISK_RESERVE_BYTES,
                 memory: Arc::clone(&memory),
                 tail_bytes_max: memory.share(MemoryUse::Caches) / shards.len(),
+                catch_up_bytes_max: memory.catch_up_bytes(shards.len()),
                 snapshot_chunk_bytes: chronik_replica::limits::SNAPSHOT_CHUNK_BYTES_MAX,
                 snapshot_message_bytes_max: chronik_replica::limits::SNAPSHOT_MESSAGE_BYTES_MAX,
                 faults: Faults { gate: self.gate },

@@ -20,11 +20,17 @@
 //! 5. In every turn and on every tick, the host grants the free slots to waiting followers, round-robin.
 //!    Their leaders resume sending without waiting for another response.
 //!
+//! Entries can be far larger than an append's usual size, so the host's `catch_up_bytes_max` bounds both the slots and their
+//! windows, by the size of each follower's last append. Raft also sends outside of these steps, and the first size is
+//! unknown. A [`ReadBudget`] therefore stops all reads for followers once a turn has read that many bytes.
+//!
 //! A waiting follower that sends a ReadIndex request gets the next free slot, because a client is waiting to
 //! read there. The metadata group does not need a free slot. A group may hibernate while an [unadmitted
 //! replica](crate::VoterStatus::Learner) waits for a slot; granting the slot wakes the leader.
 //!
 //! Tests: `tests/catch_up.rs`.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::types::{NodeId, PartitionKey};
@@ -39,11 +45,43 @@ type LaggingFollower = (PartitionKey, NodeId);
 struct CatchUpSlot {
     granted_ms: u64,
     last_read_ms: u64,
+    /// The size of the last append that was read for the follower.
+    append_bytes: usize,
+}
+
+impl CatchUpSlot {
+    fn new(now_ms: u64) -> CatchUpSlot {
+        CatchUpSlot { granted_ms: now_ms, last_read_ms: now_ms, append_bytes: 0 }
+    }
+}
+
+/// The bytes that the leaders of a host may still read from disk for followers before the end of the turn, when the send
+/// queues take over their messages. The last read may exceed them, so an entry of any size is sent.
+#[derive(Debug)]
+pub(crate) struct ReadBudget(AtomicUsize);
+
+impl ReadBudget {
+    pub(crate) fn new(bytes: usize) -> ReadBudget {
+        ReadBudget(AtomicUsize::new(bytes))
+    }
+
+    pub(crate) fn reset(&self, bytes: usize) {
+        self.0.store(bytes, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_exhausted(&self) -> bool {
+        self.0.load(Ordering::Relaxed) == 0
+    }
+
+    pub(crate) fn consume(&self, bytes: usize) {
+        self.reset(self.0.load(Ordering::Relaxed).saturating_sub(bytes));
+    }
 }
 
 /// The catch-up slots of a host and the followers that wait for one, across all groups that the host leads.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct CatchUp {
+    bytes_max: usize,
     slots: SortedMap<LaggingFollower, CatchUpSlot>,
     waiting: SortedSet<LaggingFollower>,
     /// Where the round-robin search for the next waiting follower starts: the follower that was last granted
@@ -52,6 +90,10 @@ pub(crate) struct CatchUp {
 }
 
 impl CatchUp {
+    pub(crate) fn new(bytes_max: usize) -> CatchUp {
+        CatchUp { bytes_max, slots: SortedMap::new(), waiting: SortedSet::new(), cursor: None }
+    }
+
     /// Whether the leader may read entries from disk for this follower now. A follower with a slot may,
     /// unless the slot has expired and others are waiting. A follower without one may take a free slot if no
     /// follower is waiting; the metadata group may always take one.
@@ -66,16 +108,20 @@ impl CatchUp {
     /// followers share one window, because a full window for each would overflow the send queue to their
     /// node.
     pub(crate) fn max_in_flight_appends(&self) -> usize {
-        limits::APPEND_MESSAGES_IN_FLIGHT_MAX.div_ceil(self.slots.len().max(1))
+        let by_count = limits::APPEND_MESSAGES_IN_FLIGHT_MAX.div_ceil(self.slots.len().max(1));
+        (self.bytes_max / self.append_bytes().max(1)).clamp(1, by_count)
     }
 
     /// Records that entries were read from disk for the follower, which takes a slot if it has none.
-    pub(crate) fn on_disk_read(&mut self, key: PartitionKey, follower: NodeId, now_ms: u64) {
-        let slot = self
-            .slots
-            .entry((key, follower))
-            .or_insert(CatchUpSlot { granted_ms: now_ms, last_read_ms: now_ms });
-        slot.last_read_ms = now_ms;
+    pub(crate) fn on_disk_read(
+        &mut self,
+        key: PartitionKey,
+        follower: NodeId,
+        append_bytes: usize,
+        now_ms: u64,
+    ) {
+        let slot = self.slots.entry((key, follower)).or_insert(CatchUpSlot::new(now_ms));
+        (slot.last_read_ms, slot.append_bytes) = (now_ms, append_bytes);
     }
 
     /// Records that a disk read for the follower was denied. The follower loses its slot, if it has one, and
@@ -143,13 +189,18 @@ impl CatchUp {
         let candidate = self.cursor.and_then(|candidate| self.waiting.range(candidate..).next());
         let lagging = *candidate.or_else(|| self.waiting.first())?;
         self.waiting.remove(&lagging);
-        self.slots.insert(lagging, CatchUpSlot { granted_ms: now_ms, last_read_ms: now_ms });
+        self.slots.insert(lagging, CatchUpSlot::new(now_ms));
         self.cursor = Some(lagging);
         Some(lagging)
     }
 
     fn has_free_slot(&self) -> bool {
-        self.slots.len() < limits::CATCH_UP_FOLLOWERS_MAX
+        self.slots.len() < limits::CATCH_UP_FOLLOWERS_MAX && self.append_bytes() < self.bytes_max
+    }
+
+    /// Returns the size of one append to each follower that has a slot.
+    fn append_bytes(&self) -> usize {
+        self.slots.values().map(|slot| slot.append_bytes).sum()
     }
 }
 
@@ -170,7 +221,7 @@ mod tests {
     fn try_read(catch_up: &mut CatchUp, partition: i32, now_ms: u64) -> bool {
         let is_allowed = catch_up.may_read_from_disk(key(partition), FOLLOWER, now_ms);
         if is_allowed {
-            catch_up.on_disk_read(key(partition), FOLLOWER, now_ms);
+            catch_up.on_disk_read(key(partition), FOLLOWER, 1, now_ms);
         } else {
             catch_up.on_read_denied(key(partition), FOLLOWER);
         }
@@ -178,7 +229,7 @@ mod tests {
     }
 
     fn with_all_slots_taken() -> CatchUp {
-        let mut catch_up = CatchUp::default();
+        let mut catch_up = CatchUp::new(limits::CATCH_UP_BYTES_MAX);
         assert!((1..=MAX).all(|partition| try_read(&mut catch_up, partition, 0)));
         catch_up
     }
@@ -226,6 +277,17 @@ mod tests {
         assert_eq!(grant_next(&mut catch_up, late_ms), Some(MAX + 2));
         assert!(!try_read(&mut catch_up, 3, late_ms));
         assert_eq!(grant_next(&mut catch_up, late_ms), Some(1));
+    }
+
+    #[test]
+    fn large_appends_reduce_the_window_and_the_slots() {
+        let mut catch_up = CatchUp::new(1_000);
+        catch_up.on_disk_read(key(1), FOLLOWER, 300, 0);
+        assert_eq!(catch_up.max_in_flight_appends(), 3);
+        assert!(catch_up.may_read_from_disk(key(2), FOLLOWER, 0));
+        catch_up.on_disk_read(key(2), FOLLOWER, 5_000, 0);
+        assert_eq!(catch_up.max_in_flight_appends(), 1);
+        assert!(!catch_up.may_read_from_disk(key(3), FOLLOWER, 0));
     }
 
     #[test]

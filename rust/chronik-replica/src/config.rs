@@ -108,6 +108,8 @@ pub struct HostConfig {
     pub memory: Arc<MemoryBudget>,
     /// Maximum total size of the recent entries that the logs of this shard cache in memory, in bytes.
     pub tail_bytes_max: usize,
+    /// Maximum size of the entries that this shard has read from disk and is sending to lagging followers, in bytes.
+    pub catch_up_bytes_max: usize,
     /// Size of the chunks in which a larger snapshot is transferred, in bytes; at most
     /// [`limits::SNAPSHOT_CHUNK_BYTES_MAX`].
     pub snapshot_chunk_bytes: usize,
@@ -136,6 +138,7 @@ impl HostConfig {
             disk_reserve_bytes: limits::DISK_RESERVE_BYTES,
             memory: MemoryBudget::new(4 << 30),
             tail_bytes_max: limits::TAIL_BYTES_MAX,
+            catch_up_bytes_max: limits::CATCH_UP_BYTES_MAX,
             snapshot_chunk_bytes: limits::SNAPSHOT_CHUNK_BYTES_MAX,
             snapshot_message_bytes_max: limits::SNAPSHOT_MESSAGE_BYTES_MAX,
             faults: Faults::default(),

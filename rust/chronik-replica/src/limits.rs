@@ -7,8 +7,7 @@ use chronik_wire::limits::{MAX_STATE_BYTES, MAX_STORED_STATE_BYTES};
 /// Maximum size of a Raft append message, in bytes. A single larger entry is sent in a message of its own.
 pub const APPEND_MESSAGE_BYTES_MAX: u64 = 1024 * 1024;
 /// Maximum number of append messages in flight to one follower, and in total to the followers that one shard
-/// catches up from disk. Raft reads the entries for the whole window into memory, so this also bounds memory
-/// use.
+/// catches up from disk.
 pub const APPEND_MESSAGES_IN_FLIGHT_MAX: usize = 32;
 /// The same limit for a follower whose link is congested. Further entries wait in the log instead of the send queue.
 pub const CONGESTED_APPENDS_IN_FLIGHT_MAX: usize = 2;
@@ -164,6 +163,8 @@ pub const REASSIGNMENT_LOG_INTERVAL_MS: u64 = 60_000;
 /// Number of catch-up slots per shard: how many followers are sent entries from disk at the same time (see
 /// `catch_up`).
 pub const CATCH_UP_FOLLOWERS_MAX: usize = 8;
+/// Maximum bytes in flight to those followers, unless the memory limit allows fewer.
+pub const CATCH_UP_BYTES_MAX: usize = APPEND_MESSAGES_IN_FLIGHT_MAX * APPEND_MESSAGE_BYTES_MAX as usize;
 /// How long a follower may keep its catch-up slot while others are waiting, in milliseconds.
 pub const CATCH_UP_SLOT_MS: u64 = 1_000;
 /// How long a catch-up slot may be unused before it goes to a waiting follower, in milliseconds.

@@ -12,6 +12,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 
+use crate::limits;
+
 /// The largest share of responses. More would only be filled by clients that do not read.
 const RESPONSES_BYTES_MAX: usize = 2 << 30;
 /// The precision of [`Charge::set_rounded`].
@@ -83,6 +85,11 @@ impl MemoryBudget {
     pub fn share(&self, usage: MemoryUse) -> usize {
         let share = self.limit_bytes / 100 * usage.percent();
         if usage == MemoryUse::Responses { share.min(RESPONSES_BYTES_MAX) } else { share }
+    }
+
+    /// Returns the bytes that one of `shards` shards may read for lagging followers. They then wait in the peer queues.
+    pub fn catch_up_bytes(&self, shards: usize) -> usize {
+        (self.share(MemoryUse::PeerQueues) / shards).clamp(1, limits::CATCH_UP_BYTES_MAX)
     }
 
     pub fn used(&self, usage: MemoryUse) -> usize {

@@ -20,6 +20,7 @@ use chronik_sorted::SortedMap;
 use raft::eraftpb::{Entry, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, Storage, StorageError};
 
+use crate::catch_up::ReadBudget;
 use crate::entry;
 use crate::limits;
 use crate::members::Members;
@@ -40,6 +41,9 @@ pub(crate) struct LogStorage {
     /// `catch_up`).
     may_read_for_follower: Cell<bool>,
     disk_read_requested: Cell<bool>,
+    read_budget: Arc<ReadBudget>,
+    /// The size of the last read from disk for a follower.
+    last_read_bytes: Cell<usize>,
 }
 
 /// The sends to lagging followers that wait for a prefetch from disk. Raft resumes each send when it gets its
@@ -56,7 +60,7 @@ struct ColdReads {
 }
 
 impl LogStorage {
-    pub(crate) fn new(log: PartitionLog, members: Members) -> LogStorage {
+    pub(crate) fn new(log: PartitionLog, members: Members, read_budget: Arc<ReadBudget>) -> LogStorage {
         LogStorage {
             log,
             members,
@@ -66,6 +70,8 @@ impl LogStorage {
             cold: RefCell::default(),
             may_read_for_follower: Cell::new(true),
             disk_read_requested: Cell::new(false),
+            read_budget,
+            last_read_bytes: Cell::new(0),
         }
     }
 
@@ -80,6 +86,10 @@ impl LogStorage {
     /// `set_may_read_for_follower`, regardless of whether the read was allowed.
     pub(crate) fn disk_read_requested(&self) -> bool {
         self.disk_read_requested.get()
+    }
+
+    pub(crate) fn last_read_bytes(&self) -> usize {
+        self.last_read_bytes.get()
     }
 
     /// Takes the bytes to prefetch, if any were requested and no prefetch is in flight.
@@ -146,9 +156,10 @@ impl Storage for LogStorage {
         // entries for membership changes. The replica campaigns only if there is no such change, so a partial
         // read gives the same result.
         let max_bytes = max_size.into().unwrap_or(limits::APPEND_MESSAGE_BYTES_MAX);
-        if context.can_async() && !self.log.is_cached_from(Index(low)) {
+        let is_catch_up = context.can_async() && !self.log.is_cached_from(Index(low));
+        if is_catch_up {
             self.disk_read_requested.set(true);
-            if !self.may_read_for_follower.get() {
+            if !self.may_read_for_follower.get() || self.read_budget.is_exhausted() {
                 return Err(raft::Error::Store(StorageError::LogTemporarilyUnavailable));
             }
         }
@@ -175,6 +186,10 @@ impl Storage for LogStorage {
                 cold.contexts.push(context);
             }
             return Err(raft::Error::Store(StorageError::LogTemporarilyUnavailable));
+        }
+        if let (true, Ok(entries)) = (is_catch_up, &read) {
+            self.last_read_bytes.set(entries.iter().map(|entry| entry.data.len()).sum());
+            self.read_budget.consume(self.last_read_bytes.get());
         }
         let suspect = read.as_ref().err().and_then(|error| self.log.file_at(error.corrupt_file()?));
         self.suspect_file.set(suspect.or(self.suspect_file.get()));
@@ -266,7 +281,8 @@ mod tests {
         let data = Bytes::from(vec![7; 300 << 10]);
         let entry = |index| LogEntry::new(Index(index), Term(1), EntryKind::Control, data.clone());
         log.append(&(1..=20).map(entry).collect::<Vec<_>>()).unwrap();
-        let storage = LogStorage::new(log, Members::from_voters([MemberId::initial(NodeId(0))]));
+        let members = Members::from_voters([MemberId::initial(NodeId(0))]);
+        let storage = LogStorage::new(log, members, Arc::new(ReadBudget::new(0)));
         let read = |max_size: Option<u64>| {
             storage.entries(1, 21, max_size, GetEntriesContext::empty(false)).unwrap().len()
         };

@@ -171,6 +171,39 @@ fn catch_up_sends_megabytes_of_small_entries_with_few_duplicates() {
 }
 
 #[test]
+fn catch_up_reads_a_bounded_number_of_bytes_ahead() {
+    const BUDGET_BYTES: usize = 3 << 20;
+    const RECORD_BYTES: usize = 2 << 20;
+    const RECORDS: i64 = 6;
+    let keys = [key(0), key(3), key(6)];
+    let mut world = World::with_config(3, |config| HostConfig {
+        catch_up_bytes_max: BUDGET_BYTES,
+        tail_bytes_max: 0,
+        ..config
+    });
+    keys.iter().for_each(|key| world.create_on_all_nodes(*key, TopicSettings::default()));
+    world.tick_until("node 1 leads all partitions", |world| {
+        keys.iter().all(|key| world.established_leader(*key) == Some(NodeId(1)))
+    });
+    world.kill(3);
+    world.notify_peer_down(3, true);
+    let record = batch(&[&"x".repeat(RECORD_BYTES)]);
+    for key in keys.repeat(RECORDS as usize) {
+        let mut response = world.host(1).append(key, record.clone(), Acks::All, NO_DEADLINE);
+        world.wait_for_response(&mut response).unwrap();
+    }
+    world.hold = Some(Box::new(|envelope| !entries_of(envelope).is_empty()));
+    restart_node_3(&mut world, VoterStatus::Voter);
+    while keys.iter().any(|key| high_watermark(&world, 3, *key) < Offset(RECORDS)) {
+        world.tick_until("an append is held", |world| !world.held.is_empty());
+        let in_flight: usize = world.held.iter().map(|envelope| envelope.message.size_bytes()).sum();
+        assert!(in_flight <= 2 * BUDGET_BYTES + RECORD_BYTES, "{in_flight} bytes are in flight");
+        std::mem::take(&mut world.held).into_iter().for_each(|envelope| world.deliver(envelope));
+        world.settle();
+    }
+}
+
+#[test]
 fn followers_catching_up_from_disk_share_one_append_window() {
     let window = limits::APPEND_MESSAGES_IN_FLIGHT_MAX;
     // Node 1 is the designated leader of both partitions.

@@ -180,8 +180,9 @@ impl Host {
     /// `catch_up`).
     pub(super) fn grant_catch_up_slots(&mut self) {
         let replicas = &mut self.replicas;
-        while let Some((key, follower)) =
-            replicas.shared.queues.catch_up.grant_next_slot(replicas.shared.env.now_ms)
+        while !replicas.shared.env.read_budget.is_exhausted()
+            && let Some((key, follower)) =
+                replicas.shared.queues.catch_up.grant_next_slot(replicas.shared.env.now_ms)
         {
             replicas.with_replica(key, |replica, shared| {
                 replica.raft_member().resume_catch_up(follower, &shared.env, &mut shared.queues)

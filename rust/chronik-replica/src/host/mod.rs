@@ -296,6 +296,8 @@ impl Host {
         self.tails.evict_if_over_budget(&mut self.replicas);
         let sync = self.sync.start_next_job(&mut self.replicas);
         self.send_status_messages();
+        let env = &self.replicas.shared.env;
+        env.read_budget.reset(env.config.catch_up_bytes_max);
         TurnOutput { messages: self.replicas.shared.end_turn(), sync, cold_reads }
     }
 

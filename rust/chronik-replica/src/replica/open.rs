@@ -1,6 +1,8 @@
 //! Starts a replica from its opened log: restores the newest snapshot and starts Raft at that snapshot's
 //! index.
 
+use std::sync::Arc;
+
 use chronik_log::{Index, PartitionLog};
 use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::types::PartitionKey;
@@ -80,9 +82,9 @@ impl Replica {
         let admitted_id =
             successor.filter(|successor| *successor != configured_id && members.contains(*successor));
         let voter_status = if admitted_id.is_some() { Some(VoterStatus::Voter) } else { spec.voter_status };
-        let raw =
-            start_raft(LogStorage::new(log, members), admitted_id.unwrap_or(configured_id), applied, env)
-                .map_err(|error| ReplicaError::InvalidSpec { key, reason: error.to_string() })?;
+        let storage = LogStorage::new(log, members, Arc::clone(&env.read_budget));
+        let raw = start_raft(storage, admitted_id.unwrap_or(configured_id), applied, env)
+            .map_err(|error| ReplicaError::InvalidSpec { key, reason: error.to_string() })?;
         let has_state_machine = state.state_machine.is_some();
         let member = MemberSpec {
             key,

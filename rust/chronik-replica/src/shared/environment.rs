@@ -7,6 +7,7 @@ use chronik_log::Disk;
 use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 
+use crate::catch_up::ReadBudget;
 use crate::cluster::Announcements;
 use crate::config::{HostConfig, VoterStatus};
 use crate::counters::ReplicaCounters;
@@ -49,6 +50,7 @@ pub(crate) struct Environment {
     pub(crate) announcements: Arc<dyn Announcements>,
     /// The nodes for which the I/O layer has a long queue of unsent messages.
     pub(crate) congested: Vec<NodeId>,
+    pub(crate) read_budget: Arc<ReadBudget>,
     /// Memory for snapshots that are being sent in chunks.
     pub(crate) snapshots_out: TransferBudget,
     /// Memory for snapshots that are being received in chunks.
@@ -82,6 +84,7 @@ impl Environment {
             board: StatusBoard::new(config.incarnation),
             disk_monitor: DiskMonitor::new(config.node, limits::DISK_STALL_TIMEOUT_MS),
             disk_stalls: DiskStalls::default(),
+            read_budget: Arc::new(ReadBudget::new(config.catch_up_bytes_max)),
             status_signal,
             config,
             disk,

@@ -40,9 +40,9 @@ impl Shared {
     ) -> Shared {
         let signal = Arc::new(TurnSignal::new(Arc::clone(&wake)));
         Shared {
-            env: Environment::new(config, disk, counters, UpdateSignal::new(wake)),
             outbox: Outbox::new(Arc::clone(&signal)),
-            queues: WorkQueues::new(signal),
+            queues: WorkQueues::new(signal, config.catch_up_bytes_max),
+            env: Environment::new(config, disk, counters, UpdateSignal::new(wake)),
         }
     }
 

@@ -47,7 +47,7 @@ pub(crate) struct WorkQueues {
 }
 
 impl WorkQueues {
-    pub(super) fn new(signal: Arc<TurnSignal>) -> WorkQueues {
+    pub(super) fn new(signal: Arc<TurnSignal>, catch_up_bytes_max: usize) -> WorkQueues {
         WorkQueues {
             dirty: DirtyReplicas::new(),
             awake: AwakeReplicas::default(),
@@ -56,7 +56,7 @@ impl WorkQueues {
             has_status_work: false,
             recent_ticks_ms: VecDeque::new(),
             new_member_slots: NewMemberSlots::default(),
-            catch_up: CatchUp::default(),
+            catch_up: CatchUp::new(catch_up_bytes_max),
             unsynced: SortedSet::new(),
             snapshotting: SortedSet::new(),
             uncompacted: SortedSet::new(),

@@ -227,6 +227,10 @@ impl Node {
 
 fn host_config(plan: &ClusterPlan, node: NodeId, incarnation: u64, seed: u64) -> HostConfig {
     let (defaults, profile) = (HostConfig::for_test(node), plan.profile());
+    let memory = plan.memory_limit_mib.map(|mib| MemoryBudget::new((mib as usize) << 20));
+    let (memory, shards) =
+        (memory.unwrap_or_else(|| defaults.memory.clone()), plan.shards_max.unwrap_or(1) as usize);
+    let tail_bytes_max = plan.tail_bytes.map_or(TAIL_BYTES_MAX, |bytes| bytes as usize);
     HostConfig {
         incarnation,
         seed,
@@ -241,8 +245,9 @@ fn host_config(plan: &ClusterPlan, node: NodeId, incarnation: u64, seed: u64) ->
             SyncPlan::Os => SyncMode::Never,
         },
         disk_reserve_bytes: DISK_RESERVE_BYTES,
-        memory: plan.memory_limit_mib.map_or(defaults.memory, |mib| MemoryBudget::new((mib as usize) << 20)),
-        tail_bytes_max: plan.tail_bytes.map_or(TAIL_BYTES_MAX, |bytes| bytes as usize),
+        tail_bytes_max: tail_bytes_max.min(memory.share(chronik_broker::MemoryUse::Caches) / shards),
+        catch_up_bytes_max: memory.catch_up_bytes(shards),
+        memory,
         faults: Faults { gate: if plan.gate_off { GateMode::Off } else { GateMode::On } },
         snapshot_chunk_bytes: plan
             .snapshot_chunk_bytes

@@ -209,7 +209,8 @@ impl RaftMember {
         let is_congested = chunk_bytes.is_none() && env.congested.contains(&follower);
         let window = if is_congested { window.min(limits::CONGESTED_APPENDS_IN_FLIGHT_MAX) } else { window };
         self.raw.raft.adjust_max_inflight_msgs(id, window);
-        let may_read = queues.catch_up.may_read_from_disk(self.key, follower, env.now_ms);
+        let may_read = queues.catch_up.may_read_from_disk(self.key, follower, env.now_ms)
+            && !env.read_budget.is_exhausted();
         self.raw.store().set_may_read_for_follower(may_read);
         self.raw.raft.max_msg_size = chunk_bytes.unwrap_or(limits::APPEND_MESSAGE_BYTES_MAX);
         action(self);
@@ -217,7 +218,7 @@ impl RaftMember {
         let needed_disk_read = self.raw.store().disk_read_requested();
         self.raw.store().set_may_read_for_follower(true);
         if needed_disk_read && may_read {
-            queues.catch_up.on_disk_read(self.key, follower, env.now_ms);
+            queues.catch_up.on_disk_read(self.key, follower, self.raw.store().last_read_bytes(), env.now_ms);
         } else if needed_disk_read {
             env.counters.catch_up_waits.increment();
             queues.catch_up.on_read_denied(self.key, follower);
