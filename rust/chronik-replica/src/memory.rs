@@ -1,7 +1,11 @@
 //! The memory budget of a node, which all of its threads share.
 //!
-//! Each [`MemoryUse`] has a fixed share of the limit, so that a client which exhausts one use does not affect the
-//! others. The rest covers the binary, stacks, short-lived buffers and fragmentation.
+//! Each [`MemoryUse`] has a share of the limit, so that a client which exhausts one use does not stop the others. The
+//! rest covers the binary, stacks, short-lived buffers and fragmentation.
+//!
+//! A node must reject clients when it has no memory for their state, whereas smaller caches only cost time. Producers and
+//! coordinators therefore grow beyond their shares: first into half of each other's, while that is unused, and then into
+//! most of those of the caches.
 //!
 //! The budget only counts. An owner checks [`MemoryBudget::available`] before it accepts optional work, and
 //! records what it holds in a [`Charge`]. Charging never fails, because committed and stored state must be
@@ -16,6 +20,9 @@ use crate::limits;
 
 /// The largest share of responses. More would only be filled by clients that do not read.
 const RESPONSES_BYTES_MAX: usize = 2 << 30;
+/// The uses that give up memory for state, and how many quarters of their shares they give up at most.
+const LENDERS: [MemoryUse; 3] = [MemoryUse::Caches, MemoryUse::FetchSessions, MemoryUse::Compaction];
+const LENT_QUARTERS_MAX: usize = 3;
 /// The precision of [`Charge::set_rounded`].
 const ROUNDING_BYTES: usize = 64 << 10;
 
@@ -35,7 +42,7 @@ macro_rules! uses {
                 [$($label),*][self as usize]
             }
 
-            /// Returns the share of the limit, in percent.
+            /// Returns the share of the limit before any lending, in percent.
             pub fn percent(self) -> usize {
                 [$($percent),*][self as usize]
             }
@@ -81,10 +88,44 @@ impl MemoryBudget {
         self.limit_bytes
     }
 
-    /// Returns the bytes that `usage` may hold.
+    /// Returns the bytes that `usage` may hold now.
     pub fn share(&self, usage: MemoryUse) -> usize {
-        let share = self.limit_bytes / 100 * usage.percent();
-        if usage == MemoryUse::Responses { share.min(RESPONSES_BYTES_MAX) } else { share }
+        let state_leaving = |other| {
+            let kept_for_other = self.used(other).max(self.base_share(other) / 2);
+            (self.base_state_bytes() + self.lendable_bytes()).saturating_sub(kept_for_other)
+        };
+        match usage {
+            MemoryUse::Producers => state_leaving(MemoryUse::Coordinators).max(self.base_share(usage) / 2),
+            MemoryUse::Coordinators => state_leaving(MemoryUse::Producers).max(self.base_share(usage) / 2),
+            MemoryUse::Responses => self.base_share(usage).min(RESPONSES_BYTES_MAX),
+            _ if LENDERS.contains(&usage) => self.after_lending(self.base_share(usage)),
+            _ => self.base_share(usage),
+        }
+    }
+
+    /// Reduces the size of a cache by its part of the memory that state has borrowed.
+    pub fn after_lending(&self, bytes: usize) -> usize {
+        let state_bytes = self.used(MemoryUse::Producers) + self.used(MemoryUse::Coordinators);
+        match state_bytes.saturating_sub(self.base_state_bytes()).min(self.lendable_bytes()) {
+            0 => bytes,
+            borrowed => bytes - bytes / 100 * (100 * borrowed).div_ceil(self.base_lender_bytes()),
+        }
+    }
+
+    fn base_share(&self, usage: MemoryUse) -> usize {
+        self.limit_bytes / 100 * usage.percent()
+    }
+
+    fn base_state_bytes(&self) -> usize {
+        self.base_share(MemoryUse::Producers) + self.base_share(MemoryUse::Coordinators)
+    }
+
+    fn base_lender_bytes(&self) -> usize {
+        LENDERS.iter().map(|lender| self.base_share(*lender)).sum()
+    }
+
+    fn lendable_bytes(&self) -> usize {
+        self.base_lender_bytes() / 4 * LENT_QUARTERS_MAX
     }
 
     /// Returns the bytes that one of `shards` shards may read for lagging followers. They then wait in the peer queues.
@@ -167,5 +208,23 @@ pub fn guarded_bytes(data: Bytes, guard: impl Send + 'static) -> Bytes {
 impl Drop for Charge {
     fn drop(&mut self) {
         self.set(0);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::MemoryUse::{Caches, Coordinators, Producers};
+    use super::*;
+
+    #[test]
+    fn state_borrows_from_the_caches_and_leaves_memory_for_other_state() {
+        let memory = MemoryBudget::new(100_000);
+        let _within_the_shares = memory.charge(Producers, 23_000);
+        assert_eq!(memory.share(Caches), 8_000);
+        let _producers = memory.charge(Producers, memory.available(Producers));
+        assert_eq!((memory.used(Producers), memory.available(Coordinators)), (28_250, 7_500));
+        let _coordinators = memory.charge(Coordinators, memory.available(Coordinators));
+        assert_eq!(memory.share(Caches), 2_000);
+        assert_eq!(MemoryUse::ALL.iter().map(|usage| memory.share(*usage)).sum::<usize>(), 76_000);
     }
 }

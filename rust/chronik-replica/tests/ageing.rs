@@ -13,7 +13,7 @@ const MINUTE_MS: i64 = 60_000;
 
 /// Returns three nodes with different memory limits, of which the leader has the largest.
 fn start(level: Level, segment_bytes: u64) -> World {
-    let memory = |node: NodeId| MemoryBudget::new(if node == NodeId(1) { 4 << 20 } else { 1 << 10 });
+    let memory = |node: NodeId| MemoryBudget::new(if node == NodeId(1) { 1_200_000 } else { 1 << 10 });
     let mut world =
         World::with_config(3, |config| HostConfig { memory: memory(config.node), ..config }).at_level(level);
     world.log_config = Arc::new(LogConfig { segment_bytes, ..LogConfig::default() });

@@ -74,7 +74,8 @@ impl TailBudget {
     pub(super) fn evict_if_over_budget(&mut self, replicas: &mut Replicas) {
         self.turn += 1;
         self.update_charge(replicas);
-        let max_bytes = replicas.shared.env.config.tail_bytes_max;
+        let config = &replicas.shared.env.config;
+        let max_bytes = config.memory.after_lending(config.tail_bytes_max);
         if self.bytes <= max_bytes || is_injected(Mutant::TailsUnbounded) {
             return;
         }
