@@ -48,7 +48,7 @@ def test_a_full_share_rejects_only_new_state_even_after_a_restart_with_a_lower_l
     [http] = free_ports(1)
     web = WebClient(f"http://127.0.0.1:{http}")
     server = single_server(tmp_path / "data", f"--http={http}", "--durability=os", settings=SETTINGS)
-    server.environment["CHRONIK_MEMORY_LIMIT"] = "160MiB"
+    server.environment["CHRONIK_MEMORY_LIMIT"] = "72MiB"
     groups = [f"group-{number}" for number in range(160)]
     with server:
         with Connection(server.address) as connection:
@@ -68,7 +68,7 @@ def test_a_full_share_rejects_only_new_state_even_after_a_restart_with_a_lower_l
             [member] = connection.ask("DescribeGroups", 1, groups=["live"])["groups"][0]["members"]
             assert commit(connection, "live", member_id=member["member_id"], generation_id_or_member_epoch=1) == 0
         assert server.terminate() == 0
-        server.environment["CHRONIK_MEMORY_LIMIT"] = "64MiB"
+        server.environment["CHRONIK_MEMORY_LIMIT"] = "32MiB"
         server.start()
         with Connection(server.address) as connection:
             wait_for(lambda: commit(connection, groups[0]) == commit(connection, groups[1]) == 0, TIMEOUT)
