@@ -61,7 +61,7 @@ impl Capacity {
 
     pub(crate) fn check_memory(&mut self, growth: Growth, added: usize) -> Result<(), StateFull> {
         let Some((used, share)) = self.memory else { return Ok(()) };
-        let limit = share * if growth == Growth::New { 1 } else { limits::EXISTING_MEMORY_FACTOR };
+        let limit = if growth == Growth::New { share } else { share / 100 * limits::EXISTING_MEMORY_PERCENT };
         // The leader has two copies of the state.
         self.check_limit(StateLimit::Memory, used, 2 * added, limit)
     }

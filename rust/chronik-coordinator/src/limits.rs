@@ -11,8 +11,8 @@ pub const EXISTING_STATE_FACTOR: usize = 4;
 // a coordinator writes on its own, such as assignments after a topic has grown.
 const _: () = assert!(2 * EXISTING_STATE_FACTOR * STATE_BYTES_MAX <= MAX_STORED_STATE_BYTES);
 
-/// Running applications may use this multiple of the coordinators' share of a node's memory.
-pub const EXISTING_MEMORY_FACTOR: usize = 2;
+/// Running applications may use this percentage of the coordinators' share of a node's memory.
+pub const EXISTING_MEMORY_PERCENT: usize = 150;
 /// A rebalance, transaction or acknowledgement that adds at most this many bytes is accepted at any memory use.
 pub const ROUTINE_GROWTH_BYTES_MAX: usize = 64 << 10;
 
