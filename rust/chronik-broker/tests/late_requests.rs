@@ -454,18 +454,18 @@ fn a_late_deletion_spares_the_state_of_a_new_share_group() {
 #[test]
 fn scenarios_kill_their_mutants() {
     use crate::harness::assert_mutant_killed as kills;
-    use chronik_mutants::Mutant::*;
+    use chronik_mutants::Mutant;
 
-    kills(OvertakenRequestRuns, a_late_commit_does_not_replace_a_later_one_of_its_connection);
-    kills(StaleRequestRuns, a_late_commit_does_not_replace_one_that_took_another_route);
-    kills(FenceOutlivesLeader, a_late_commit_does_not_replace_one_that_another_leader_stored);
-    kills(ClosedConnectionRenewsFence, a_commit_of_a_closed_connection_runs_unless_a_later_one_has);
-    kills(MarkerUnfenced, a_late_marker_does_not_end_the_next_transaction);
-    kills(MarkerUnfenced, late_offsets_of_an_aborted_transaction_do_not_join_the_next_one);
-    kills(BatchUnfenced, a_late_batch_is_not_appended_after_a_later_one);
-    kills(DeletionUnfenced, a_late_deletion_spares_the_records_after_its_retry);
-    kills(TransactionRequestUnfenced, a_late_end_txn_does_not_end_the_next_transaction);
-    kills(ShareStateUnfenced, a_late_deletion_spares_the_state_of_a_new_share_group);
-    kills(RegistryWriteUnfenced, a_late_command_does_not_change_the_schema_registry);
-    kills(ControllerCommandUnfenced, a_late_command_does_not_delete_a_topic_that_was_created_again);
+    kills(Mutant::OvertakenRequestRuns, a_late_commit_does_not_replace_a_later_one_of_its_connection);
+    kills(Mutant::StaleRequestRuns, a_late_commit_does_not_replace_one_that_took_another_route);
+    kills(Mutant::FenceOutlivesLeader, a_late_commit_does_not_replace_one_that_another_leader_stored);
+    kills(Mutant::ClosedConnectionRenewsFence, a_commit_of_a_closed_connection_runs_unless_a_later_one_has);
+    kills(Mutant::MarkerUnfenced, a_late_marker_does_not_end_the_next_transaction);
+    kills(Mutant::MarkerUnfenced, late_offsets_of_an_aborted_transaction_do_not_join_the_next_one);
+    kills(Mutant::BatchUnfenced, a_late_batch_is_not_appended_after_a_later_one);
+    kills(Mutant::DeletionUnfenced, a_late_deletion_spares_the_records_after_its_retry);
+    kills(Mutant::TransactionRequestUnfenced, a_late_end_txn_does_not_end_the_next_transaction);
+    kills(Mutant::ShareStateUnfenced, a_late_deletion_spares_the_state_of_a_new_share_group);
+    kills(Mutant::RegistryWriteUnfenced, a_late_command_does_not_change_the_schema_registry);
+    kills(Mutant::ControllerCommandUnfenced, a_late_command_does_not_delete_a_topic_that_was_created_again);
 }
