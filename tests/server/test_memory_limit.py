@@ -10,10 +10,12 @@ from pathlib import Path
 
 import pytest
 
+from chronik._chronik import encode_records
 from chronik.testing import Connection, encode_batch, wait_for
 from tests.support.listeners import HOST
 from tests.support.ports import free_ports
 from tests.support.servers import single_server
+from tests.support.tiers import slow
 from tests.support.web import WebClient
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="reads the memory of a process from /proc")
@@ -29,7 +31,7 @@ class Node:
 
     def __init__(self, data: Path, stack: ExitStack) -> None:
         (port,) = free_ports(1)
-        settings = {"max.incremental.fetch.session.cache.slots": SESSIONS}
+        settings = {"max.incremental.fetch.session.cache.slots": SESSIONS, "log.cleaner.backoff.ms": 100}
         self.server = single_server(data, f"--metrics-port={port}", "--shards=2", "--durability=os", settings=settings)
         self.server.environment["CHRONIK_MEMORY_LIMIT"] = str(LIMIT)
         self.stack, self.web = stack, WebClient(f"http://{HOST}:{port}")
@@ -105,6 +107,16 @@ def test_a_batch_above_the_shares_makes_progress_up_to_a_quarter_of_the_limit(no
         assert len(node.client.fetch("backlog", offset).data) == len(batch)
     node.begin_request(LIMIT // 4 + 1)
     node.server.wait_for_log("exceeds a quarter of the memory limit")
+
+
+@slow("decompresses a batch that is larger than the memory limit")
+def test_a_batch_that_decompresses_to_more_than_the_limit_is_compacted(node):
+    node.client.create_topic("table", 1, config={"cleanup.policy": "compact", "segment.ms": "100"})
+    records = [(0, b"%d" % key, VALUE, []) for key in range(LIMIT // len(VALUE) + 1)]
+    batch = encode_records([*records, (0, b"0", None, [])], (-1, -1, -1), "zstd")
+    assert node.client.produce("table", batch=batch).error_code == 0
+    wait_for(lambda: len(node.client.fetch("table").data) < len(batch), 60, "the compaction")
+    assert node.process_memory("VmHWM") < LIMIT
 
 
 def test_parked_fetches_of_many_partitions_take_turns(node):
