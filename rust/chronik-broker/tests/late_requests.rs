@@ -368,6 +368,18 @@ fn a_producers_second_batch_does_not_replace_its_lost_first_one() {
 }
 
 #[test]
+fn a_batch_that_is_lost_with_its_link_fails_long_before_its_timeout() {
+    let mut cluster = start();
+    cluster.cut_link(ONE, TWO);
+    cluster.cut_link(TWO, ONE);
+    let request = produce_request("t", 0, single_record("a"), -1, 30_000);
+    let pending = pin!(cluster.start_request(TWO, true, PRODUCE_VERSION, &request));
+    let response = cluster.run_for_ms(8_000, pending).expect("a result within 8 s");
+    let response = response.expect("the connection stays open").expect("a response");
+    assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::REQUEST_TIMED_OUT);
+}
+
+#[test]
 fn a_batch_takes_the_detour_around_a_cut_link() {
     let mut cluster = start();
     cluster.cut_link(ONE, TWO);

@@ -124,7 +124,7 @@ impl Context {
         let sent = peers.send_on_behalf_of(self.forwarding_origin(), to, version, request);
         Box::pin(async move {
             let response =
-                peers.await_response_unless(sent?, deadline_ms, &|view| !view.is_reachable(to)).await;
+                peers.await_response_unless(&mut sent?, deadline_ms, &|view| !view.is_reachable(to)).await;
             decode_call_response::<Q>(response?, version)
         })
     }

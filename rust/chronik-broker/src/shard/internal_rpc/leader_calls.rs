@@ -37,6 +37,20 @@ impl Leader {
     }
 }
 
+/// The way that a request has taken to a node.
+#[derive(Clone, Copy)]
+pub(crate) struct Route {
+    pub(crate) to: NodeId,
+    next_hop: Option<NodeId>,
+}
+
+impl Route {
+    /// Whether messages no longer take this route, unless that is because the direct link works again.
+    pub(crate) fn has_failed(self, view: &ClusterView) -> bool {
+        ![self.next_hop, Some(self.to)].contains(&view.next_hop(self.to))
+    }
+}
+
 /// Sends fenced requests from one shard.
 #[derive(Clone)]
 pub(crate) struct LeaderCalls {
@@ -56,6 +70,10 @@ impl LeaderCalls {
         }
     }
 
+    pub(crate) fn route_to(&self, to: NodeId) -> Route {
+        Route { to, next_hop: self.view.with(|view| view.next_hop(to)) }
+    }
+
     /// Sends a request immediately, and again whenever the leader finds its fence stale.
     ///
     /// The future yields `None` if the result is unknown: the deadline has passed, the leader has changed, or the route
@@ -71,7 +89,7 @@ impl LeaderCalls {
         let (this, requester, node) = (self.clone(), requester.clone(), leader.node);
         // The caller may know of a leader that is not announced yet, so only a change of the view counts.
         let (mut route, was_replaced) =
-            self.view.with(|view| (view.next_hop(node), leader.is_replaced(view)));
+            (self.route_to(node), self.view.with(|view| leader.is_replaced(view)));
         let has_moved = move |view: &ClusterView| !was_replaced && leader.is_replaced(view);
         let mut call = self.send(node, &requester, None, &message)?;
         // A client's request keeps its position among the requests of its connection.
@@ -79,13 +97,11 @@ impl LeaderCalls {
         let follows_detours = sequence.is_some() && self.rpc.sends_fences();
         Ok(Box::pin(async move {
             loop {
-                let is_lost = |view: &ClusterView| {
-                    has_moved(view) || ![route, Some(node)].contains(&view.next_hop(node))
-                };
-                match this.await_unless(call, deadline_ms, &is_lost).await {
+                let is_lost = |view: &ClusterView| has_moved(view) || route.has_failed(view);
+                match this.await_unless(&mut call, deadline_ms, &is_lost).await {
                     Some(CallResponse::StaleFence) if requester.renew_fence().await => {}
                     None if follows_detours && this.runtime.now_ms() < deadline_ms => {
-                        route =
+                        route.next_hop =
                             Some(this.view.with(|view| view.next_hop(node).filter(|_| !has_moved(view)))?);
                     }
                     response => return response,
@@ -114,7 +130,7 @@ impl LeaderCalls {
     /// Waits for a response until the deadline, or until `is_lost` is true of the cluster view.
     pub(super) async fn await_unless(
         &self,
-        mut call: Call,
+        call: &mut Call,
         deadline_ms: u64,
         is_lost: &dyn Fn(&ClusterView) -> bool,
     ) -> Option<CallResponse> {

@@ -20,7 +20,7 @@ use chronik_wire::messages::describe_producers::{DescribeProducersRequest, Topic
 use chronik_wire::types::{NodeId, PartitionKey};
 use tokio::sync::Mutex;
 
-use super::leader_calls::{BuildMessage, Leader, LeaderCalls};
+use super::leader_calls::{BuildMessage, Leader, LeaderCalls, Route};
 use crate::limits;
 use crate::shard::context::ShardContext;
 use crate::state::cluster::view::ClusterView;
@@ -162,15 +162,32 @@ impl PeerRequests {
         )
     }
 
+    /// Like [`PeerRequests::await_response_unless`], but waits only for [`limits::INTERNAL_CALL_TIMEOUT_MS`] after the
+    /// request's route has failed. A link that has become slow looks the same at first, and still delivers the response.
+    pub(crate) async fn await_response_on<Q>(
+        &self,
+        route: Route,
+        mut sent: PeerRequest<Q>,
+        deadline_ms: u64,
+        is_lost: &dyn Fn(&ClusterView) -> bool,
+    ) -> Option<CallResponse> {
+        let is_in_doubt = |view: &ClusterView| route.has_failed(view) || is_lost(view);
+        if let Some(response) = self.await_response_unless(&mut sent, deadline_ms, &is_in_doubt).await {
+            return Some(response);
+        }
+        let deadline_ms = deadline_ms.min(self.runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS);
+        self.await_response_unless(&mut sent, deadline_ms, is_lost).await
+    }
+
     /// Like [`PeerRequests::await_response`], but does not decode the response, and also gives up as soon as `is_lost` is
     /// true of the cluster view.
     pub(crate) async fn await_response_unless<Q>(
         &self,
-        sent: PeerRequest<Q>,
+        sent: &mut PeerRequest<Q>,
         deadline_ms: u64,
         is_lost: &dyn Fn(&ClusterView) -> bool,
     ) -> Option<CallResponse> {
-        self.leaders.await_unless(sent.call, deadline_ms + GRACE_MS, is_lost).await
+        self.leaders.await_unless(&mut sent.call, deadline_ms + GRACE_MS, is_lost).await
     }
 
     /// Sends a request that changes no log to `node`, which may be this node, and returns the response. Returns `None` if

@@ -13,7 +13,7 @@ use chronik_wire::messages::produce::{
 };
 use chronik_wire::types::{NodeId, PartitionKey};
 
-use crate::shard::internal_rpc::leader_calls::Leader;
+use crate::shard::internal_rpc::leader_calls::{Leader, Route};
 use crate::shard::internal_rpc::peer_requests::{self, PeerRequest, PeerRequests};
 use crate::shard::produce::verification::ProduceTransaction;
 use crate::state::cluster::view::ClusterView;
@@ -41,7 +41,7 @@ pub(crate) struct BatchToForward {
 
 /// A forwarded Produce request that is in flight to the leader.
 pub(crate) struct ForwardedProduce {
-    leader: NodeId,
+    route: Route,
     version: i16,
     sent: PeerRequest<ProduceRequest>,
     expects_response: bool,
@@ -80,7 +80,8 @@ impl BatchToForward {
             }],
         };
         let sent = peers.send_in_order(&requester, leader, version, &request)?;
-        Some(ForwardedProduce { leader, version, sent, expects_response: acks != Acks::None, deadline_ms })
+        let route = peers.leaders.route_to(leader);
+        Some(ForwardedProduce { route, version, sent, expects_response: acks != Acks::None, deadline_ms })
     }
 }
 
@@ -93,13 +94,14 @@ impl ForwardedProduce {
         peers: &PeerRequests,
         key: PartitionKey,
     ) -> PartitionProduceResponse {
-        let ForwardedProduce { leader, version, sent, expects_response, deadline_ms } = self;
+        let ForwardedProduce { route, version, sent, expects_response, deadline_ms } = self;
+        let leader = route.to;
         // A former leader that is alive still reports the result.
         let is_lost =
             |view: &ClusterView| !view.is_alive(leader) && Leader::of(key, leader).is_replaced(view);
         let failure =
             |error_code| PartitionProduceResponse { error_code, base_offset: -1, ..Default::default() };
-        let result = match peers.await_response_unless(sent, deadline_ms, &is_lost).await {
+        let result = match peers.await_response_on(route, sent, deadline_ms, &is_lost).await {
             Some(CallResponse::Rejected) if !expects_response => Some(PartitionProduceResponse::default()),
             Some(CallResponse::StaleFence) => Some(failure(ErrorCode::NOT_LEADER_OR_FOLLOWER)),
             Some(reply) => first_partition_result(reply, version),

@@ -40,6 +40,9 @@ impl Call {
 
     /// Waits for the response. After a timeout, the caller may wait again.
     pub(crate) async fn response(&mut self, runtime: &dyn Runtime, deadline_ms: u64) -> Option<CallResponse> {
+        if self.response.is_terminated() {
+            return None;
+        }
         timeout_at(runtime, deadline_ms, &mut self.response).await?.ok()
     }
 }
