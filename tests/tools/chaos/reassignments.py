@@ -21,7 +21,7 @@ from tests.support.polling import poll_slowly
 from tests.support.ports import free_ports
 from tests.support.servers import kill_all, server_cluster
 
-from .acknowledgements import Kind, Stored, compare, find_inferred_successes
+from .acknowledgements import ARTEFACTS, Kind, Stored, compare, find_inferred_successes, find_resent_after_gap
 from .producer import ReportingProducer, timestamp
 from .run import RunResult
 
@@ -174,15 +174,17 @@ class ReassignmentRun:
 
     def _compare(self, producer: ReportingProducer) -> None:
         with (self._folder / CLIENT_LOG).open() as lines:
-            inferred = find_inferred_successes(lines)
+            log = list(lines)
+        inferred, resent = find_inferred_successes(log), find_resent_after_gap(log)
         by_kind: defaultdict[Kind, list[dict[str, object]]] = defaultdict(list)
         for partition, replicas in self._read_partitions():
-            for kind, node, details in compare(producer.reports[partition], replicas, inferred[partition]):
+            reports = producer.reports[partition]
+            for kind, node, details in compare(reports, replicas, inferred[partition], resent[partition]):
                 by_kind[kind].append({"partition": partition, "node": node, "details": details})
         (self._folder / DIFFERENCES_FILE).write_text(json.dumps(by_kind, indent=1))
         for kind, found in by_kind.items():
             partitions = len({difference["partition"] for difference in found})
-            messages = self._result.artefacts if kind is Kind.OFFSET_NOT_RECEIVED else self._result.problems
+            messages = self._result.artefacts if kind in ARTEFACTS else self._result.problems
             messages.append(f"{kind.value}: {len(found)} differences in {partitions} partitions, first {found[0]}")
 
     def _read_partitions(self) -> Iterator[tuple[int, dict[int, list[Stored]]]]:
