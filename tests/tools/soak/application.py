@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from chronik.testing import Recording, wait_for
-from tests.support.servers import Servers
+from tests.support.servers import NODES, Servers
 from tests.tools.chaos.clients import KafkaPythonClients
 from tests.tools.chaos.run import HISTORY_FILE
 
@@ -27,6 +27,7 @@ class Application:
         self._clients = KafkaPythonClients(nodes.bootstrap_servers, self._history, TOPIC, SEND_PAUSE_SECONDS)
         self._stop = threading.Event()
         self._rounds = 0
+        self._stopped_node: int | None = None
         self.errors = self._clients.failures
 
     @contextmanager
@@ -35,6 +36,7 @@ class Application:
             client.create_topic(TOPIC)
             group = client.coordinators(GROUP, [TOPIC])
             wait_for(lambda: client.commit(group, TOPIC) == [0], TIMEOUT_SECONDS, "the first commit")
+            self._leader, self._coordinator = client.leaders(TOPIC)[0], group[TOPIC]
             with self._clients, ThreadPoolExecutor(1) as executor:
                 self._probe = executor.submit(self._run_rounds, client, group)
                 try:
@@ -52,6 +54,21 @@ class Application:
         wait_for(lambda: self._rounds >= goal or self._probe.done(), TIMEOUT_SECONDS, "the application")
         assert not self._probe.done(), f"the application failed: {self._probe.exception()!r}"
 
+    def follower(self) -> int:
+        """Returns a node that is neither the leader of the application's partition nor the coordinator of its group."""
+        return max(set(NODES) - {self._leader, self._coordinator})
+
+    @contextmanager
+    def avoiding(self, id: int) -> Iterator[None]:
+        """Sends no raw requests to a node, which may restart meanwhile. The kafka-python clients are not notified."""
+        self._stopped_node = id
+        try:
+            # The current round may have begun before the change.
+            self.wait_for_rounds(2)
+            yield
+        finally:
+            self._stopped_node = None
+
     def check_history(self, folder: Path) -> None:
         """Lets new producers write, reads every replica in full, and raises an error for any anomaly."""
         with self._history:
@@ -61,12 +78,17 @@ class Application:
 
     def _run_rounds(self, client: Client, group: dict[str, int]) -> None:
         """Writes a record, reads it at every node and commits. Unlike kafka-python, it hides no error by a retry."""
-        leader = client.admin.metadata([TOPIC]).topics[0].partitions[0].leader
         nodes = {
             id: self._history.wrap(raw, client_name=f"raw-{id}", node=id) for id, raw in client.connections.items()
         }
         while not self._stop.wait(ROUND_PAUSE_SECONDS):
-            written = nodes[leader].produce(TOPIC, [b"raw:%d" % self._rounds], timeout_ms=TIMEOUT_MS)
+            for id in NODES:
+                if id == self._stopped_node:
+                    nodes.pop(id, None)
+                elif id not in nodes:
+                    client.reconnect(id)
+                    nodes[id] = self._history.wrap(client.connections[id], client_name=f"raw-{id}", node=id)
+            written = nodes[self._leader].produce(TOPIC, [b"raw:%d" % self._rounds], timeout_ms=TIMEOUT_MS)
             codes = {"Produce": written.error_code, "OffsetCommit": client.commit(group, TOPIC)[0]}
             for id, node in nodes.items():
                 codes[f"Fetch at node {id}"] = node.fetch(TOPIC, max(0, written.base_offset)).error_code

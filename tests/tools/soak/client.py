@@ -17,6 +17,8 @@ PIPELINE_DEPTH = 100
 # Most requests of one connection to a coordinator run in sequence, so they would not share their syncs.
 WIDTH = 20
 GROUP, TRANSACTION = 0, 1
+BROKER_RESOURCE = 4
+SET, DELETE = 0, 1
 
 Fields = dict[str, Any]
 
@@ -31,6 +33,12 @@ class Client(ExitStack):
 
     def connect(self, id: int) -> Connection:
         return self.enter_context(Connection(self.nodes[id].address, timeout=TIMEOUT_SECONDS))
+
+    def reconnect(self, id: int) -> None:
+        """Replaces the connections to a node that has restarted."""
+        self.connections[id] = self.connect(id)
+        self._pools[id] = [self.connections[id]]
+        self.admin = self.connections[NODES[0]]
 
     def send(self, api: str, version: int, requests: Iterable[tuple[int, Fields]], width: int = 1) -> Iterator[Fields]:
         """Sends each request to its node, over `width` connections in turn, and yields the responses in order."""
@@ -50,11 +58,23 @@ class Client(ExitStack):
         with self.connect(NODES[0]) as connection:
             connection.delete_topic(topic, timeout_ms=TIMEOUT_MS)
 
+    def configure_cluster(self, name: str, value: str | None) -> None:
+        """Overrides a setting on all nodes, or removes the override if `value` is None."""
+        config = {"name": name, "value": value, "config_operation": DELETE if value is None else SET}
+        resource = {"resource_type": BROKER_RESOURCE, "resource_name": "", "configs": [config]}
+        with self.connect(NODES[0]) as connection:
+            (result,) = connection.ask("IncrementalAlterConfigs", 0, resources=[resource])["responses"]
+        assert result["error_code"] == 0, result
+
+    def leaders(self, topic: str) -> dict[int, int]:
+        """Returns the leader of each partition."""
+        return {partition.index: partition.leader for partition in self.admin.metadata([topic]).topics[0].partitions}
+
     def produce(self, topic: str, batches: Iterable[bytes]) -> list[int]:
         """Writes each batch to every partition, and returns the error codes."""
         led = defaultdict(list)
-        for partition in self.admin.metadata([topic]).topics[0].partitions:
-            led[partition.leader].append(partition.index)
+        for index, leader in self.leaders(topic).items():
+            led[leader].append(index)
         requests = ((id, produce_request(topic, batch, led[id])) for batch in batches for id in led)
         return produce_errors(self.send("Produce", 7, requests))
 

@@ -2,24 +2,37 @@
 
 from __future__ import annotations
 
+import itertools
+import random
 import socket
 import time
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from functools import partial
 
-from chronik.testing import encode_batch, wait_for
+from chronik.testing import Connection, encode_batch, wait_for
 from tests.support.listeners import HOST
 from tests.support.registry import Registry, record
 from tests.support.servers import NODES
 from tests.tools.bench.brokers import configure_topic
 from tests.tools.bench.machine import total_cpu_seconds
-from tests.tools.parity.batches import HEADER, TRANSACTIONAL, batch, batch_headers
+from tests.tools.parity.batches import GZIP, HEADER, LZ4, SNAPPY, TRANSACTIONAL, ZSTD, batch, batch_headers
 from tests.tools.parity.partition import now_ms
 
 from .application import Application
-from .client import GROUP, TIMEOUT_SECONDS, TRANSACTION, WIDTH, Client, Fields, produce_errors, produce_request
+from .client import (
+    GROUP,
+    TIMEOUT_MS,
+    TIMEOUT_SECONDS,
+    TRANSACTION,
+    WIDTH,
+    Client,
+    Fields,
+    produce_errors,
+    produce_request,
+)
 from .servers import MIB, LimitedServers, web
 
 EARLIEST = -2
@@ -28,6 +41,15 @@ COMPACTED = {"segment.bytes": str(SEGMENT_MIB * MIB), "min.cleanable.dirty.ratio
 WIDE_PARTITIONS = 50
 PARTITION_PRODUCERS_MAX = 100_000
 POLL_SECONDS = 0.1
+LARGE_RECORD_BYTES = 10_000_000
+LARGE = {"max.message.bytes": str(10 * MIB), "segment.bytes": str(64 * MIB)}
+# The codec of each partition. With more partitions than shards, a node rewrites several batches concurrently.
+CODECS = (ZSTD, ZSTD, ZSTD, GZIP, LZ4, SNAPPY)
+CODEC_MASK = 0x07
+# A batch of these documents has 60 MB before compression.
+DOCUMENT, DOCUMENTS = b'{"sensor":"temperature","value":0.0,"status":"ok"}' * 2000, 600
+# According to the sizing rule in `docs/operating/deploy.md`, this fleet and its redeployment fit into 256 MiB.
+FLEET_PARTITIONS, FLEET_PRODUCERS_MAX = 1000, 100
 
 
 class Load(Client):
@@ -69,6 +91,121 @@ def _require_success(api: str, codes: Iterable[int]) -> None:
 def _poll(is_done: Callable[[], object], what: str) -> None:
     """Polls less often than `wait_for`, because the requests add to the measured cost."""
     wait_for(lambda: is_done() or time.sleep(POLL_SECONDS), TIMEOUT_SECONDS, what)
+
+
+def returning_follower(load: Load, count: int) -> None:
+    """A stopped node returns to `count` records of 10 MB in each of three partitions, while as many follow."""
+    id, records = load.application.follower(), _large_batches(2 * count)
+    follower, led = load.nodes[id], _preferred_leaderships(load, id)
+
+    def copied() -> float:
+        with suppress(ConnectionError):
+            return web(follower).scrape().sum("kafka_log_log_logendoffset", topic=load.topic)
+        assert follower.is_running(), f"node {id} exited while it started"
+        return 0
+
+    with load.temporary_topic(len(NODES), LARGE), load.application.avoiding(id):
+        load.admin = next(connection for other, connection in load.connections.items() if other != id)
+        try:
+            load.servers.stop(id)
+            _poll(lambda: set(load.leaders(load.topic).values()) <= set(NODES) - {id}, "leaders on the other nodes")
+            load.write(itertools.islice(records, count))
+            follower.spawn()
+            with load.measured():
+                _poll(copied, f"the first record at node {id}")
+                load.write(records)
+                _poll(lambda: copied() == 2 * count * len(NODES), f"all records at node {id}")
+        finally:
+            load.servers.resume(id)
+            load.reconnect(id)
+        load.nodes.wait_until_healthy(None)
+        _require_large_records(load, [id], 2 * count)
+    _restore_leaderships(load, id, led)
+
+
+def _preferred_leaderships(load: Load, id: int) -> set[tuple[str, int]]:
+    """Returns the partitions that a node leads as their preferred replica."""
+    return {
+        (topic.name, partition.index)
+        for topic in load.admin.metadata(None).topics
+        for partition in topic.partitions
+        if partition.leader == partition.replicas[0] == id
+    }
+
+
+def _restore_leaderships(load: Load, id: int, led: set[tuple[str, int]]) -> None:
+    """Moves the coordinators back to a restarted node, so that the later loads find them evenly distributed."""
+    for topic, index in led - _preferred_leaderships(load, id):
+        partitions = [{"topic": topic, "partitions": [index]}]
+        response = load.admin.ask("ElectLeaders", 1, topic_partitions=partitions, timeout_ms=TIMEOUT_MS)
+        _require_success("ElectLeaders", [response["replica_election_results"][0]["partition_result"][0]["error_code"]])
+        load.servers.requested_elections += 1
+    _poll(lambda: led <= _preferred_leaderships(load, id), f"the leaderships of node {id}")
+
+
+def large_records(load: Load, count: int) -> None:
+    """Writes `count` records of 10 MB to each of three partitions, and reads all of them at every node."""
+    with load.temporary_topic(len(NODES), LARGE), load.measured():
+        load.write(_large_batches(count))
+        _require_large_records(load, NODES, count)
+
+
+def _large_value(number: int) -> bytes:
+    """Returns an incompressible value that differs for each number."""
+    return random.Random(number).randbytes(LARGE_RECORD_BYTES)
+
+
+def _large_batches(count: int) -> Iterator[bytes]:
+    return (encode_batch([_large_value(number)]) for number in range(count))
+
+
+def _require_large_records(load: Load, nodes: Sequence[int], count: int) -> None:
+    """Reads each partition with its own consumer at each of `nodes`, concurrently, and compares the values."""
+    consumers = [(id, index, load.connect(id)) for id in nodes for index in range(len(NODES))]
+
+    def read(offset: int, value: bytes, consumer: tuple[int, int, Connection]) -> None:
+        id, index, connection = consumer
+        # A node that lacks the memory for the response returns no records.
+        fetch = partial(connection.fetch, load.topic, offset, partition=index, max_wait_ms=500)
+        while not (response := fetch()).values and not response.error_code and time.monotonic() < deadline:
+            pass
+        _require_success("Fetch", [response.error_code])
+        is_intact = response.values == [value]
+        assert is_intact, f"node {id} did not return the record at offset {offset} of partition {index}"
+
+    with ThreadPoolExecutor(len(consumers)) as executor:
+        for offset in range(count):
+            deadline = time.monotonic() + TIMEOUT_SECONDS
+            list(executor.map(partial(read, offset, _large_value(offset)), consumers))
+
+
+def compressible_batches(load: Load, count: int) -> None:
+    """Compacts `count` batches of 60 MB, before compression, in each partition. Each batch loses one of its records."""
+
+    def encode(codec: int, number: int) -> bytes:
+        keys = [b"%d-%d" % (number, max(1, document)) for document in range(DOCUMENTS)]
+        return batch(((key, DOCUMENT, now_ms()) for key in keys), codec=codec)
+
+    def is_rewritten(id: int, index: int, number: int) -> bool:
+        requested = {"partition": index, "fetch_offset": number * DOCUMENTS, "partition_max_bytes": 1}
+        response = load.connections[id].ask("Fetch", 11, topics=[{"topic": load.topic, "partitions": [requested]}])
+        found = batch_headers(response["responses"][0]["partitions"][0]["records"])
+        summary = [(header["count"], header["attributes"] & CODEC_MASK, header["checksum_fits"]) for header in found]
+        return summary == [(DOCUMENTS - 1, CODECS[index], True)]
+
+    batches = {codec: [encode(codec, number) for number in range(count)] for codec in set(CODECS)}
+    # The lag postpones the compaction until all partitions are written.
+    config = COMPACTED | {"cleanup.policy": "compact", "min.compaction.lag.ms": "3600000"}
+    with load.temporary_topic(len(CODECS), config | {"max.message.bytes": str(SEGMENT_MIB * MIB)}), load.measured():
+        for index, leader in load.leaders(load.topic).items():
+            requests = ((leader, produce_request(load.topic, data, [index])) for data in batches[CODECS[index]])
+            _require_success("Produce", produce_errors(load.send("Produce", 7, requests)))
+        # Only closed segments are compacted.
+        load.write(_one_mib() * (SEGMENT_MIB + 1))
+        configure_topic(load.nodes[NODES[0]], load.topic, "min.compaction.lag.ms", "0")
+        for id, index, number in itertools.product(NODES, range(len(CODECS)), range(count)):
+            what = f"the compaction of batch {number} of partition {index} at node {id}"
+            _poll(partial(is_rewritten, id, index, number), what)
 
 
 def few_survivors(load: Load, count: int) -> None:
@@ -276,6 +413,28 @@ def _first_batches(load: Load, count: int) -> list[bytes]:
     ]
 
 
+def producer_fleet(load: Load, count: int) -> None:
+    """Producers write one batch to each of 1,000 partitions. A redeployment then repeats that with new producer ids."""
+
+    def has_all_ids(id: int) -> bool:
+        return web(load.nodes[id]).scrape().sum("chronik_producer_ids") >= codes.count(0)
+
+    # The ids of the first deployment must not expire before the second one has written.
+    load.configure_cluster("producer.id.expiration.ms", "3600000")
+    load.callback(load.configure_cluster, "producer.id.expiration.ms", None)
+    with load.temporary_topic(FLEET_PARTITIONS):
+        codes: list[int] = []
+        with load.measured():
+            for _ in ("deployment", "redeployment"):
+                for first in _first_batches(load, count):
+                    codes += load.produce(load.topic, [first])
+        if count <= FLEET_PRODUCERS_MAX:
+            _require_success("Produce", codes)
+        load.allow_rejections(codes)
+        for id in NODES:
+            _poll(partial(has_all_ids, id), f"{codes.count(0)} producer ids at node {id}")
+
+
 def producer_retry(load: Load, count: int) -> None:
     """Producers write one batch each to one partition. A retry of the first batch must not be stored again."""
     with load.temporary_topic(), load.measured():
@@ -300,10 +459,14 @@ def idle_producers(load: Load, count: int) -> None:
         load.allow_rejections(load.produce(load.topic, _first_batches(load, count)))
 
 
-# Each load with its count at size N. `idle_producers` is last, because it leaves no memory for new producers.
+# Each load with its count at size N. `returning_follower` is first, because its restart would hide what earlier loads
+# have leaked. `idle_producers` is last, because it leaves no memory for new producers.
 LOADS = {
     function.__name__.replace("_", "-"): (function, count)
     for function, count in [
+        (returning_follower, 2),
+        (large_records, 2),
+        (compressible_batches, 1),
         (few_survivors, 60),
         (many_keys, 150),
         (no_timestamps, 20),
@@ -317,6 +480,7 @@ LOADS = {
         (metadata_churn, 30),
         (bad_connections, 2_000),
         (schemas, 50),
+        (producer_fleet, 10),
         (producer_retry, 11_000),
         (idle_producers, 1_000),
     ]

@@ -18,7 +18,7 @@ from tests.support.web import Scrape
 from .application import Application
 from .client import GROUP, TRANSACTION, Client
 from .loads import LOADS, Load
-from .servers import LIMIT_MIB, MIB, LimitedServers, disk_mib, memory_mib, take_peak_mib, web
+from .servers import LIMIT_MIB, MIB, LimitedServers, disk_mib, memory_mib
 
 GROWTH = 10
 TURN_MS_MAX = 20
@@ -26,7 +26,6 @@ COST_RATIO_MAX = 1.5
 # How far a node may stay above its initial use. Caches, fragmentation and active segments remain.
 RESIDUE_MAX = {"heap MiB": 48, "charged MiB": 4, "disk MiB": 24, "backlog MiB": 4, "producer ids": 0}
 EXPIRY_SECONDS, RETURN_SECONDS = 60, 45
-BROKER_RESOURCE = 4
 # The metric of the longest turn covers about a minute, so a long load needs several scrapes.
 SCRAPE_SECONDS = 20
 # The application's CPU time varies by about this fraction, so a load's cost is not resolved below it.
@@ -81,7 +80,7 @@ class Soak:
         self._stage = "start"
         self._scrapes: list[Scrape] = []
         self._lost = self._background_cores = 0.0
-        self._errors = 0
+        self._errors = self._stops = 0
         self.failures: list[str] = []
 
     def fail(self, message: str) -> None:
@@ -115,8 +114,8 @@ class Soak:
             with idle.measured():
                 self._application.wait_for_rounds(50 if self._timings else 1)
         self._background_cores = idle.cpu_seconds / idle.seconds
-        scrapes = self._scrape()
-        self._lost = sum(self._metric(scrapes, "chronik_raft_leaderships_lost_total"))
+        scrapes = self._servers.scrape()
+        self._lost = self._lost_leaderships(scrapes)
         if (limits := set(self._metric(scrapes, "chronik_memory_limit_bytes"))) != {LIMIT_MIB * MIB}:
             self.fail(f"the nodes report memory limits of {limits} bytes; expected {LIMIT_MIB} MiB")
 
@@ -141,13 +140,15 @@ class Soak:
 
     def _finish_row(self, cells: Iterable[object] = ("",) * 5) -> None:
         """Checks the targets that always apply, for the time since the previous row."""
-        latest = self._scrape()
+        latest = self._servers.scrape()
         earlier, self._scrapes = self._scrapes, []
+        earlier += self._servers.final_scrapes[self._stops :]
+        self._stops = len(self._servers.final_scrapes)
         turn_ms = 1000 * max(self._metric(earlier + latest, "chronik_shard_longest_turn_seconds"))
-        lost = sum(self._metric(latest, "chronik_raft_leaderships_lost_total")) - self._lost
+        lost = self._lost_leaderships(latest) - self._lost
         errors = self._application.errors[self._errors :]
         self._lost, self._errors = self._lost + lost, self._errors + len(errors)
-        peak = max(map(take_peak_mib, self._servers.nodes.values()))
+        peak = self._servers.take_peak_mib()
         print(ROW.format(self._stage, *cells, f"{peak:.0f}", f"{turn_ms:.1f}", f"{lost:.0f}", len(errors)), flush=True)
         if peak > LIMIT_MIB:
             self.fail(f"a node had {peak:.0f} MiB resident; the limit is {LIMIT_MIB} MiB")
@@ -158,14 +159,16 @@ class Soak:
         if self._timings and turn_ms > TURN_MS_MAX:
             self.fail(f"a turn in the last minute took {turn_ms:.1f} ms of CPU time; the limit is {TURN_MS_MAX} ms")
 
+    def _lost_leaderships(self, latest: list[Scrape]) -> float:
+        """Returns the total since the start of the run, without the elections that a load requested."""
+        lost = self._metric(self._servers.final_scrapes + latest, "chronik_raft_leaderships_lost_total")
+        return sum(lost) - self._servers.requested_elections
+
     def _check_return(self, initial: dict[str, float]) -> None:
         self._stage = "expiry"
         # Tombstones are smaller than the records that they delete, so they alone do not reach the default ratio.
-        ratio = {"name": "log.cleaner.min.cleanable.ratio", "value": "0.001"}
-        resource = {"resource_type": BROKER_RESOURCE, "resource_name": "", "configs": [ratio]}
         with Client(self._servers.nodes) as client:
-            (result,) = client.admin.ask("IncrementalAlterConfigs", 0, resources=[resource])["responses"]
-        assert result["error_code"] == 0, result
+            client.configure_cluster("log.cleaner.min.cleanable.ratio", "0.001")
         usage: dict[str, float] = {}
 
         def excess() -> list[str]:
@@ -188,7 +191,7 @@ class Soak:
 
     def _usage(self) -> dict[str, float]:
         """Returns the highest use of each resource at any node."""
-        nodes, scrapes = self._servers.nodes.values(), self._scrape()
+        nodes, scrapes = self._servers.nodes.values(), self._servers.scrape()
 
         def highest(name: str, **labels: str) -> float:
             return max(sum(self._metric([scrape], name, **labels)) for scrape in scrapes)
@@ -203,12 +206,9 @@ class Soak:
             "producer ids": highest("chronik_producer_ids"),
         }
 
-    def _scrape(self) -> list[Scrape]:
-        return [web(node).scrape() for node in self._servers.nodes.values()]
-
     def _scrape_until(self, done: threading.Event) -> None:
         while not done.wait(SCRAPE_SECONDS):
-            scrapes = self._scrape()
+            scrapes = self._servers.scrape()
             self._scrapes.extend(scrapes)
 
     def _metric(self, scrapes: list[Scrape], name: str, **labels: str) -> list[float]:
