@@ -16,7 +16,7 @@ from tests.support.servers import SERVER
 from tests.support.web import Scrape
 
 from .application import Application
-from .client import GROUP, TRANSACTION, Client
+from .client import GROUP, TIMEOUT_SECONDS, TRANSACTION, Client
 from .loads import LOADS, Load
 from .servers import LIMIT_MIB, MIB, LimitedServers, disk_mib, memory_mib
 
@@ -111,6 +111,8 @@ class Soak:
             for key_type in (GROUP, TRANSACTION):
                 idle.coordinators(key_type, ["any"])
             idle.nodes.wait_until_healthy(None)
+            # The application's producer id never expires, so it must be part of the initial usage.
+            wait_for(lambda: self._usage()["producer ids"], TIMEOUT_SECONDS, "the application's producer")
             with idle.measured():
                 self._application.wait_for_rounds(50 if self._timings else 1)
         self._background_cores = idle.cpu_seconds / idle.seconds
