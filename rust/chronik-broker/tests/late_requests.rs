@@ -390,6 +390,27 @@ fn a_batch_takes_the_detour_around_a_cut_link() {
 }
 
 #[test]
+fn a_relay_passes_a_repeated_batch_on_once() {
+    let mut cluster = start();
+    cluster.cut_link(ONE, TWO);
+    cluster.cut_link(TWO, ONE);
+    cluster.advance_ms(2_000);
+    cluster.hold_link(TWO, THREE);
+    let value = "x".repeat(1_000);
+    let request = produce_request("t", 0, single_record(&value), -1, 1_000);
+    assert!(
+        cluster.run_for_ms(30, pin!(cluster.start_request(TWO, true, PRODUCE_VERSION, &request))).is_none()
+    );
+    let is_batch = |message: &PeerMessage| message.encode().concat().len() > value.len();
+    let call = cluster.take_held_messages(TWO, THREE, is_batch);
+    cluster.hold_link(THREE, ONE);
+    cluster.deliver(TWO, THREE, call.clone());
+    cluster.deliver(TWO, THREE, call);
+    cluster.advance_ms(30);
+    assert_eq!(cluster.take_held_messages(THREE, ONE, is_batch).len(), 1);
+}
+
+#[test]
 fn a_late_deletion_spares_the_records_after_its_retry() {
     let mut cluster = start();
     let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset: -1 }];

@@ -22,6 +22,9 @@ pub(crate) fn dispatch_node_message(broker: &Rc<BrokerParts>, from: NodeId, mess
             node.statuses.record_contact(from, runtime.now_ms());
         }
         NodeMessage::Relayed { from: sender, to, message } => {
+            if to != node.config.node && peers.is_repeated_call(sender, &message) {
+                return;
+            }
             if let Some(message) = cluster.on_relayed(from, sender, to, message) {
                 dispatch_node_message(broker, sender, message);
             }

@@ -27,7 +27,7 @@ use crate::state::cluster::view::ClusterView;
 use crate::state::connection::Connection;
 use crate::state::fences::requester::Requester;
 use crate::state::internal_rpc::calls::{Call, CallResponse};
-use crate::state::internal_rpc::message::{ForwardedClient, NodeMessage, RequestFence};
+use crate::state::internal_rpc::message::{ForwardedClient, NodeMessage, PeerMessage, RequestFence};
 use crate::state::internal_rpc::node_rpc::NodeRpc;
 use crate::state::runtime::{LocalFuture, Runtime, timeout_at};
 
@@ -246,6 +246,18 @@ impl PeerRequests {
     /// would reject it, and the sender could take that for the result of the original.
     pub(crate) fn is_first_delivery(&self, from: NodeId, call_id: u64) -> bool {
         self.seen.borrow_mut().insert(from, call_id)
+    }
+
+    /// Records a message that this node is to relay. Returns true for a duplicate of a call, which must be dropped here. The
+    /// receiver may have restarted since the original, and would then reject the duplicate as if nothing had been stored.
+    pub(crate) fn is_repeated_call(&self, from: NodeId, relayed: &Bytes) -> bool {
+        use NodeMessage::{ForwardRequest, RegistryWrite};
+        match PeerMessage::decode(relayed.clone()) {
+            Ok(PeerMessage::Node(ForwardRequest { call_id, .. } | RegistryWrite { call_id, .. })) => {
+                !self.is_first_delivery(from, call_id)
+            }
+            _ => false,
+        }
     }
 
     /// Serves a request that another node has forwarded. The writes of one client connection keep their order.
