@@ -2,7 +2,9 @@
 
 use bytes::Bytes;
 use chronik_mutants::{Mutant, is_injected};
-use chronik_wire::batch::{BatchHeader, BatchView, RecordParts, Retained, retain_records, visit_records};
+use chronik_wire::batch::{
+    BatchHeader, BatchView, KeyFingerprint, RecordParts, Retained, retain_records, visit_records,
+};
 use chronik_wire::types::Offset;
 
 use super::AbortedRecords;
@@ -43,7 +45,8 @@ pub(super) struct FilteredBatch {
 /// The filter of one compaction pass: the newest offset of each key in the dirty range, and the bounds of the
 /// plan.
 pub(super) struct BatchFilter<'a> {
-    pub(super) newest: &'a NewestOffsets,
+    /// Whether the dirty range has the key at a larger offset. It is called in the order of the offsets.
+    pub(super) is_superseded: &'a mut dyn FnMut(KeyFingerprint, Offset) -> bool,
     pub(super) aborted: &'a AbortedRanges,
     pub(super) tombstones_below: Offset,
     pub(super) log_start: Offset,
@@ -55,7 +58,7 @@ impl BatchFilter<'_> {
     /// Returns the retained part of `batch`, or `None` if the whole batch is removed.
     /// A batch whose records cannot be decoded is kept unchanged, so that
     /// the consumer that reads it sees the error.
-    pub(super) fn filter_batch(&self, batch: &BatchView) -> Option<FilteredBatch> {
+    pub(super) fn filter_batch(&mut self, batch: &BatchView) -> Option<FilteredBatch> {
         let header = batch.header();
         if header.next_offset() <= self.log_start || self.aborted.contains(header) {
             None
@@ -71,7 +74,7 @@ impl BatchFilter<'_> {
         }
     }
 
-    fn filter_records(&self, batch: &BatchView) -> Option<FilteredBatch> {
+    fn filter_records(&mut self, batch: &BatchView) -> Option<FilteredBatch> {
         let (mut first_removable, mut yield_counter) = (None, YieldCounter::default());
         let retained = retain_records(batch, |record| {
             yield_counter.count_record();
@@ -90,30 +93,38 @@ impl BatchFilter<'_> {
         Some(FilteredBatch { batch, first_removable, is_unfiltered })
     }
 
-    fn should_keep(&self, record: &RecordParts) -> bool {
+    fn should_keep(&mut self, record: &RecordParts) -> bool {
         let Some(key) = record.key else { return false };
         let expired = record.is_tombstone
             && !self.follows_unfiltered
             && (record.offset < self.tombstones_below || is_injected(Mutant::TombstoneDroppedEarly));
         let newer_than =
             if is_injected(Mutant::NewestValueDropped) { record.offset.0 - 1 } else { record.offset.0 };
-        !expired && !self.newest.is_superseded(key, Offset(newer_than))
+        !expired && !(self.is_superseded)(key, Offset(newer_than))
     }
 }
 
-/// Adds the keys of `batch` to `newest`. Control batches and batches of aborted transactions are ignored.
-pub(super) fn collect_keys(newest: &mut NewestOffsets, aborted: &AbortedRanges, batch: &BatchView) {
+/// Adds the keys of `batch` to `newest`. Control batches and batches of aborted transactions are ignored. Returns false if
+/// the map is too small for them.
+pub(super) fn collect_keys(newest: &mut NewestOffsets, aborted: &AbortedRanges, batch: &BatchView) -> bool {
     let header = batch.header();
     if header.attributes.is_control() || aborted.contains(header) {
-        return;
+        return true;
     }
+    let mut fits = true;
+    visit_keys(batch, |key, offset| fits &= newest.insert(key, offset));
+    fits
+}
+
+/// Calls `visit` for each record with a key.
+pub(super) fn visit_keys(batch: &BatchView, mut visit: impl FnMut(KeyFingerprint, Offset)) {
     let mut yield_counter = YieldCounter::default();
     // Decoding errors are ignored: the filter keeps such a batch unchanged, including the records whose keys
     // were collected before the error.
     let _ = visit_records(batch, |record| {
         yield_counter.count_record();
         if let Some(key) = record.key {
-            newest.insert(key, record.offset);
+            visit(key, record.offset);
         }
     });
 }

@@ -13,6 +13,7 @@ use super::AbortedRecords;
 use super::filter::{AbortedRanges, BatchFilter, collect_keys};
 use super::keys::{MapSize, NewestOffsets};
 use super::manifest::{MANIFEST_FILE, Manifest};
+use super::oversized::OversizedBatch;
 use super::prefix::PrefixFile;
 use super::sources::{NextEntry, SourceCursor, SourceFile};
 use super::writer::{Destination, PrefixWriter};
@@ -94,6 +95,7 @@ pub struct CompactionJob {
     pass: Pass,
     stage: Stage,
     newest: NewestOffsets,
+    oversized: Option<OversizedBatch>,
     aborted: AbortedRanges,
     cursor: SourceCursor,
     /// The last batch that was filtered, if none of its records was retained.
@@ -118,6 +120,7 @@ impl CompactionJob {
             input,
             stage: Stage::Start,
             newest: NewestOffsets::default(),
+            oversized: None,
             aborted: AbortedRanges::default(),
             cursor: SourceCursor::default(),
             last_removed: None,
@@ -195,20 +198,27 @@ impl CompactionJob {
     fn collect_next_keys(&mut self, collected_to: Offset) -> Result<(), LogError> {
         match self.read_next(self.input.first_dirty)? {
             NextEntry::Batch(header, batch) if header.next_offset() > self.input.log_start => {
-                if self.newest.has_capacity_for(batch.header().record_count as usize) {
-                    collect_keys(&mut self.newest, &self.aborted, &batch);
+                let records = batch.header().record_count as usize;
+                if !self.newest.is_empty() && !self.newest.has_capacity_for(records) {
+                    self.end_pass_at(collected_to);
+                } else if collect_keys(&mut self.newest, &self.aborted, &batch) {
                     self.stage = Stage::CollectKeys { collected_to: header.next_offset() };
                 } else {
-                    // This may also shorten a pass with installed parts, which were filtered with more keys.
-                    self.pass.up_to = collected_to;
-                    self.pass.tombstones_below = self.pass.tombstones_below.min(collected_to);
-                    self.begin_copy();
+                    self.oversized = Some(OversizedBatch::new(batch));
+                    self.end_pass_at(header.next_offset());
                 }
             }
             NextEntry::End => self.begin_copy(),
             _ => {}
         }
         Ok(())
+    }
+
+    /// This may also shorten a pass with installed parts, which were filtered with more keys.
+    fn end_pass_at(&mut self, end: Offset) {
+        self.pass.up_to = end;
+        self.pass.tombstones_below = self.pass.tombstones_below.min(end);
+        self.begin_copy();
     }
 
     fn begin_copy(&mut self) {
@@ -221,15 +231,26 @@ impl CompactionJob {
     /// pass or its part.
     fn copy_next_batch(&mut self) -> Result<Option<CompactionDone>, LogError> {
         let next = self.read_next(0)?;
-        let CompactionJob { stage: Stage::Copy(writer), input, pass, newest, aborted, .. } = self else {
+        let CompactionJob {
+            stage: Stage::Copy(writer), input, pass, newest, oversized, aborted, cursor, ..
+        } = self
+        else {
             return Ok(None);
         };
         let may_end_part =
             input.part_id.is_some() && pass.filtered_to > input.pass.filtered_to.max(input.log_start);
         match next {
             NextEntry::Batch(header, batch) => {
-                let filter = BatchFilter {
-                    newest,
+                let up_to = pass.up_to;
+                let mut is_superseded = |key, offset| {
+                    if let Some(oversized) = oversized.as_mut().filter(|batch| !batch.is_loaded(offset)) {
+                        let following = batches_after(cursor.fork(), input, up_to);
+                        oversized.load(newest, offset, std::iter::once(batch.clone()).chain(following));
+                    }
+                    newest.is_superseded(key, offset)
+                };
+                let mut filter = BatchFilter {
+                    is_superseded: &mut is_superseded,
                     aborted,
                     tombstones_below: pass.tombstones_below,
                     log_start: input.log_start,
@@ -257,6 +278,23 @@ impl CompactionJob {
         }
         finish(input, *pass, self.last_removed.take(), writer).map(Some)
     }
+}
+
+/// Reads ahead. An error only ends the batches, and the job reports it when it gets there itself.
+fn batches_after(
+    mut cursor: SourceCursor,
+    CompactionInput { to, sources, .. }: &CompactionInput,
+    up_to: Offset,
+) -> impl Iterator<Item = BatchView> {
+    std::iter::from_fn(move || {
+        loop {
+            match cursor.read_next(&*to.disk, &to.dir, sources, up_to).ok()? {
+                NextEntry::Batch(_, batch) => return Some(batch),
+                NextEntry::End => return None,
+                NextEntry::Skipped(_) | NextEntry::NextFile(_) => {}
+            }
+        }
+    })
 }
 
 /// Completes the job's files and writes their manifest.

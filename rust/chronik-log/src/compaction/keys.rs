@@ -45,7 +45,7 @@ impl MapSize {
     /// Returns the size for the keys of `records` records, or the largest one within `bytes_max`.
     pub(crate) fn for_records(records: usize, bytes_max: usize) -> MapSize {
         let slots_max: usize = 1 << (bytes_max / SLOT_BYTES).max(8).ilog2();
-        MapSize((records.min(slots_max).div_ceil(7) * 8).next_power_of_two().min(slots_max))
+        MapSize((records.clamp(1, slots_max).div_ceil(7) * 8).next_power_of_two().min(slots_max))
     }
 
     pub(super) fn bytes(self) -> usize {
@@ -61,10 +61,23 @@ impl NewestOffsets {
         }
     }
 
-    /// Records that `key` occurs at `offset`.
-    pub(super) fn insert(&mut self, key: KeyFingerprint, offset: Offset) {
+    /// Records that `key` occurs at `offset`. Returns false if the key is new and the map is full.
+    pub(super) fn insert(&mut self, key: KeyFingerprint, offset: Offset) -> bool {
+        if self.by_key.len() == self.by_key.capacity() {
+            return self.update(key, offset);
+        }
         let newest = self.by_key.entry(key).or_insert(offset);
         *newest = offset.max(*newest);
+        true
+    }
+
+    /// Records that `key` occurs at `offset` if the map has that key, and returns whether it has.
+    pub(super) fn update(&mut self, key: KeyFingerprint, offset: Offset) -> bool {
+        self.by_key.get_mut(&key).map(|newest| *newest = offset.max(*newest)).is_some()
+    }
+
+    pub(super) fn clear(&mut self) {
+        self.by_key.clear();
     }
 
     /// Whether `key` was seen at an offset larger than `offset`.
@@ -72,9 +85,13 @@ impl NewestOffsets {
         self.by_key.get(&key).is_some_and(|newest| *newest > offset)
     }
 
-    /// Whether the keys of `records` more records fit. An empty map grows for any batch.
+    pub(super) fn is_empty(&self) -> bool {
+        self.by_key.is_empty()
+    }
+
+    /// Whether the keys of `records` more records fit.
     pub(super) fn has_capacity_for(&self, records: usize) -> bool {
-        self.by_key.is_empty() || records <= self.by_key.capacity() - self.by_key.len()
+        records <= self.by_key.capacity() - self.by_key.len()
     }
 }
 
@@ -84,7 +101,7 @@ mod tests {
 
     #[test]
     fn largest_offset_wins_regardless_of_insertion_order() {
-        let mut newest = NewestOffsets::default();
+        let mut newest = NewestOffsets::with_size(MapSize::for_records(50_000, usize::MAX));
         for (key, offset) in [(&b"a"[..], 5), (b"b", 6), (b"a", 9), (b"a", 2), (b"", 1)] {
             newest.insert(KeyFingerprint::of(key), Offset(offset));
         }
@@ -96,7 +113,7 @@ mod tests {
 
     #[test]
     fn similar_keys_do_not_collide() {
-        let mut newest = NewestOffsets::default();
+        let mut newest = NewestOffsets::with_size(MapSize::for_records(50_000, usize::MAX));
         for number in 0..50_000_u32 {
             newest.insert(KeyFingerprint::of(&number.to_be_bytes()), Offset(i64::from(number)));
         }

@@ -57,6 +57,7 @@ mod incoming;
 mod job;
 mod keys;
 mod manifest;
+mod oversized;
 mod prefix;
 mod sources;
 mod writer;

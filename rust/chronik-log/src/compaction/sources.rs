@@ -40,6 +40,11 @@ pub(super) struct SourceCursor {
 }
 
 impl SourceCursor {
+    /// Returns an independent cursor at the same position.
+    pub(super) fn fork(&self) -> SourceCursor {
+        SourceCursor { reader: None, ..*self }
+    }
+
     /// Reads the next entry. A batch that extends past `up_to` ends the read.
     pub(super) fn read_next(
         &mut self,

@@ -32,7 +32,9 @@ enum Batch {
 }
 
 fn any_records() -> impl Strategy<Value = Vec<(u8, bool)>> {
-    proptest::collection::vec((0_u8..40, proptest::bool::weighted(0.25)), 1..6)
+    let records = |count| proptest::collection::vec((0_u8..40, proptest::bool::weighted(0.25)), count);
+    // The smallest key map holds 7 keys.
+    prop_oneof![7 => records(1..6), 1 => records(8..30)]
 }
 
 fn any_batch() -> impl Strategy<Value = Batch> {
@@ -426,6 +428,16 @@ fn latest_values(log: &PartitionLog, history: &History) -> SortedMap<Option<Byte
     let mut values: SortedMap<_, _> = records.map(|record| (record.key, record.value)).collect();
     values.retain(|_, value| value.is_some());
     values
+}
+
+#[test]
+fn batches_with_more_keys_than_the_map_holds_are_compacted() {
+    let batch = |number: u8| Batch::Records {
+        codec: Compression::ALL[usize::from(number) % Compression::ALL.len()],
+        records: (0..60).map(|at| ((at + 9 * number) % 50 + number, at % 11 == number)).collect(),
+    };
+    let history = History::from_batches(&(0..8).map(batch).collect::<Vec<_>>());
+    check_interrupted_parts(&history, &[(60, 0), (99, 50)], &[(3, 0, 200); 40]);
 }
 
 #[test]
