@@ -11,8 +11,13 @@ pub(crate) const BATCH_CRC_START: usize = 21;
 /// Parses the header of `data`, which must be exactly one record batch. The error is the reason why it is
 /// invalid.
 pub(crate) fn parse_single_batch(data: &[u8]) -> Result<BatchHeader, &'static str> {
-    let header = BatchHeader::parse(data).map_err(|_| "not a record batch with magic 2")?;
-    if header.size_bytes() != data.len() {
+    parse_batch_start(data, data.len())
+}
+
+/// Like [`parse_single_batch`], for a payload of `length` bytes that begins with `start`.
+pub(crate) fn parse_batch_start(start: &[u8], length: usize) -> Result<BatchHeader, &'static str> {
+    let header = BatchHeader::parse(start).map_err(|_| "not a record batch with magic 2")?;
+    if header.size_bytes() != length {
         return Err("batch_length does not match the payload");
     }
     if header.last_offset_delta < 0 {

@@ -283,12 +283,23 @@ impl EntryHeader {
 
     /// Verifies a payload against this header, and a record batch also against its own CRC.
     pub(crate) fn verify_payload(&self, data: &[u8]) -> Result<(), &'static str> {
-        if data.len() != self.data_length as usize || data_crc(self.kind, data) != self.data_crc {
+        self.verify_payload_start(data, data.len(), crc32c)
+    }
+
+    /// Verifies a payload of `length` bytes that begins with `start`. For a record batch, `batch_crc` gets the covered part
+    /// of `start`, and returns the CRC of that part and of the rest of the payload.
+    pub(crate) fn verify_payload_start(
+        &self,
+        start: &[u8],
+        length: usize,
+        batch_crc: impl FnOnce(&[u8]) -> u32,
+    ) -> Result<(), &'static str> {
+        if length != self.data_length as usize || data_crc(self.kind, start) != self.data_crc {
             return Err("payload has a CRC mismatch");
         }
         if self.kind == EntryKind::Batch {
-            let batch = batch_header::parse_single_batch(data)?;
-            if batch.crc != crc32c(&data[BATCH_CRC_START..]) {
+            let batch = batch_header::parse_batch_start(start, length)?;
+            if batch.crc != batch_crc(&start[BATCH_CRC_START..]) {
                 return Err("record batch has a CRC mismatch");
             }
             if batch.base_offset != self.base_offset || batch.next_offset() != self.next_offset() {

@@ -137,6 +137,9 @@ pub(crate) const MANIFEST_TERMS_MAX: usize = 1 << 20;
 /// Maximum size of a manifest, whether it is read from disk or received from a peer.
 pub(crate) const MANIFEST_BYTES_MAX: u64 = 32 << 20;
 
+/// A larger batch is verified in chunks of this size when its bytes are not needed.
+pub const VERIFIED_CHUNK_BYTES: usize = 256 << 10;
+
 /// Maximum size of one chunk when a compacted prefix is sent to another replica.
 pub const PREFIX_CHUNK_BYTES_MAX: usize = 1 << 20;
 

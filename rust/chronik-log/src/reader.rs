@@ -7,9 +7,11 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use chronik_wire::crc::{crc32c, crc32c_append};
 
 use crate::disk::{DiskError, DiskFile};
-use crate::entry::{ENTRY_HEADER_BYTES, EntryHeader};
+use crate::entry::{ENTRY_HEADER_BYTES, EntryHeader, EntryKind};
+use crate::limits::VERIFIED_CHUNK_BYTES;
 use crate::segment_header::SegmentId;
 
 /// Why an entry could not be read.
@@ -100,6 +102,26 @@ impl SegmentReader {
         let data = self.read_bytes(position + ENTRY_HEADER_BYTES as u64, header.data_length as usize)?;
         header.verify_payload(&data).map_err(ReadFault::Corrupt)?;
         Ok(data)
+    }
+
+    /// Verifies the payload of the entry at `position`. A large batch is read in chunks, because many logs are opened or
+    /// scrubbed at the same time.
+    pub(crate) fn verify_data(&mut self, position: u64, header: &EntryHeader) -> Result<(), ReadFault> {
+        let (data_at, length) = (position + ENTRY_HEADER_BYTES as u64, header.data_length as usize);
+        if header.kind != EntryKind::Batch || length <= VERIFIED_CHUNK_BYTES {
+            return self.read_data(position, header).map(drop);
+        }
+        let start = self.read_bytes(data_at, VERIFIED_CHUNK_BYTES)?;
+        let mut fault = None;
+        let verified = header.verify_payload_start(&start, length, |covered| {
+            let mut chunks = (start.len()..length).step_by(VERIFIED_CHUNK_BYTES);
+            let crc = chunks.try_fold(crc32c(covered), |crc, at| {
+                let chunk = self.read_bytes(data_at + at as u64, VERIFIED_CHUNK_BYTES.min(length - at))?;
+                Ok(crc32c_append(crc, &chunk))
+            });
+            crc.map_err(|error| fault = Some(error)).unwrap_or_default()
+        });
+        fault.map_or(verified.map_err(ReadFault::Corrupt), Err)
     }
 
     /// Returns exactly `length` bytes from `position`, without verifying them.

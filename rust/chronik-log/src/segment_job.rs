@@ -264,7 +264,7 @@ impl VerifyProgress {
         if (header.index, header.base_offset) != (next_index, end_offset) || header.term < term {
             return Err(ReadFault::Corrupt("entry is not contiguous with the previous entry"));
         }
-        self.reader.read_data(self.position, &header)?;
+        self.reader.verify_data(self.position, &header)?;
         self.position += header.stored_bytes();
         self.last = Some(header);
         Ok(false)

@@ -69,12 +69,16 @@ impl ReadBudget {
         self.0.store(bytes, Ordering::Relaxed);
     }
 
+    pub(crate) fn remaining(&self) -> usize {
+        self.0.load(Ordering::Relaxed)
+    }
+
     pub(crate) fn is_exhausted(&self) -> bool {
-        self.0.load(Ordering::Relaxed) == 0
+        self.remaining() == 0
     }
 
     pub(crate) fn consume(&self, bytes: usize) {
-        self.reset(self.0.load(Ordering::Relaxed).saturating_sub(bytes));
+        self.reset(self.remaining().saturating_sub(bytes));
     }
 }
 

@@ -11,6 +11,9 @@ pub const APPEND_MESSAGE_BYTES_MAX: u64 = 1024 * 1024;
 pub const APPEND_MESSAGES_IN_FLIGHT_MAX: usize = 32;
 /// The same limit for a follower whose link is congested. Further entries wait in the log instead of the send queue.
 pub const CONGESTED_APPENDS_IN_FLIGHT_MAX: usize = 2;
+/// The size of a chunk of a compacted prefix once a turn has read its budget for followers.
+pub const PREFIX_CHUNK_BYTES_MIN: usize = 8 * 1024;
+
 /// Maximum bytes of committed entries in one Raft `Ready`, so that a replica that catches up does not load
 /// its whole log into memory.
 pub const COMMITTED_BYTES_PER_READY_MAX: u64 = 8 * 1024 * 1024;

@@ -13,6 +13,7 @@ use chronik_mutants::{Mutant, is_injected};
 use chronik_sorted::SortedMap;
 
 use crate::limits;
+use crate::memory::{MemoryBudget, MemoryUse};
 
 /// Identifies an encoded snapshot by its content, so that a transfer can continue under another leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -103,17 +104,26 @@ impl Reassembly {
 }
 
 /// Bounds the bytes of snapshots that the replicas of one shard hold for transfers in one direction.
-#[derive(Debug, Default)]
-pub(crate) struct TransferBudget(Rc<Cell<usize>>);
+#[derive(Debug)]
+pub(crate) struct TransferBudget {
+    used: Rc<Cell<usize>>,
+    bytes_max: usize,
+}
 
 impl TransferBudget {
+    /// Creates a budget that is at most as large as the node's memory for messages to peers.
+    pub(crate) fn new(memory: &MemoryBudget) -> TransferBudget {
+        let bytes_max = memory.share(MemoryUse::PeerQueues).min(limits::SNAPSHOT_TRANSFER_BYTES_MAX);
+        TransferBudget { used: Rc::default(), bytes_max }
+    }
+
     /// Reserves `bytes` until the result is dropped. Returns `None` if other transfers leave too little of
     /// the budget. A single transfer always succeeds.
     pub(crate) fn reserve(&self, bytes: usize) -> Option<Reservation> {
-        let used = self.0.get();
-        (used == 0 || used + bytes <= limits::SNAPSHOT_TRANSFER_BYTES_MAX).then(|| {
-            self.0.set(used + bytes);
-            Reservation { used: Rc::clone(&self.0), bytes }
+        let used = self.used.get();
+        (used == 0 || used + bytes <= self.bytes_max).then(|| {
+            self.used.set(used + bytes);
+            Reservation { used: Rc::clone(&self.used), bytes }
         })
     }
 }
@@ -158,7 +168,7 @@ mod tests {
 
     #[test]
     fn the_budget_admits_one_snapshot_of_any_size() {
-        let budget = TransferBudget::default();
+        let budget = TransferBudget::new(&MemoryBudget::new(usize::MAX));
         let large = budget.reserve(limits::SNAPSHOT_TRANSFER_BYTES_MAX + 1).unwrap();
         assert!(budget.reserve(1).is_none());
         drop(large);

@@ -281,7 +281,7 @@ pub(super) fn scan_file(
         if !is_valid_next_entry(&segment, &header) {
             return Err(corrupt(position, "batch is not contiguous with the previous batch"));
         }
-        reader.read_data(position, &header).map_err(fault)?;
+        reader.verify_data(position, &header).map_err(fault)?;
         segment.record_compacted_entry(&header, index_interval_bytes);
     }
     Ok(segment)

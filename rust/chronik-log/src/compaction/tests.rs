@@ -771,7 +771,7 @@ fn transfer_prefix_and_snapshot(
     let mut next_position = to.begin_receiving_compacted_prefix(&snapshot.prefix)?;
     let mut chunk_count = 0;
     while let Some(position) = next_position {
-        let mut chunk = from.read_compacted_chunk(position)?.unwrap();
+        let mut chunk = from.read_compacted_chunk(position, usize::MAX)?.unwrap();
         if corrupt_chunk == Some(chunk_count) {
             let mut bad = chunk.to_vec();
             bad[60] ^= 1;

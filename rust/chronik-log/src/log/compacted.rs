@@ -194,6 +194,7 @@ impl CompactedState {
     pub(super) fn read_chunk(
         &self,
         position: PrefixPosition,
+        bytes_max: usize,
         dir: &LogDir,
     ) -> Result<Option<Bytes>, LogError> {
         let Some(prefix) = &self.prefix else { return Ok(None) };
@@ -202,7 +203,7 @@ impl CompactedState {
             return Ok(None);
         };
         let rest = prefix.files[ordinal].metadata.size_bytes.saturating_sub(position.position);
-        let bytes = usize::try_from(rest).unwrap_or(usize::MAX).min(PREFIX_CHUNK_BYTES_MAX);
+        let bytes = usize::try_from(rest).unwrap_or(usize::MAX).min(bytes_max).min(PREFIX_CHUNK_BYTES_MAX);
         if bytes == 0 {
             return Ok(None);
         }

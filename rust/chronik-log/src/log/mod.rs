@@ -237,6 +237,7 @@ impl PartitionLog {
 
     /// Empties the cache of recent entries, which are then read from the segments.
     pub fn clear_tail_cache(&mut self) {
+        self.segments.forget_journal_bytes();
         self.tail.clear();
     }
 

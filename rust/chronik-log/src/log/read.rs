@@ -227,8 +227,12 @@ impl PartitionLog {
 
     /// Reads one chunk of the compacted prefix at `position`, for another replica. Returns `None` if the
     /// prefix has been replaced or has no such position.
-    pub fn read_compacted_chunk(&self, position: PrefixPosition) -> Result<Option<Bytes>, LogError> {
-        self.compacted.read_chunk(position, &self.dir)
+    pub fn read_compacted_chunk(
+        &self,
+        position: PrefixPosition,
+        bytes_max: usize,
+    ) -> Result<Option<Bytes>, LogError> {
+        self.compacted.read_chunk(position, bytes_max, &self.dir)
     }
 
     /// Returns the first index in the tail cache, or the next index to be appended if the cache is empty.

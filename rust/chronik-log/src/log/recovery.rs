@@ -554,7 +554,7 @@ impl Recovery {
         if !follows {
             return Err(ReadFault::Corrupt("entry is not contiguous with the previous entry"));
         }
-        match header_check.and_then(|()| reader.read_data(position, &header)) {
+        match header_check.and_then(|()| reader.verify_data(position, &header)) {
             Err(ReadFault::Corrupt(_))
                 if self.accepts_corrupt_entries
                     && position + header.stored_bytes() <= file.len()
@@ -563,7 +563,7 @@ impl Recovery {
             {
                 Ok(Some((header, false)))
             }
-            read => read.map(|_| Some((header, true))),
+            read => read.map(|()| Some((header, true))),
         }
     }
 

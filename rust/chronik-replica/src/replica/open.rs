@@ -180,7 +180,8 @@ fn start_raft(
         applied: applied.0,
         max_size_per_msg: limits::APPEND_MESSAGE_BYTES_MAX,
         max_inflight_msgs: limits::APPEND_MESSAGES_IN_FLIGHT_MAX,
-        max_committed_size_per_ready: limits::COMMITTED_BYTES_PER_READY_MAX,
+        max_committed_size_per_ready: limits::COMMITTED_BYTES_PER_READY_MAX
+            .min(limits::APPEND_MESSAGE_BYTES_MAX.max(env.config.catch_up_bytes_max as u64)),
         check_quorum: true,
         pre_vote: true,
         batch_append: true,

@@ -28,9 +28,12 @@ pub(super) fn send_prefix_chunk(
     env: &Environment,
     outbox: &mut Outbox,
 ) -> Result<(), LogError> {
-    match member.log().read_compacted_chunk(position) {
+    // All replicas of a replaced disk request their chunks together. A smaller chunk needs neither a queue nor a retry.
+    let bytes_max = env.read_budget.remaining().max(limits::PREFIX_CHUNK_BYTES_MIN);
+    match member.log().read_compacted_chunk(position, bytes_max) {
         Ok(chunk) => {
             let mut bytes = chunk.unwrap_or_default();
+            env.read_budget.consume(bytes.len());
             member.pace_prefix_chunk(from, &mut bytes, env);
             env.counters.prefix_pieces_sent.increment();
             outbox.send(from, member.key(), ReplicaMessage::PrefixChunk { position, bytes }, env.level);

@@ -25,6 +25,11 @@ impl Segments {
         self.unsynced.take_if(|unsynced| unsynced.bytes > JOURNAL_APPEND_BYTES_MAX);
     }
 
+    /// Drops the collected bytes, which share their memory with the cached entries. The next batch then syncs the segment.
+    pub(in crate::log) fn forget_journal_bytes(&mut self) {
+        self.unsynced = None;
+    }
+
     /// Queues the collected bytes in the journal, after which the segment needs no sync. Returns `None` if it still does.
     pub(in crate::log) fn queue_in_journal(
         &mut self,
