@@ -209,6 +209,10 @@ pub trait StateMachine {
     fn defer_snapshot(&self) -> Option<chronik_log::StateEncoder> {
         None
     }
+    /// Estimates the size of a snapshot, or returns 0 if segments need not grow with it.
+    fn stored_bytes(&self) -> usize {
+        0
+    }
     /// Replaces the whole state with a snapshot.
     ///
     /// # Errors

@@ -48,6 +48,10 @@ impl StateMachine for WatchedStateMachine {
         self.state_machine.defer_snapshot()
     }
 
+    fn stored_bytes(&self) -> usize {
+        self.state_machine.stored_bytes()
+    }
+
     fn restore(&mut self, snapshot: &Bytes) -> Result<(), StateMachineError> {
         self.state_machine.restore(snapshot).inspect_err(|error| self.undecodable.record_first_error(error))
     }

@@ -5,7 +5,10 @@ use std::sync::Arc;
 use super::PartitionLog;
 use crate::Index;
 use crate::error::LogError;
-use crate::limits::{SEGMENT_BYTES_PER_SNAPSHOT_BYTE, SMALL_SNAPSHOT_BYTES_MAX};
+use crate::limits::{
+    SEGMENT_BYTES_MAX, SEGMENT_BYTES_PER_SNAPSHOT_BYTE, SMALL_SNAPSHOT_BYTES_MAX,
+    STATE_BYTES_PER_SEGMENT_BYTE,
+};
 use crate::segment::Segment;
 use crate::snapshot::{PendingSnapshot, Snapshot, SnapshotMetadata};
 use crate::snapshot_job::{SnapshotJob, SnapshotJobReport, SyncBeforeRemoval};
@@ -24,6 +27,12 @@ impl PartitionLog {
             .iter()
             .map(Segment::last_index)
             .find(|index| !self.snapshots.is_stored_or_pending(*index))
+    }
+
+    /// Lets segments grow with the state of the log's owner. Each segment ends with a snapshot of the whole state, so with a
+    /// fixed size, the cost of a write would grow with the state.
+    pub fn set_state_bytes(&mut self, bytes: usize) {
+        self.segments.bytes_min = (bytes as u64 / STATE_BYTES_PER_SEGMENT_BYTE).min(SEGMENT_BYTES_MAX);
     }
 
     /// Queues a snapshot for [a job](Self::begin_snapshot_job) to write. Once it is stored, older snapshots

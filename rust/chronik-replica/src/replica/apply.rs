@@ -59,6 +59,9 @@ impl Replica {
         if let Err(error) = self.save_boundary_snapshot(shared) {
             return self.stop_on_log_error("cannot save snapshot", &error, shared);
         }
+        if let Some(machine) = &self.state.state_machine {
+            self.member.log_mut().set_state_bytes(machine.stored_bytes());
+        }
         self.member.advance_apply(Index(last));
         self.after_apply(before, shared);
     }

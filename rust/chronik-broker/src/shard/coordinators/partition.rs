@@ -170,6 +170,10 @@ impl<S: CoordinatorState> StateMachine for PartitionStateMachine<S> {
         Some(Arc::new(move || copy.snapshot()))
     }
 
+    fn stored_bytes(&self) -> usize {
+        self.partition.state.read().stored_bytes()
+    }
+
     fn restore(&mut self, snapshot: &Bytes) -> Result<(), StateMachineError> {
         let restored = S::restore(snapshot)
             .map_err(|error| StateMachineError(format!("cannot decode the coordinator snapshot: {error}")))?;

@@ -39,6 +39,8 @@ pub(super) struct Segments {
     truncations: u64,
     /// `None` if the next sync cannot use the journal.
     unsynced: Option<Box<UnsyncedAppends>>,
+    /// A segment may reach this size even if the configured one is smaller.
+    pub(super) bytes_min: u64,
 }
 
 /// All bytes of the last segment that no sync batch includes yet.
@@ -75,6 +77,7 @@ impl Segments {
             end_offset,
             truncations: 0,
             unsynced: None,
+            bytes_min: 0,
         };
         if let Some(ordinal) = segments.segments.len().checked_sub(1).filter(|_| active) {
             segments.segments[ordinal].file = Some(segments.open(ordinal, dir)?);

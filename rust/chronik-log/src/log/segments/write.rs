@@ -40,7 +40,7 @@ impl Segments {
         config: &LogConfig,
     ) -> usize {
         let Some(first) = headers.first() else { return 0 };
-        let limit_bytes = config.clamped_segment_bytes();
+        let limit_bytes = config.clamped_segment_bytes().max(self.bytes_min);
         let limit_ms = |header: &EntryHeader| {
             config.segment_ms.filter(|age_ms| config.can_reach_age(*age_ms, header.max_timestamp))
         };
