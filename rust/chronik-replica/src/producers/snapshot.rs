@@ -8,6 +8,7 @@ use chronik_log::Index;
 use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::codec::{DecodeError, Reader, put_unsigned_varlong, put_varlong};
 use chronik_wire::types::Offset;
+use smallvec::SmallVec;
 
 use super::table::{AppliedProducers, ProducerEntry};
 use super::{AbortedRange, AbortedTransactions, AcceptedBatch, ProducerStatus, SequenceRange};
@@ -115,10 +116,10 @@ fn decode_producer(reader: &mut Reader) -> Result<ProducerEntry, DecodeError> {
     let last_used_index = Index(reader.read_unsigned_varlong()?);
     let last_used_ms = read_optional(reader)?;
     let count = reader.read_count(limits::PRODUCER_BATCHES_MAX, 3)?;
-    let mut batches = VecDeque::with_capacity(count);
+    let mut batches = SmallVec::new();
     for _ in 0..count {
         let sequences = SequenceRange { first: read_varlong_as(reader)?, last: read_varlong_as(reader)? };
-        batches.push_back(AcceptedBatch { sequences, base_offset: Offset(reader.read_varlong()?) });
+        batches.push(AcceptedBatch { sequences, base_offset: Offset(reader.read_varlong()?) });
     }
     Ok(ProducerEntry { status, batches, timestamp_ms, last_used_index, last_used_ms })
 }

@@ -1,10 +1,9 @@
 //! The replicated layer of producer state: the table of producers that results from the applied entries.
 
-use std::collections::VecDeque;
-
 use chronik_log::Index;
 use chronik_sorted::SortedMap;
 use chronik_wire::types::Offset;
+use smallvec::SmallVec;
 
 use super::check::check_batch;
 use super::{AcceptedBatch, BatchDecision, ProducerBatch, ProducerStatus, TransactionMarker};
@@ -14,8 +13,9 @@ use crate::limits;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct ProducerEntry {
     pub(super) status: ProducerStatus,
-    /// The most recent batches of the current epoch, oldest first.
-    pub(super) batches: VecDeque<AcceptedBatch>,
+    /// The most recent batches of the current epoch, oldest first. They are inline, because a snapshot and the deletion of
+    /// a topic visit all producers in one turn.
+    pub(super) batches: SmallVec<[AcceptedBatch; limits::PRODUCER_BATCHES_MAX]>,
     /// Largest timestamp in the producer's latest batch or marker, in milliseconds.
     pub(super) timestamp_ms: i64,
     /// Index of the producer's latest batch or marker. The producer with the lowest one is evicted when the
@@ -77,7 +77,7 @@ impl AppliedProducers {
     /// Returns the id, status, last sequence number and last timestamp of every producer, ordered by id.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (i64, ProducerStatus, Option<i32>, i64)> + '_ {
         self.by_id.iter().map(|(id, producer)| {
-            let last = producer.batches.back().map(|batch| batch.sequences.last);
+            let last = producer.batches.last().map(|batch| batch.sequences.last);
             (*id, producer.status, last, producer.timestamp_ms)
         })
     }
@@ -96,9 +96,9 @@ impl AppliedProducers {
         let producer = self.update_status(batch.producer, after, timestamp_ms, index);
         if let Some(sequences) = batch.sequences {
             if producer.batches.len() >= limits::PRODUCER_BATCHES_MAX {
-                producer.batches.pop_front();
+                producer.batches.remove(0);
             }
-            producer.batches.push_back(AcceptedBatch { sequences, base_offset });
+            producer.batches.push(AcceptedBatch { sequences, base_offset });
         }
         self.evict_least_recently_used();
     }
@@ -188,7 +188,7 @@ impl AppliedProducers {
     ) -> &mut ProducerEntry {
         let producer = self.by_id.entry(id).or_insert_with(|| ProducerEntry {
             status: ProducerStatus::new(after.epoch),
-            batches: VecDeque::new(),
+            batches: SmallVec::new(),
             timestamp_ms,
             last_used_index: Index::ZERO,
             last_used_ms: None,
