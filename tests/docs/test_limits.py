@@ -55,7 +55,7 @@ ROWS = {
     "Connections that the shards of a node open to its peers": "node PEER_LANES_MAX",
     "Record batch, whatever `max.message.bytes` allows": "broker BATCH_BYTES_MAX",
     "Decompressed batch": "wire MAX_STREAMED_BYTES",
-    "Decompressed batch in a topic with schema validation": "wire MAX_DECOMPRESSED_BYTES",
+    "Decompressed record in a topic with schema validation": "wire MAX_DECOMPRESSED_BYTES",
     "Segment": "log SEGMENT_BYTES_MAX",
     "Batches waiting to be appended": "replica APPENDS_QUEUED_MAX",
     "Bytes waiting to be appended": "replica APPEND_BYTES_QUEUED_MAX",

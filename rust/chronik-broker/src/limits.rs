@@ -28,6 +28,10 @@ pub const FETCH_RESPONSE_BYTES_MIN: usize = 32 << 10;
 pub const FETCH_MEMORY_DIVISOR: usize = 16;
 /// Memory that is charged per byte of a response. Its batches are slices, which keep larger read buffers alive.
 pub const RESPONSE_MEMORY_FACTOR: usize = 2;
+/// Memory that is charged per encoded byte of a response that is still being built from structures and strings.
+pub const RESPONSE_ITEM_MEMORY_FACTOR: usize = 6;
+/// The memory that such a response gets even if other responses have used up their share.
+pub const RESPONSE_ITEMS_GUARANTEED_BYTES: usize = 1 << 20;
 /// Maximum size of a buffer into which a log reads several batches.
 pub const LOG_READ_BUFFER_BYTES: usize = 1 << 20;
 /// Record bytes after which a fetch lets its shard do other work.
@@ -191,6 +195,8 @@ pub const PARSED_SCHEMA_OVERHEAD_BYTES: usize = 512;
 /// Time for which a read of the Schema Registry lets produced records pass. A permanently deleted schema can be
 /// accepted for this long.
 pub const SCHEMA_VIEW_AGE_MS_MAX: u64 = 1_000;
+/// The memory that schema validation reserves for a decompressed record at first.
+pub const VALIDATED_RECORD_BYTES_USUAL: usize = 1 << 20;
 /// Maximum schemas that the validation of one batch holds for its keys, and for its values. Beyond that, it looks them
 /// up again.
 pub const SCHEMAS_CACHED_PER_BATCH_MAX: usize = 32;

@@ -46,6 +46,8 @@ pub(crate) const LIST_MAX: usize = 100;
 pub(crate) const RECORDS_MAX: usize = 50;
 /// Keys and values are truncated to this length in a response.
 pub(crate) const SHOWN_BYTES_MAX: usize = 64 << 10;
+/// A scan truncates a larger record as soon as it matches.
+pub(crate) const CANDIDATE_BYTES_MAX: usize = 32 << 10;
 /// A larger key or value is not decoded with its schema.
 pub(crate) const DECODED_PAYLOAD_BYTES_MAX: usize = 1 << 20;
 /// The JSON text of a decoded key or value is truncated to this length.

@@ -15,6 +15,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
+use chronik_wire::limits::MAX_DECOMPRESSED_BYTES;
 
 use crate::limits;
 
@@ -23,6 +24,8 @@ const RESPONSES_BYTES_MAX: usize = 2 << 30;
 /// The uses that give up memory for state, and how many quarters of their shares they give up at most.
 const LENDERS: [MemoryUse; 3] = [MemoryUse::Caches, MemoryUse::FetchSessions, MemoryUse::Compaction];
 const LENT_QUARTERS_MAX: usize = 3;
+/// The part of the limit that one request, batch or record may have.
+const ENTRY_DIVISOR: usize = 4;
 /// The precision of [`Charge::set_rounded`].
 const ROUNDING_BYTES: usize = 64 << 10;
 
@@ -86,6 +89,21 @@ impl MemoryBudget {
 
     pub fn limit_bytes(&self) -> usize {
         self.limit_bytes
+    }
+
+    /// Returns the size of the largest request, and of the largest batch after recompression.
+    pub fn entry_bytes_max(&self) -> usize {
+        self.limit_bytes / ENTRY_DIVISOR
+    }
+
+    /// Returns the smallest limit that allows an entry of `bytes`.
+    pub fn limit_for_entry(bytes: usize) -> usize {
+        bytes * ENTRY_DIVISOR
+    }
+
+    /// Returns the size of the largest record of a batch of `batch_bytes` that may be decompressed into memory.
+    pub fn record_bytes_max(&self, batch_bytes: usize) -> usize {
+        self.entry_bytes_max().min(MAX_DECOMPRESSED_BYTES).max(batch_bytes)
     }
 
     /// Returns the bytes that `usage` may hold now.

@@ -27,8 +27,6 @@ pub const REQUESTS_WAITING_MAX: usize = 64;
 /// The maximum total size of one connection's requests that await a response. At this limit, the socket is
 /// not read.
 pub const REQUEST_BYTES_MAX: usize = 16 << 20;
-/// The largest request may use a node's memory limit divided by this number.
-pub const REQUEST_MEMORY_DIVISOR: usize = 4;
 /// How long a client may make no progress with a request or response while other clients lack memory.
 pub const STALL_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often a connection that has stalled for that long checks whether other clients lack memory.

@@ -12,11 +12,13 @@ use chronik_coordinator::groups::{Caller, GroupCall, GroupReply, GroupRequest, G
 use chronik_metadata::{Endpoint, Topic};
 use chronik_sorted::SortedMap;
 use chronik_wire::api::Request;
+use chronik_wire::codec::Field;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::{ErrorResponse, TopicNameOrId};
 use chronik_wire::types::{NodeId, PartitionKey};
 
 use crate::api::request::{Context, HandlerResult, is_read};
+use crate::api::response_items::ResponseItems;
 use crate::limits;
 use crate::shard::coordinators::finder::NoCoordinator;
 use crate::shard::coordinators::kinds::CoordinatorKind;
@@ -235,7 +237,7 @@ impl Context {
     /// the pinned address, a group whose coordinator is on another node is forwarded there:
     /// `single_group_request` builds the request and `groups_of_response` takes the description from the
     /// response.
-    pub(crate) async fn describe_groups<Q: ErrorResponse + Clone, G>(
+    pub(crate) async fn describe_groups<Q: ErrorResponse + Clone, G: Field>(
         &self,
         group_ids: Vec<String>,
         single_group_request: impl Fn(String) -> Q,
@@ -245,13 +247,15 @@ impl Context {
     ) -> Result<Vec<G>, CloseReason> {
         self.check_group_count(group_ids.len())?;
         let mut groups = Vec::with_capacity(group_ids.len());
+        let mut items = ResponseItems::new(self, group_ids.len());
         for group in group_ids {
-            match self.forward_if_pinned::<Groups, Q>(&group, &single_group_request(group.clone())).await {
-                Some(response) => groups.extend(groups_of_response(response).into_iter().next()),
-                None => {
-                    groups.extend(extract(self.call_group_coordinator(&group, call(group.clone())).await))
-                }
-            }
+            let described =
+                match self.forward_if_pinned::<Groups, Q>(&group, &single_group_request(group.clone())).await
+                {
+                    Some(response) => groups_of_response(response).into_iter().next(),
+                    None => extract(self.call_group_coordinator(&group, call(group.clone())).await),
+                };
+            groups.extend(described.map(|group| items.admit(group)).transpose()?);
         }
         Ok(groups)
     }

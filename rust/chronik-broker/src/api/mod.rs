@@ -25,6 +25,7 @@ mod produce;
 mod read_forwarding;
 pub(crate) mod request;
 pub(crate) mod required_permissions;
+mod response_items;
 mod share_groups;
 mod stalled_node;
 mod topic_configs;

@@ -27,6 +27,11 @@ impl BatchWorkers {
         }
     }
 
+    /// Waits for `bytes` of memory, which count until the result is dropped.
+    pub(crate) async fn reserve(&self, topic: &str, bytes: usize) -> impl Send + use<> {
+        (self.bytes.reserve(topic, bytes).await, self.memory.charge(MemoryUse::Requests, bytes))
+    }
+
     /// Waits for a thread and for `bytes` of memory, and runs `work`. Returns `None` if it panics.
     pub(crate) async fn run<T: Send + 'static>(
         &self,
@@ -35,12 +40,11 @@ impl BatchWorkers {
         bytes: usize,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Option<T> {
-        let reserved = (self.threads.reserve(topic, 1).await, self.bytes.reserve(topic, bytes).await);
-        let charge = self.memory.charge(MemoryUse::Requests, bytes);
+        let reserved = (self.threads.reserve(topic, 1).await, self.reserve(topic, bytes).await);
         let (sender, mut receiver) = oneshot::channel();
         let task = move || {
             // These last until the work ends, even if the request has stopped waiting.
-            let _guards = (reserved, charge);
+            let _reserved = reserved;
             let _ = sender.send(work());
         };
         runtime.run_blocking(Box::new(task)).await;

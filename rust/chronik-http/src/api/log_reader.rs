@@ -4,11 +4,12 @@ use std::ops::{ControlFlow, Range};
 
 use bytes::Bytes;
 use chronik_sorted::SortedMap;
-use chronik_wire::batch::{BatchError, BatchView, Record, split_batches};
+use chronik_wire::batch::{BatchError, BatchView, Record, RecordStream, split_batches};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use chronik_wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use chronik_wire::types::NodeId;
+use tokio::task::coop::consume_budget;
 
 use crate::context::RequestContext;
 use crate::response::HttpError;
@@ -21,7 +22,8 @@ pub(super) const LATEST: i64 = -1;
 pub(super) const EARLIEST: i64 = -2;
 
 /// Receives a record and whether it is a transaction marker. Returns `Break` to stop reading.
-type RecordCallback<'a> = &'a mut dyn FnMut(&Record, bool) -> ControlFlow<()>;
+pub(super) trait RecordCallback: AsyncFnMut(&Record, bool) -> ControlFlow<()> {}
+impl<F: AsyncFnMut(&Record, bool) -> ControlFlow<()>> RecordCallback for F {}
 
 pub(super) struct LogReader<'a> {
     context: &'a RequestContext<'a>,
@@ -82,13 +84,13 @@ impl<'a> LogReader<'a> {
     pub(super) async fn read(
         &self,
         offsets: Range<i64>,
-        on_record: RecordCallback<'_>,
+        on_record: &mut impl RecordCallback,
     ) -> Result<ReadProgress, HttpError> {
         let mut progress = ReadProgress { next_offset: offsets.start, note: None, bytes: 0 };
         while progress.next_offset < offsets.end {
             let from = progress.next_offset;
             let batches = self.fetch(from).await?;
-            if progress.process_batches(batches, offsets.end, on_record).is_break()
+            if progress.process_batches(self.context, batches, offsets.end, on_record).await.is_break()
                 || progress.next_offset == from
             {
                 break;
@@ -117,6 +119,14 @@ impl<'a> LogReader<'a> {
     }
 }
 
+/// Decompresses the records of a batch one at a time.
+pub(super) fn stream_records(
+    context: &RequestContext<'_>,
+    batch: &BatchView,
+) -> Result<RecordStream, BatchError> {
+    RecordStream::new(batch, context.state().config.memory.record_bytes_max(batch.bytes().len()))
+}
+
 /// Sends one ListOffsets request, and returns the offset or the error of each partition.
 pub(super) async fn list_offsets(
     context: &RequestContext<'_>,
@@ -141,11 +151,12 @@ pub(super) async fn list_offsets(
 }
 
 impl ReadProgress {
-    fn process_batches(
+    async fn process_batches(
         &mut self,
+        context: &RequestContext<'_>,
         batches: Bytes,
         end: i64,
-        on_record: RecordCallback<'_>,
+        on_record: &mut impl RecordCallback,
     ) -> ControlFlow<()> {
         for batch in split_batches(batches).map_while(Result::ok) {
             let (first, last) = (batch.header().base_offset.0, batch.header().last_offset().0);
@@ -153,7 +164,7 @@ impl ReadProgress {
                 self.next_offset = end;
                 break;
             }
-            match self.process_records(&batch, on_record) {
+            match self.process_records(context, &batch, on_record).await {
                 Ok(flow) => flow?,
                 Err(error) => self.note = Some(format!("skipped offsets {first} to {last}: {error}")),
             }
@@ -168,17 +179,19 @@ impl ReadProgress {
         ControlFlow::Continue(())
     }
 
-    fn process_records(
+    async fn process_records(
         &mut self,
+        context: &RequestContext<'_>,
         batch: &BatchView,
-        on_record: RecordCallback<'_>,
+        on_record: &mut impl RecordCallback,
     ) -> Result<ControlFlow<()>, BatchError> {
-        for record in batch.records()? {
+        for record in stream_records(context, batch)? {
+            consume_budget().await;
             let record = record?;
             self.bytes += record.key.iter().chain(&record.value).map(Bytes::len).sum::<usize>();
             if record.offset.0 >= self.next_offset {
                 self.next_offset = record.offset.0 + 1;
-                if on_record(&record, batch.header().attributes.is_control()).is_break() {
+                if on_record(&record, batch.header().attributes.is_control()).await.is_break() {
                     return Ok(ControlFlow::Break(()));
                 }
             }

@@ -47,17 +47,12 @@ pub(super) async fn list(
         (None, None) => offsets.end - limits::RECORDS_MAX as i64,
     };
     let first = requested_offset.min(offsets.end).max(offsets.start);
-    let mut records = Vec::new();
-    let mut on_record = |record: &Record, is_marker| {
-        records.push((record.clone(), is_marker));
-        if records.len() < limits::RECORDS_MAX { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    let (mut decoder, mut shown) = (Decoder::new(context, &topic, provided), Vec::new());
+    let mut on_record = async |record: &Record, is_marker| {
+        shown.push(record_json(record, is_marker, &mut decoder).await);
+        if shown.len() < limits::RECORDS_MAX { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     };
     let progress = reader.read(first..offsets.end, &mut on_record).await?;
-    let mut decoder = Decoder::new(context, &topic, provided);
-    let mut shown = Vec::new();
-    for (record, is_marker) in &records {
-        shown.push(record_json(record, *is_marker, &mut decoder).await);
-    }
     Ok(json!({
         "served_by": reader.leader.0,
         "start_offset": offsets.start,
@@ -79,7 +74,7 @@ pub(super) async fn read_whole(context: &RequestContext<'_>, request: &Request) 
     let reader = LogReader::new(context, &topic, partition)?;
     let mut found = None;
     if reader.offset_range().await?.contains(&offset) {
-        let mut on_record = |record: &Record, is_marker| {
+        let mut on_record = async |record: &Record, is_marker| {
             found = Some((record.clone(), is_marker));
             ControlFlow::Break(())
         };
@@ -101,8 +96,33 @@ pub(super) async fn read_whole(context: &RequestContext<'_>, request: &Request) 
     Ok(fields_json(&record, is_marker, &WHOLE))
 }
 
+/// A record that may appear on a page. Most candidates of a scan are displaced by others, so a small one is converted only
+/// when it is shown. A large one is converted immediately, because that truncates it.
+pub(super) enum Candidate {
+    Small { record: Record, is_marker: bool },
+    Converted(Value),
+}
+
+impl Candidate {
+    pub(super) async fn new(record: Record, is_marker: bool, decoder: &mut Decoder<'_>) -> Candidate {
+        if data_bytes(&record) <= limits::CANDIDATE_BYTES_MAX
+            && record.headers.iter().nth(limits::RECORD_HEADERS_MAX).is_none()
+        {
+            return Candidate::Small { record, is_marker };
+        }
+        Candidate::Converted(record_json(&record, is_marker, decoder).await)
+    }
+
+    pub(super) async fn to_json(&self, decoder: &mut Decoder<'_>) -> Value {
+        match self {
+            Candidate::Small { record, is_marker } => record_json(record, *is_marker, decoder).await,
+            Candidate::Converted(shown) => shown.clone(),
+        }
+    }
+}
+
 /// Returns a record for display: truncated, and decoded if it has a schema.
-pub(super) async fn record_json(record: &Record, is_marker: bool, decoder: &mut Decoder<'_>) -> Value {
+async fn record_json(record: &Record, is_marker: bool, decoder: &mut Decoder<'_>) -> Value {
     let mut shown = fields_json(record, is_marker, &SHOWN);
     if !is_marker {
         decoder.annotate(record, &mut shown).await;

@@ -98,7 +98,7 @@ impl BudgetShare {
 
     /// Returns the size of the largest request that the memory limit allows.
     pub(super) fn frame_bytes_max(&self) -> usize {
-        self.budget.node.memory.limit_bytes() / limits::REQUEST_MEMORY_DIVISOR
+        self.budget.node.memory.entry_bytes_max()
     }
 
     pub(super) fn on_frame_received(&mut self, bytes: usize) {

@@ -393,6 +393,15 @@ fn record_above_decompressed_limit_is_rejected_before_it_is_read() {
 }
 
 #[test]
+fn a_stream_does_not_copy_a_large_uncompressed_record() {
+    let builder = BatchBuilder::new().record(0, None, Some(b"a")).record(1, None, Some(&vec![7; 8 << 20]));
+    let batch = BatchView::parse(builder.record(2, None, Some(b"b")).build().unwrap()).unwrap();
+    let mut streamed = Vec::new();
+    assert!(peak_bytes(|| streamed.extend(RecordStream::new(&batch, usize::MAX).unwrap())) < 1 << 20);
+    assert!(batch.records().unwrap().eq(streamed));
+}
+
+#[test]
 fn large_keys_and_values_are_filtered_and_skipped_in_bounded_memory() {
     let large = vec![b'x'; 8 << 20];
     for codec in [Compression::Snappy, Compression::Lz4, Compression::Zstd] {

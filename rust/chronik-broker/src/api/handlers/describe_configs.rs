@@ -25,6 +25,7 @@ use chronik_wire::messages::describe_configs::{
 
 use super::{Context, HandlerResult};
 use crate::api::metadata_view::MetadataView;
+use crate::api::response_items::ResponseItems;
 use crate::limits;
 use crate::shard::admin::configs::{BROKER, GROUP, TOPIC};
 use crate::shard::errors;
@@ -59,7 +60,12 @@ pub(crate) async fn handle(
             configs,
         }
     };
-    let results = request.resources.iter().map(describe_one).collect();
+    let mut items = ResponseItems::new(&context, request.resources.len());
+    let results = request
+        .resources
+        .iter()
+        .map(|resource| items.admit(describe_one(resource)))
+        .collect::<Result<_, _>>()?;
     Ok(Some(DescribeConfigsResponse { throttle_time_ms: 0, results }))
 }
 

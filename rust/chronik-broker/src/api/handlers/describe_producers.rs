@@ -18,6 +18,7 @@ use chronik_wire::types::PartitionKey;
 use tokio::sync::oneshot;
 
 use super::{Context, HandlerResult};
+use crate::api::response_items::ResponseItems;
 use crate::limits;
 use crate::shard::errors;
 use crate::shard::metadata::lookup::PartitionLookupError;
@@ -49,15 +50,23 @@ async fn serve(context: Context, request: DescribeProducersRequest) -> DescribeP
         (key, context.broker.hosts.run_on_host(key, move |host| host.enter_gate(key, deadline_ms)))
     });
     let mut gates = gates.await.into_iter();
+    let (mut items, mut is_too_large) = (ResponseItems::new(&context, requested.len()), false);
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in request.topics {
         let mut partitions = Vec::with_capacity(topic.partition_indexes.len());
         for partition in topic.partition_indexes {
             let found = match gates.next() {
+                _ if is_too_large => Err(ErrorCode::POLICY_VIOLATION),
                 Some(Ok(gate)) => read_after_gate(&context, gate).await,
                 Some(Err(PartitionLookupError::Unknown(_))) => Err(missing_topic_error(&topic.name)),
                 Some(Err(PartitionLookupError::Unconfirmed)) | None => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
             };
+            let found = found.and_then(|producers| {
+                items.admit(producers).map_err(|_| {
+                    is_too_large = true;
+                    ErrorCode::POLICY_VIOLATION
+                })
+            });
             partitions.push(to_partition_response(&context, partition, found));
         }
         topics.push(TopicResponse { name: topic.name, partitions });

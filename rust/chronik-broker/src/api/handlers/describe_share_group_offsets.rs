@@ -28,6 +28,7 @@ use chronik_wire::types::{PartitionIndex, PartitionKey, TopicId};
 use futures_util::stream::{self, StreamExt};
 
 use super::{Context, HandlerResult};
+use crate::api::response_items::ResponseItems;
 use crate::api::share_groups::initialize::UNSET_START_OFFSET;
 use crate::api::share_groups::initialize::call_share_coordinators;
 use crate::limits;
@@ -48,6 +49,7 @@ pub(crate) async fn handle(
         return Err(CloseReason::TooManyItems("too many partitions in one request"));
     }
     let mut groups = Vec::with_capacity(request.groups.len());
+    let mut items = ResponseItems::new(&context, request.groups.len());
     for group in request.groups {
         let single_group_request = DescribeShareGroupOffsetsRequest { groups: vec![group.clone()] };
         let group_response =
@@ -55,7 +57,7 @@ pub(crate) async fn handle(
                 Some(response) => response.groups.into_iter().next(),
                 None => Some(describe_group(&context, group).await),
             };
-        groups.extend(group_response);
+        groups.extend(group_response.map(|group| items.admit(group)).transpose()?);
     }
     Ok(Some(DescribeShareGroupOffsetsResponse { groups, ..Default::default() }))
 }

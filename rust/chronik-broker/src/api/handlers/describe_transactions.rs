@@ -11,6 +11,7 @@ use chronik_wire::messages::describe_transactions::{
 };
 
 use super::{Context, HandlerResult};
+use crate::api::response_items::ResponseItems;
 
 pub(crate) async fn handle(
     context: Context,
@@ -18,6 +19,7 @@ pub(crate) async fn handle(
 ) -> HandlerResult<DescribeTransactionsResponse> {
     context.check_group_count(request.transactional_ids.len())?;
     let mut response = DescribeTransactionsResponse::default();
+    let mut items = ResponseItems::new(&context, request.transactional_ids.len());
     for transactional_id in request.transactional_ids {
         let single_id_request =
             DescribeTransactionsRequest { transactional_ids: vec![transactional_id.clone()] };
@@ -25,7 +27,7 @@ pub(crate) async fn handle(
             .forward_if_pinned::<TransactionCoordinator, _>(&transactional_id, &single_id_request)
             .await
         {
-            response.transaction_states.extend(forwarded.transaction_states);
+            response.transaction_states.extend(items.admit(forwarded.transaction_states)?);
             continue;
         }
         let id = transactional_id.clone();
@@ -33,7 +35,7 @@ pub(crate) async fn handle(
         if let TransactionReply::Describe(state) =
             context.call_coordinator::<TransactionCoordinator>(&id, call).await
         {
-            response.transaction_states.push(state);
+            response.transaction_states.push(items.admit(state)?);
         }
     }
     Ok(Some(response))

@@ -31,6 +31,7 @@ use chronik_wire::messages::offset_fetch::{
 use chronik_wire::types::TopicId;
 
 use super::{Context, HandlerResult};
+use crate::api::response_items::ResponseItems;
 
 const BATCHED_GROUPS_FROM: i16 = 8;
 const BY_ID_FROM: i16 = 10;
@@ -54,6 +55,7 @@ pub(crate) async fn handle(
     context.check_group_count(request.groups.len())?;
     let require_stable = request.require_stable;
     let mut response = OffsetFetchResponse::default();
+    let mut items = ResponseItems::new(&context, request.groups.len());
     for group in request.groups {
         let single_group_request =
             OffsetFetchRequest { groups: vec![group.clone()], require_stable, ..Default::default() };
@@ -62,7 +64,7 @@ pub(crate) async fn handle(
                 Some(forwarded) => forwarded.groups.into_iter().next(),
                 None => Some(fetch_group_offsets(&context, group, require_stable).await),
             };
-        response.groups.extend(fetched);
+        response.groups.extend(fetched.map(|group| items.admit(group)).transpose()?);
     }
     Ok(Some(response))
 }

@@ -39,7 +39,7 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use chronik_metadata::{MetaImage, SchemaValidation};
 use chronik_mutants::{Mutant, is_injected};
-use chronik_replica::{Acks, AppendError};
+use chronik_replica::{Acks, AppendError, Charge, MemoryUse};
 use chronik_wire::api::ApiKey;
 use chronik_wire::batch::{BatchHeader, BatchView, into_mutable};
 use chronik_wire::error_code::ErrorCode;
@@ -141,7 +141,7 @@ pub(crate) async fn handle(mut context: Context, request: ProduceRequest) -> Han
     if partitions.len() > limits::REQUEST_PARTITIONS_MAX {
         return Err(CloseReason::TooManyItems("too many partitions in Produce request"));
     }
-    let pending = start_appends(&context, &partitions, &mut records, &options).await;
+    let (pending, _growth) = start_appends(&context, &partitions, &mut records, &options).await;
     // A leader accepts any sequence number from an unknown producer, so the second batch would take the place of a first
     // one that is lost between the nodes. Later requests therefore wait for the result of a forwarded first batch.
     let _order_guard = order_guard.filter(|_| {
@@ -199,13 +199,14 @@ fn flatten_partitions(
     (partitions, records)
 }
 
-/// Submits every batch to its replica. Small batches of known topics are submitted before the first suspension.
+/// Submits every batch to its replica. Small batches of known topics are submitted before the first suspension. Also
+/// returns the memory by which recompression has enlarged the batches.
 async fn start_appends(
     context: &Context,
     partitions: &[(TopicNameOrId, i32)],
     records: &mut [Option<Bytes>],
     options: &AppendOptions,
-) -> Vec<PendingBatch> {
+) -> (Vec<PendingBatch>, Option<Charge>) {
     let positions: SmallVec<[Option<BatchPosition>; 4]> = (partitions.iter().zip(&*records))
         .map(|((topic, partition), batch)| BatchPosition::read(topic, *partition, batch.as_deref()?))
         .collect();
@@ -236,8 +237,9 @@ async fn start_appends(
     };
     let mut pending: Vec<PendingBatch> =
         started.await.into_iter().map(|started| started.unwrap_or_else(reject_absent)).collect();
+    let mut growth = None;
     if !deferred.is_empty() {
-        Box::pin(submit_deferred(context, deferred, &mut pending, options)).await;
+        growth = Some(Box::pin(submit_deferred(context, deferred, &mut pending, options)).await);
     }
     if let Some(transaction) = &options.transaction {
         // Box the future below, because it would otherwise enlarge the future of every Produce request.
@@ -251,7 +253,7 @@ async fn start_appends(
             context.broker.node.rejected_batches.remember(position, rejection.code, now_ms);
         }
     }
-    pending
+    (pending, growth)
 }
 
 /// Checks that the client may append to the partition, and finds the node that does so.
@@ -277,6 +279,7 @@ fn admit(
     let batch = ProducedBatch {
         records: copy_if_small_part_of_frame(records.ok_or(ErrorCode::INVALID_RECORD)?, context.frame_bytes),
         settings: context.broker.topic_configs.get(image, &target.topic, &node.config),
+        entry_bytes_max: node.config.memory.entry_bytes_max(),
         allows_zstd: context.version >= ZSTD_FROM,
         wall_ms: node.clock.now_ms(&*context.broker.runtime),
     };
@@ -335,19 +338,29 @@ fn route(
     }
 }
 
-/// Prepares and submits the deferred batches in order, and replaces their entries in `pending`.
+/// Prepares and submits the deferred batches in order, and replaces their entries in `pending`. Returns the memory by which
+/// recompression has enlarged them.
 async fn submit_deferred(
     context: &Context,
     deferred: Vec<DeferredBatch>,
     pending: &mut [PendingBatch],
     options: &AppendOptions,
-) {
+) -> Charge {
     if deferred.iter().any(|deferred| schema_validation(&deferred.destination, &deferred.batch).is_some()) {
         context.add_trace_step("is validated against the Schema Registry");
     }
-    let validator = &context.broker.schema_validator;
-    let (mut validation, mut cost) = (validator.begin_request(options.deadline_ms), 0);
+    let (node, validator) = (&context.broker.node, &context.broker.schema_validator);
+    let (mut validation, mut cost) = (validator.begin_request(node, options.deadline_ms), 0);
+    let mut growth = node.config.memory.charge(MemoryUse::Requests, 0);
     for DeferredBatch { index, destination, batch } in deferred {
+        if batch.may_grow() && growth.bytes() > node.config.memory.available(MemoryUse::Requests) {
+            // Waiting could not end, because this request releases its memory only with its response.
+            let message = "recompressing a request's batches needs too much memory, so the client must retry some \
+                           of them; use the topic's codec in the producer, or raise --memory-limit";
+            node.config.reached_limits.record("request_memory", message);
+            pending[index] = PendingBatch::Rejected(ErrorCode::NOT_LEADER_OR_FOLLOWER.into());
+            continue;
+        }
         let _order_guard = if context.connection.is_forwarded {
             Some(validator.lock_forwarded_order(&destination.target.topic.name).await)
         } else {
@@ -358,10 +371,14 @@ async fn submit_deferred(
             tokio::task::yield_now().await;
         }
         cost += batch.cost();
+        let received_bytes = batch.records.len();
         let prepared =
             prepare_deferred(context, &destination, batch, &mut validation, options.deadline_ms).await;
+        let stored_bytes = prepared.as_ref().map_or(0, |(batch, _)| batch.len());
+        growth.set(growth.bytes() + stored_bytes.saturating_sub(received_bytes));
         pending[index] = route(context, destination, prepared, options);
     }
+    growth
 }
 
 /// Only the leader validates schemas.

@@ -23,7 +23,7 @@ use std::sync::Arc;
 use std::task::Poll;
 
 use chronik_coordinator::share::{AcquireMode, AcquireRequest, AcquiredRange};
-use chronik_replica::{Charge, GateDeadline, Watch};
+use chronik_replica::{GateDeadline, Watch};
 use chronik_sorted::SortedMap;
 use chronik_wire::codec::Records;
 use chronik_wire::error_code::ErrorCode;
@@ -163,18 +163,11 @@ struct SharePartitionFetch {
     leader: Option<(LedPartition, ShareHandle)>,
     error: ErrorCode,
     acquired: AcquiredBatches,
-    memory: Option<Charge>,
 }
 
 impl SharePartitionFetch {
     fn new(partition: SharePartitionId, error: ErrorCode) -> SharePartitionFetch {
-        SharePartitionFetch {
-            partition,
-            leader: None,
-            error,
-            acquired: AcquiredBatches::default(),
-            memory: None,
-        }
+        SharePartitionFetch { partition, leader: None, error, acquired: AcquiredBatches::default() }
     }
 }
 
@@ -304,9 +297,7 @@ impl ActiveShareFetch {
             match timeout_at(runtime, deadline_ms, result).await {
                 Some(Ok(acquired)) => {
                     records += acquired.ranges.iter().map(record_count).sum::<i64>();
-                    let acquired_bytes = acquired.batches.iter().map(|batch| batch.len()).sum();
-                    bytes += acquired_bytes;
-                    part.memory = response_memory::charge(memory, acquired_bytes);
+                    bytes += acquired.batches.iter().map(|batch| batch.len()).sum::<usize>();
                     part.acquired = acquired;
                 }
                 Some(Err(code)) => part.error = code,
@@ -461,8 +452,8 @@ impl ActiveShareFetch {
                 acquired: AcquiredBatches {
                     batches: data.records.chunks().to_vec(),
                     ranges: data.acquired_records.iter().map(range).collect(),
+                    _memory: response_memory::charge(&config.memory, data.records.len()),
                 },
-                memory: response_memory::charge(&config.memory, data.records.len()),
                 ..SharePartitionFetch::new((topic.topic_id, data.partition_index), data.error_code)
             }));
         }

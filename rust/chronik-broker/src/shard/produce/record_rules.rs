@@ -46,6 +46,8 @@ pub(crate) struct ProducedBatch {
     pub(crate) records: Bytes,
     pub(crate) settings: Arc<TopicConfig>,
     pub(crate) allows_zstd: bool,
+    /// The largest batch that the node's memory limit allows.
+    pub(crate) entry_bytes_max: usize,
     pub(crate) wall_ms: i64,
 }
 
@@ -63,6 +65,11 @@ impl ProducedBatch {
     pub(crate) fn memory_bytes(&self) -> usize {
         self.codec().window_bytes(self.payload())
             + self.new_codec().map_or(0, |_| 2 * self.stored_bytes_max())
+    }
+
+    /// Whether the stored batch can be larger than the received one.
+    pub(crate) fn may_grow(&self) -> bool {
+        self.new_codec().is_some()
     }
 
     /// Validates the batch, and recompresses it if necessary. Its maximum timestamp is set to
@@ -116,7 +123,7 @@ impl ProducedBatch {
         let keeps_codec = self.new_codec() == Some(self.codec());
         let grown_bytes =
             if keeps_codec { self.records.len() * limits::PORTABLE_BATCH_GROWTH_MAX } else { 0 };
-        self.max_bytes().max(grown_bytes).min(limits::BATCH_BYTES_MAX)
+        self.max_bytes().max(grown_bytes).min(limits::BATCH_BYTES_MAX).min(self.entry_bytes_max)
     }
 
     fn max_bytes(&self) -> usize {

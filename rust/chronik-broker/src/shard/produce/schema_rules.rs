@@ -9,7 +9,7 @@ use chronik_schema::framing::{Frame, KEY_HEADER, SchemaId, VALUE_HEADER};
 use chronik_schema::{Schema, SchemaError};
 use chronik_sorted::SortedMap;
 use chronik_sorted::map::Entry;
-use chronik_wire::batch::{BatchView, Headers};
+use chronik_wire::batch::{BatchError, BatchView, Headers, RecordStream};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::produce::BatchIndexAndErrorMessage;
 
@@ -19,11 +19,28 @@ use crate::shard::schemas::view::{FoundSchema, RegistryView};
 use crate::state::schemas::node::NodeSchemas;
 
 /// The rules of one topic, and the registry that they refer to.
+#[derive(Clone)]
 pub(super) struct SchemaRules {
     pub(super) topic: Arc<str>,
     pub(super) settings: SchemaValidation,
     pub(super) registry: RegistryView,
     pub(super) schemas: Arc<NodeSchemas>,
+}
+
+/// Why a batch has not passed.
+pub(super) enum CheckError {
+    Rejected(BatchRejection),
+    /// A record needs more memory than the check was given.
+    RecordTooLarge,
+}
+
+impl From<BatchError> for CheckError {
+    fn from(error: BatchError) -> Self {
+        match error {
+            BatchError::DecompressionBomb { .. } => CheckError::RecordTooLarge,
+            error => CheckError::Rejected(error.into()),
+        }
+    }
 }
 
 impl SchemaRules {
@@ -38,8 +55,9 @@ impl SchemaRules {
     pub(super) fn check(
         &self,
         batch: &BatchView,
+        record_bytes_max: usize,
         is_cancelled: impl Fn() -> bool,
-    ) -> Result<(), BatchRejection> {
+    ) -> Result<(), CheckError> {
         let checker = |part, header, strategy| PartChecker {
             rules: self,
             part,
@@ -50,9 +68,9 @@ impl SchemaRules {
         let mut keys = self.settings.key.map(|strategy| checker("key", KEY_HEADER, strategy));
         let mut values = self.settings.value.map(|strategy| checker("value", VALUE_HEADER, strategy));
         let mut errors = Vec::new();
-        for (index, record) in (0..).zip(batch.records()?) {
+        for (index, record) in (0..).zip(RecordStream::new(batch, record_bytes_max)?) {
             if is_cancelled() {
-                return Err(ErrorCode::REQUEST_TIMED_OUT.into());
+                return Err(CheckError::Rejected(ErrorCode::REQUEST_TIMED_OUT.into()));
             }
             let record = record?;
             let parts = [(&mut keys, &record.key), (&mut values, &record.value)];
@@ -72,11 +90,11 @@ impl SchemaRules {
             batch_index,
             batch_index_error_message: Some(message),
         });
-        Err(BatchRejection {
+        Err(CheckError::Rejected(BatchRejection {
             code: ErrorCode::INVALID_RECORD,
             message,
             record_errors: record_errors.collect(),
-        })
+        }))
     }
 
     fn require_subject(&self, found: &FoundSchema, id: SchemaId, subject: &str) -> Result<(), String> {

@@ -15,16 +15,19 @@ use std::sync::Arc;
 
 use chronik_coordinator::registry::RegistryError;
 use chronik_metadata::SchemaValidation;
-use chronik_wire::batch::BatchView;
+use chronik_wire::batch::{BatchView, Compression, HEADER_BYTES};
 use chronik_wire::error_code::ErrorCode;
 use tokio::sync::oneshot;
 
-use crate::limits::{SCHEMA_VIEW_AGE_MS_MAX, VALIDATIONS_MAX, VALIDATIONS_PER_TOPIC_MAX};
+use crate::limits::{
+    SCHEMA_VIEW_AGE_MS_MAX, VALIDATED_RECORD_BYTES_USUAL, VALIDATIONS_MAX, VALIDATIONS_PER_TOPIC_MAX,
+};
 use crate::shard::produce::record_rules::BatchRejection;
-use crate::shard::produce::schema_rules::SchemaRules;
+use crate::shard::produce::schema_rules::{CheckError, SchemaRules};
 use crate::shard::schemas::client::RegistryClient;
 use crate::shard::schemas::view::RegistryView;
 use crate::state::fair_budget::{FairBudget, Reservation};
+use crate::state::node_state::NodeState;
 use crate::state::runtime::{Runtime, timeout_at};
 use crate::state::schemas::node::NodeSchemas;
 
@@ -44,6 +47,7 @@ pub(crate) struct SchemaValidator {
 /// The validation of one request. Its batches share at most one read of the registry.
 pub(crate) struct RequestValidation<'a> {
     validator: &'a SchemaValidator,
+    node: &'a NodeState,
     deadline_ms: u64,
     read: Option<Result<RegistryView, RegistryError>>,
 }
@@ -65,8 +69,12 @@ impl SchemaValidator {
         }
     }
 
-    pub(crate) fn begin_request(&self, deadline_ms: u64) -> RequestValidation<'_> {
-        RequestValidation { validator: self, deadline_ms, read: None }
+    pub(crate) fn begin_request<'a>(
+        &'a self,
+        node: &'a NodeState,
+        deadline_ms: u64,
+    ) -> RequestValidation<'a> {
+        RequestValidation { validator: self, node, deadline_ms, read: None }
     }
 
     /// Waits until the earlier forwarded batches of a topic are submitted. Each forwarded request has one batch and a
@@ -110,7 +118,7 @@ impl RequestValidation<'_> {
         if self.read.is_none()
             && let Some(view) = validator.cached_view()
         {
-            match self.check_off_shard(rules(view), batch).await {
+            match self.check(rules(view), batch).await {
                 Err(rejection) if rejection.code == ErrorCode::INVALID_RECORD => {}
                 outcome => return outcome,
             }
@@ -120,22 +128,50 @@ impl RequestValidation<'_> {
             None => validator.read_view(self.deadline_ms).await,
         };
         let view = self.read.insert(read).as_ref().map_err(registry_unavailable)?.clone();
-        self.check_off_shard(rules(view), batch).await
+        self.check(rules(view), batch).await
+    }
+
+    /// Checks a batch with memory for ordinary records, and again with more if that is too little.
+    async fn check(&self, rules: SchemaRules, batch: &BatchView) -> Result<(), BatchRejection> {
+        let batch_bytes = batch.bytes().len();
+        let largest = self.node.config.memory.record_bytes_max(batch_bytes);
+        for record_bytes_max in [VALIDATED_RECORD_BYTES_USUAL.max(batch_bytes), largest] {
+            match self.check_off_shard(rules.clone(), batch, record_bytes_max).await {
+                Ok(()) => return Ok(()),
+                Err(CheckError::Rejected(rejection)) => return Err(rejection),
+                Err(CheckError::RecordTooLarge) => {}
+            }
+        }
+        let message = format!(
+            "A record is larger than {largest} bytes after decompression, which is the limit of schema validation \
+             on this node. Send smaller records."
+        );
+        Err(BatchRejection { message: Some(message), ..ErrorCode::INVALID_RECORD.into() })
     }
 
     /// Decompresses and decodes on another thread, so that an expensive batch does not delay the shard's replicas. The
     /// work stops at the next record once the deadline has passed or the request is dropped.
-    async fn check_off_shard(&self, rules: SchemaRules, batch: &BatchView) -> Result<(), BatchRejection> {
+    async fn check_off_shard(
+        &self,
+        rules: SchemaRules,
+        batch: &BatchView,
+        record_bytes_max: usize,
+    ) -> Result<(), CheckError> {
         let (runtime, batch) = (&*self.validator.runtime, batch.clone());
+        let memory_bytes = match batch.header().attributes.compression()? {
+            Compression::None => 0,
+            codec => codec.window_bytes(&batch.bytes()[HEADER_BYTES..]) + record_bytes_max,
+        };
         let (sender, mut receiver) = oneshot::channel();
         let queue =
             if rules.parses_schemas() { &self.validator.parsed_checks } else { &self.validator.id_checks };
         let work = async {
             let thread = queue.reserve(&rules.topic, 1).await;
+            let memory = self.node.batch_workers.reserve(&rules.topic, memory_bytes).await;
             let check = move || {
-                // The thread stays reserved until the work ends, even if the request has stopped waiting.
-                let _thread = thread;
-                let outcome = rules.check(&batch, || sender.is_closed());
+                // These last until the work ends, even if the request has stopped waiting.
+                let _reserved = (thread, memory);
+                let outcome = rules.check(&batch, record_bytes_max, || sender.is_closed());
                 let _ = sender.send(outcome);
             };
             runtime.run_blocking(Box::new(check)).await;
@@ -143,12 +179,14 @@ impl RequestValidation<'_> {
         if timeout_at(runtime, self.deadline_ms, work).await.is_none() {
             let message =
                 "Schema validation did not finish within the request's timeout. Send smaller batches.";
-            return Err(BatchRejection {
+            return Err(CheckError::Rejected(BatchRejection {
                 message: Some(message.to_owned()),
                 ..ErrorCode::REQUEST_TIMED_OUT.into()
-            });
+            }));
         }
-        receiver.try_recv().unwrap_or_else(|_| Err(ErrorCode::UNKNOWN_SERVER_ERROR.into()))
+        receiver
+            .try_recv()
+            .unwrap_or_else(|_| Err(CheckError::Rejected(ErrorCode::UNKNOWN_SERVER_ERROR.into())))
     }
 }
 

@@ -326,8 +326,7 @@ impl ShareLeader {
             let ranges = self.share.acquire(request, from, &found.ranges, &rules.delivery, now_ms);
             if !ranges.is_empty() {
                 assert_acquired_ranges_valid(&ranges, &found.ranges);
-                let batches = acquired_batches(found, &ranges);
-                return Ok(AcquiredBatches { batches, ranges });
+                return Ok(acquired_batches(found, ranges));
             }
             // Nothing could be acquired from these batches. Read again only if the fetch offset has moved
             // past them.

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use chronik_coordinator::share::{AcquiredRange, LogBatchRange};
-use chronik_replica::{Host, Role};
+use chronik_replica::{Charge, Host, Role};
 use chronik_sorted::SortedSet;
 use chronik_wire::batch::{BatchHeader, BatchView, ControlMarker, EndTransaction, assert_batches_in_range};
 use chronik_wire::error_code::ErrorCode;
@@ -11,6 +11,7 @@ use chronik_wire::types::{LeaderEpoch, Offset, PartitionKey};
 
 use crate::shard::errors;
 use crate::shard::response_memory;
+use crate::state::share_groups::leader_requests::AcquiredBatches;
 
 /// The parameters of one log read.
 #[derive(Debug, Clone, Copy)]
@@ -35,6 +36,7 @@ pub(super) struct ShareLogBatches {
     pub(super) batches: Vec<Bytes>,
     /// For each batch, its offset range and whether it can be delivered.
     pub(super) ranges: Vec<LogBatchRange>,
+    memory: Option<Charge>,
 }
 
 /// Reads batches from the log. Runs on the partition's shard.
@@ -60,6 +62,7 @@ pub(super) fn read_log(host: &mut Host, read: ShareLogRead) -> Result<ShareLogBa
     let at_least_one = read.at_least_one && response_memory::admits_large_batch(memory, false);
     let batches = host.read(read.key, read.from, end, bytes_max, at_least_one);
     found.batches = batches.map_err(|error| errors::from_read_error(&error))?;
+    found.memory = response_memory::charge(&host.config().memory, found.batches.iter().map(Bytes::len).sum());
     assert_batches_in_range(&found.batches, read.from, end);
     let headers: Vec<BatchHeader> =
         found.batches.iter().map_while(|batch| BatchHeader::parse(batch).ok()).collect();
@@ -114,12 +117,14 @@ impl AbortedTransactionFilter {
 }
 
 /// Returns the batches from the first to the last acquired offset.
-pub(super) fn acquired_batches(found: ShareLogBatches, acquired: &[AcquiredRange]) -> Vec<Bytes> {
-    let (Some(first), Some(last)) = (acquired.first(), acquired.last()) else { return Vec::new() };
+pub(super) fn acquired_batches(found: ShareLogBatches, ranges: Vec<AcquiredRange>) -> AcquiredBatches {
+    let (Some(first), Some(last)) = (ranges.first(), ranges.last()) else {
+        return AcquiredBatches::default();
+    };
     let overlaps = |range: &LogBatchRange| range.last >= first.first && range.first <= last.last;
     let read_bytes = found.batches.iter().map(Bytes::len).sum();
     let batches = found.batches.into_iter().zip(&found.ranges);
     let mut batches: Vec<_> = batches.filter(|(_, range)| overlaps(range)).map(|(batch, _)| batch).collect();
     response_memory::detach(&mut batches, read_bytes);
-    batches
+    AcquiredBatches { batches, ranges, _memory: found.memory }
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use chronik_coordinator::share::{Acknowledgement, AcquireRequest, AcquiredRange};
+use chronik_replica::Charge;
 use chronik_wire::error_code::ErrorCode;
 use tokio::sync::oneshot;
 
@@ -34,4 +35,6 @@ pub(crate) struct AcquiredBatches {
     pub(crate) batches: Vec<Bytes>,
     /// The offset ranges of the acquired records.
     pub(crate) ranges: Vec<AcquiredRange>,
+    /// The memory of the batches, which counts from the moment of their read.
+    pub(crate) _memory: Option<Charge>,
 }

@@ -57,7 +57,7 @@ impl ExternalSchemas {
 pub(crate) async fn find_external_schema(context: &RequestContext<'_>, id: i64) -> Result<String, HttpError> {
     let reader = LogReader::new(context, SCHEMAS_TOPIC, 0)?;
     let mut found = None;
-    let mut on_record = |record: &Record, _| {
+    let mut on_record = async |record: &Record, _| {
         let text = record.value.as_deref().filter(|text| text.len() <= limits::SCHEMA_BYTES_MAX);
         let entry: Value = text
             .and_then(|text| chronik_broker::security::parse_untrusted_json(text).ok())

@@ -56,7 +56,7 @@ impl Part {
 
 /// Decodes the records of one response.
 pub(super) struct Decoder<'a> {
-    context: &'a RequestContext<'a>,
+    pub(super) context: &'a RequestContext<'a>,
     deadline: Instant,
     registry: RegistryDecoder<'a>,
     external: ExternalSchemas,

@@ -9,12 +9,14 @@ use std::collections::VecDeque;
 use std::ops::Range;
 
 use chronik_sorted::SortedMap;
-use chronik_wire::batch::{BatchError, BatchHeader, BatchView, Record};
+use chronik_wire::batch::{BatchError, BatchHeader, BatchView};
+use tokio::task::coop::consume_budget;
 use tokio::time::Instant;
 
 use super::filter::Filter;
 use crate::api::decoder::Decoder;
-use crate::api::records::data_bytes;
+use crate::api::log_reader::stream_records;
+use crate::api::records::{Candidate, data_bytes};
 use crate::limits;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -57,8 +59,8 @@ impl Order {
 /// A record on the page.
 pub(super) struct Match {
     pub(super) partition: i32,
-    pub(super) record: Record,
-    pub(super) is_marker: bool,
+    pub(super) record: Candidate,
+    offset: i64,
     rank: i64,
 }
 
@@ -201,11 +203,10 @@ impl Merge {
         });
         self.mark_offsets_read(partition, first..end);
         let mut rank = self.partition_mut(partition).rank;
-        for record in found {
-            rank = rank.max(order.timestamp_sort_key(record.timestamp));
+        for found in found {
+            rank = rank.max(found.rank);
             let index = self.matches.partition_point(|other| other.rank <= rank);
-            self.matches
-                .insert(index, Match { partition, record, is_marker: header.attributes.is_control(), rank });
+            self.matches.insert(index, Match { rank, ..found });
         }
         // Even without a match, the header shows up to which timestamp the partition has been read.
         let read_to = if order == Order::NewestFirst { header.max_timestamp } else { header.base_timestamp };
@@ -213,28 +214,35 @@ impl Merge {
         self.evict_overflow();
     }
 
-    /// Returns the first unread matches of a batch in scan order. It keeps one more than fit on a page, so
-    /// that the caller detects an overflow.
+    /// Returns the first unread matches of a batch in scan order, each with the rank of its own timestamp. It keeps one
+    /// more than fit on a page, so that the caller detects an overflow.
     async fn find_matches_in_batch(
         &mut self,
         partition: i32,
         batch: &BatchView,
         decoder: &mut Decoder<'_>,
-    ) -> Result<VecDeque<Record>, BatchError> {
+    ) -> Result<VecDeque<Match>, BatchError> {
         let (unread, is_marker) =
             (self.partition_mut(partition).unread.clone(), batch.header().attributes.is_control());
         let mut found = VecDeque::new();
-        for record in batch.records()? {
+        for record in stream_records(decoder.context, batch)? {
+            consume_budget().await;
             let record = record?;
             self.decoded_bytes += limits::SCAN_RECORD_OVERHEAD_BYTES + data_bytes(&record);
             if !unread.contains(&record.offset.0) || !self.filter.matches(&record, is_marker, decoder).await {
                 continue;
             }
+            let (offset, rank) = (record.offset.0, self.order.timestamp_sort_key(record.timestamp));
+            let next =
+                Match { partition, record: Candidate::new(record, is_marker, decoder).await, offset, rank };
             match self.order {
-                Order::NewestFirst => found.push_front(record),
-                Order::OldestFirst => found.push_back(record),
+                Order::NewestFirst => found.push_front(next),
+                Order::OldestFirst => found.push_back(next),
             }
             found.truncate(limits::RECORDS_MAX + 1);
+            if self.order == Order::OldestFirst && found.len() > limits::RECORDS_MAX {
+                break;
+            }
         }
         Ok(found)
     }
@@ -254,12 +262,12 @@ impl Merge {
     fn evict_overflow(&mut self) {
         let order = self.order;
         let overflow = self.matches.split_off(self.matches.len().min(limits::RECORDS_MAX));
-        for Match { partition, record, .. } in overflow {
+        for Match { partition, offset, .. } in overflow {
             let scan = self.partition_mut(partition);
             scan.is_suspended = true;
             match order {
-                Order::NewestFirst => scan.unread.end = scan.unread.end.max(record.offset.0 + 1),
-                Order::OldestFirst => scan.unread.start = scan.unread.start.min(record.offset.0),
+                Order::NewestFirst => scan.unread.end = scan.unread.end.max(offset + 1),
+                Order::OldestFirst => scan.unread.start = scan.unread.start.min(offset),
             }
         }
     }

@@ -21,7 +21,6 @@ use self::filter::Filter;
 use self::merge::{Merge, Order};
 use super::decoder::{Decoder, ProvidedSchemas};
 use super::log_reader::{EARLIEST, LATEST, LogReader, list_offsets};
-use super::records;
 use crate::context::RequestContext;
 use crate::request::Request;
 use crate::response::{HttpError, Status};
@@ -110,7 +109,7 @@ pub(super) async fn scan_page(
     decoder.restart_timeout(limits::DECODE_TIMEOUT);
     let mut records = Vec::new();
     for found in merge.matches() {
-        let mut shown = records::record_json(&found.record, found.is_marker, &mut decoder).await;
+        let mut shown = found.record.to_json(&mut decoder).await;
         shown["partition"] = found.partition.into();
         records.push(shown);
     }

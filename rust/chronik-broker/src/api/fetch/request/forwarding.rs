@@ -18,7 +18,7 @@ use crate::api::fetch::partition_state::PartitionFetch;
 use crate::api::fetch::replica_steps::{FetchSpec, error_data};
 use crate::api::fetch::subscription::ForwardedPoll;
 use crate::limits;
-use crate::shard::errors;
+use crate::shard::{errors, response_memory};
 
 /// The Fetch version that is used for forwarding. It identifies topics by id.
 const FORWARD_VERSION: i16 = 16;
@@ -101,11 +101,13 @@ impl ActiveFetch {
 
     /// Builds a request for each node that serves some of the selected partitions. It does not wait for records.
     fn requests_by_node(&self, selects: impl Fn(&PartitionFetch) -> bool) -> SortedMap<NodeId, FetchRequest> {
+        // A power of two rarely changes, so a long poll can still be reused.
+        let allowance = 1 << response_memory::allowance(&self.context.broker.node.config.memory).ilog2();
         let mut requests = SortedMap::new();
         for part in self.partitions.iter().filter(|part| selects(part)) {
             let (Some(target), Some(node)) = (part.target(), part.forwarded_to()) else { continue };
             let request = requests.entry(node).or_insert_with(|| FetchRequest {
-                max_bytes: self.max_bytes.min(limits::FORWARDED_FETCH_BYTES_MAX) as i32,
+                max_bytes: self.max_bytes.min(limits::FORWARDED_FETCH_BYTES_MAX).min(allowance) as i32,
                 isolation_level: i8::from(self.options.committed_only),
                 ..FetchRequest::default()
             });
