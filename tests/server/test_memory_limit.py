@@ -105,6 +105,8 @@ def test_a_batch_above_the_shares_makes_progress_up_to_a_quarter_of_the_limit(no
     for offset in (1, 2):
         assert node.client.produce("backlog", batch=batch).error_code == 0
         assert len(node.client.fetch("backlog", offset).data) == len(batch)
+    node.server.wait_for_log(f"too small for max.message.bytes={LIMIT} of topic backlog")
+    node.server.wait_for_log("set --memory-limit to at least 512MiB")
     node.begin_request(LIMIT // 4 + 1)
     node.server.wait_for_log("exceeds a quarter of the memory limit")
 
@@ -150,7 +152,7 @@ def test_a_full_cache_keeps_its_sessions_until_their_connection_closes(node, par
 
 def test_a_limit_that_is_too_small_is_reported_and_the_data_opens(node):
     node.server.terminate()
-    assert not node.server.log_lines("is too small")
+    assert not node.server.log_lines("replicas on 2 shards")
     node.server.command.append("--memory-limit=32MiB")
     node.server.start()
     node.server.wait_for_log(f"32 MiB is too small for {PARTITIONS} replicas on 2 shards")

@@ -1,32 +1,36 @@
-//! Warns when the memory limit is too small for a server's shards and replicas. The server still opens all of them.
+//! Warns when the memory limit is too small for a server's shards and replicas, or for the largest batch that its topics
+//! allow. The server still opens all replicas, and rejects only the requests that do not fit.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use chronik_broker::NodeState;
-use chronik_replica::MemoryUse;
+use chronik_broker::limits::BATCH_BYTES_MAX;
+use chronik_broker::{BrokerConfig, NodeState};
+use chronik_metadata::{MetaImage, Topic};
+use chronik_replica::{MemoryBudget, MemoryUse};
 
 use crate::limits;
 
 /// Checks the limit at the start and whenever the metadata has changed.
 pub(super) async fn run(node: Arc<NodeState>) {
-    let (config, shards) = (&node.config, node.config.shards);
+    let config = &node.config;
     let limit_mib = config.memory.limit_bytes() >> 20;
-    let mut reported_mib = limit_mib;
+    let mut reported_mib = [limit_mib; 2];
     loop {
         let image = node.image();
-        let replicas = image.partitions_on_node(config.node).count();
-        let needed_mib = needed_bytes(shards, replicas).div_ceil(1 << 20);
-        if needed_mib > reported_mib {
-            reported_mib = needed_mib;
-            config.reached_limits.record(
-                "memory_limit",
-                format_args!(
-                    "the memory limit of {limit_mib} MiB is too small for {replicas} replicas on {shards} \
-                     shards, so the node may exceed it under load; set --memory-limit to at least \
-                     {needed_mib}MiB"
-                ),
-            );
+        let needs = [need_of_replicas(&image, config), need_of_batches(&image, config)];
+        for ((needed_bytes, cause), reported_mib) in needs.into_iter().zip(&mut reported_mib) {
+            let needed_mib = needed_bytes.div_ceil(1 << 20);
+            if needed_mib > *reported_mib {
+                *reported_mib = needed_mib;
+                config.reached_limits.record(
+                    "memory_limit",
+                    format_args!(
+                        "the memory limit of {limit_mib} MiB is too small for {cause}; set --memory-limit to at least \
+                         {needed_mib}MiB"
+                    ),
+                );
+            }
         }
         while node.image().offset == image.offset {
             tokio::time::sleep(Duration::from_millis(limits::MEMORY_CHECK_INTERVAL_MS)).await;
@@ -34,9 +38,25 @@ pub(super) async fn run(node: Arc<NodeState>) {
     }
 }
 
-/// Returns the limit at which the fixed costs fit into the part that no use has a share of.
-fn needed_bytes(shards: usize, replicas: usize) -> usize {
+/// Returns the limit at which the fixed costs fit into the part that no use has a share of, and a description.
+fn need_of_replicas(image: &MetaImage, config: &BrokerConfig) -> (usize, String) {
+    let (shards, replicas) = (config.shards, image.partitions_on_node(config.node).count());
     let fixed =
         limits::SERVER_BASE_BYTES + shards * limits::SHARD_BASE_BYTES + replicas * limits::REPLICA_BASE_BYTES;
-    fixed / (100 - MemoryUse::ALL.iter().map(|usage| usage.percent()).sum::<usize>()) * 100
+    let needed = fixed / (100 - MemoryUse::ALL.iter().map(|usage| usage.percent()).sum::<usize>()) * 100;
+    (needed, format!("{replicas} replicas on {shards} shards, so the node may exceed it under load"))
+}
+
+/// Returns the limit that the largest `max.message.bytes` needs, and a description.
+fn need_of_batches(image: &MetaImage, config: &BrokerConfig) -> (usize, String) {
+    let batch_bytes = |topic: &Topic| {
+        let resolved =
+            image.resolve_topic_config(topic, "max.message.bytes", config.node, &config.broker_config)?;
+        resolved.value?.trim().parse::<usize>().ok()
+    };
+    let largest = image.topics().filter_map(|topic| Some((batch_bytes(topic)?, &*topic.name))).max();
+    let (bytes, topic) = largest.unwrap_or_default();
+    let cause =
+        format!("max.message.bytes={bytes} of topic {topic}, so the node rejects the largest batches");
+    (MemoryBudget::limit_for_entry(bytes.min(BATCH_BYTES_MAX)), cause)
 }
