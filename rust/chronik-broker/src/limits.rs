@@ -28,6 +28,19 @@ pub const FETCH_RESPONSE_BYTES_MIN: usize = 32 << 10;
 pub const FETCH_MEMORY_DIVISOR: usize = 16;
 /// Memory that is charged per byte of a response. Its batches are slices, which keep larger read buffers alive.
 pub const RESPONSE_MEMORY_FACTOR: usize = 2;
+/// The number of directories after which a task that labels them takes no further topic.
+pub const LABELS_PER_TASK: usize = 256;
+/// The number of topics or users that the plan of a repair names.
+pub const PLAN_NAMES_MAX: usize = 50;
+/// The number of Raft terms that a rebuilt metadata log skips, because its lost entries may have used them.
+pub const LOST_TERMS_MAX: u64 = 1_000;
+/// The arrays and strings of a request may take the memory limit divided by this number. Handlers copy them, and a small
+/// item takes many times its encoded size.
+pub const DECODED_REQUEST_DIVISOR: usize = 16;
+/// They may always take this much, which is enough for the most items that a request may have.
+pub const DECODED_REQUEST_BYTES_MIN: usize = 4 << 20;
+/// An OffsetFetch for more partitions of a group gets only one result for a repeated partition.
+pub const REPEATED_OFFSETS_MAX: usize = 256;
 /// Memory that is charged per encoded byte of a response that is still being built from structures and strings.
 pub const RESPONSE_ITEM_MEMORY_FACTOR: usize = 6;
 /// The memory that such a response gets even if other responses have used up their share.

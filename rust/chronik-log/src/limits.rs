@@ -140,6 +140,9 @@ pub(crate) const MANIFEST_BYTES_MAX: u64 = 32 << 20;
 /// A segment may always hold the size of a coordinator's state divided by this number.
 pub const STATE_BYTES_PER_SEGMENT_BYTE: u64 = 2;
 
+/// The largest label of a log. It holds the overrides of a topic.
+pub const LABEL_BYTES_MAX: u64 = 8 << 20;
+
 /// A larger batch is verified in chunks of this size when its bytes are not needed.
 pub const VERIFIED_CHUNK_BYTES: usize = 256 << 10;
 

@@ -16,6 +16,7 @@ use chronik_wire::header::{RequestHeader, decode_request, encode_response_withou
 use crate::api::authorization::enforcement::{AuthorizableRequest, authorize_and_handle};
 use crate::api::interception::Interceptor;
 use crate::api::request::{Context, HandlerResult};
+use crate::limits;
 use crate::state::connection::CloseReason;
 use crate::state::counters::{BrokerCounters, increment};
 use crate::state::timeline::RequestTrace;
@@ -77,7 +78,13 @@ where
     encode(&header, observer, response)
 }
 
-fn decode<Q: Request>(context: &Context, header: &RequestHeader, reader: Reader) -> Result<Q, CloseReason> {
+fn decode<Q: Request>(
+    context: &Context,
+    header: &RequestHeader,
+    mut reader: Reader,
+) -> Result<Q, CloseReason> {
+    let share = context.broker.node.config.memory.limit_bytes() / limits::DECODED_REQUEST_DIVISOR;
+    reader.limit_memory(share.max(limits::DECODED_REQUEST_BYTES_MIN));
     decode_request(reader, header.version)
         .map_err(|error| report_malformed(&context.broker.node.counters, &error))
 }

@@ -16,6 +16,8 @@ pub struct Reader {
     rest: Bytes,
     /// The remaining bytes of memory that decoded arrays may allocate.
     budget: usize,
+    /// The same for arrays and strings together, whatever the size of the frame.
+    ceiling: usize,
     /// The structure and field being read, for error messages.
     at: &'static str,
 }
@@ -37,7 +39,12 @@ impl Reader {
     pub fn new(frame: Bytes) -> Self {
         let budget =
             frame.len().saturating_mul(DECODE_BYTES_PER_FRAME_BYTE).saturating_add(DECODE_BYTES_FLOOR);
-        Reader { rest: frame, budget, at: "frame" }
+        Reader { rest: frame, budget, ceiling: usize::MAX, at: "frame" }
+    }
+
+    /// Limits the memory of the arrays and strings that are decoded from now on.
+    pub fn limit_memory(&mut self, bytes: usize) {
+        self.ceiling = bytes;
     }
 
     /// Returns the number of unread bytes.
@@ -133,6 +140,7 @@ impl Reader {
     /// Takes the next `length` bytes as a string.
     pub fn take_string(&mut self, length: usize) -> Result<String, DecodeError> {
         self.ensure_remaining(length)?;
+        self.deduct_from_ceiling(length)?;
         let Some(bytes) = self.rest.get(..length) else {
             return Err(self.error(DecodeErrorKind::Truncated { needed: length, remaining: self.rest.len() }));
         };
@@ -180,11 +188,11 @@ impl Reader {
         for _ in 0..count {
             let tag = self.read_unsigned_varint()?;
             let size = self.read_unsigned_varint()? as usize;
-            let mut inner = Reader { rest: self.take(size)?, budget: self.budget, at: self.at };
+            let mut inner = Reader { rest: self.take(size)?, ..*self };
             if field(tag, &mut inner)? {
                 inner.finish()?;
             }
-            self.budget = inner.budget;
+            (self.budget, self.ceiling) = (inner.budget, inner.ceiling);
         }
         Ok(())
     }
@@ -220,6 +228,12 @@ impl Reader {
             return Err(self.error(DecodeErrorKind::TooMuchMemory { needed, allowed: self.budget }));
         }
         self.budget -= needed;
+        self.deduct_from_ceiling(needed)
+    }
+
+    fn deduct_from_ceiling(&mut self, needed: usize) -> Result<(), DecodeError> {
+        let exceeded = || self.error(DecodeErrorKind::TooMuchMemory { needed, allowed: self.ceiling });
+        self.ceiling = self.ceiling.checked_sub(needed).ok_or_else(exceeded)?;
         Ok(())
     }
 

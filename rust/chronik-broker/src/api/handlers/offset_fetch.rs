@@ -22,6 +22,7 @@
 
 use chronik_coordinator::groups::{GroupCall, GroupReply, Groups};
 use chronik_metadata::MetaImage;
+use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics, OffsetFetchResponse,
@@ -32,6 +33,7 @@ use chronik_wire::types::TopicId;
 
 use super::{Context, HandlerResult};
 use crate::api::response_items::ResponseItems;
+use crate::limits;
 
 const BATCHED_GROUPS_FROM: i16 = 8;
 const BY_ID_FROM: i16 = 10;
@@ -75,6 +77,7 @@ async fn fetch_group_offsets(
     require_stable: bool,
 ) -> OffsetFetchResponseGroup {
     let by_id = context.version >= BY_ID_FROM;
+    remove_repeated_partitions(&mut group);
     let unknown = if by_id { resolve_topic_ids(context, &mut group).await } else { Some(Vec::new()) };
     let name = group.group_id.clone();
     let call = |metadata_is_current| GroupCall::OffsetFetch {
@@ -117,6 +120,20 @@ async fn fetch_group_offsets(
         response.topics.extend(unknown);
     }
     response
+}
+
+/// The coordinator would copy a partition's metadata for each time that the request names it. A small request gets
+/// a result for each time, as in Kafka.
+fn remove_repeated_partitions(group: &mut OffsetFetchRequestGroup) {
+    let count: usize = group.topics.iter().flatten().map(|topic| topic.partition_indexes.len()).sum();
+    if count <= limits::REPEATED_OFFSETS_MAX {
+        return;
+    }
+    let mut seen = SortedMap::<_, SortedSet<i32>>::new();
+    for topic in group.topics.iter_mut().flatten() {
+        let seen = seen.entry((topic.name.clone(), topic.topic_id)).or_default();
+        topic.partition_indexes.retain(|index| seen.insert(*index));
+    }
 }
 
 /// Sets the names of the topics that are requested by id. Removes the unknown topics from `group` and returns

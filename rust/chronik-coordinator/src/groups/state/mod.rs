@@ -162,6 +162,11 @@ impl GroupsState {
         self.footprint.stored
     }
 
+    /// Returns the ids of the groups that have committed offsets.
+    pub fn groups_with_offsets(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.groups().filter(|(_, group)| group.offsets.committed().next().is_some()).map(|(name, _)| name)
+    }
+
     /// Returns the records that move each committed offset beyond the end of its partition back to that end, each
     /// with the id of its group.
     pub fn rewind_to_log_ends(
