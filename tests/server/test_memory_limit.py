@@ -106,7 +106,7 @@ def test_a_batch_above_the_shares_makes_progress_up_to_a_quarter_of_the_limit(no
         assert node.client.produce("backlog", batch=batch).error_code == 0
         assert len(node.client.fetch("backlog", offset).data) == len(batch)
     node.server.wait_for_log(f"too small for max.message.bytes={LIMIT} of topic backlog")
-    node.server.wait_for_log("set --memory-limit to at least 512MiB")
+    node.server.wait_for_log("so the node rejects the largest batches; set --memory-limit to at least")
     node.begin_request(LIMIT // 4 + 1)
     node.server.wait_for_log("exceeds a quarter of the memory limit")
 

@@ -177,6 +177,8 @@ pub const SERVER_BASE_BYTES: usize = 24 << 20;
 pub const SHARD_BASE_BYTES: usize = 1 << 20;
 /// The same for each replica.
 pub const REPLICA_BASE_BYTES: usize = 12 << 10;
+/// The batches that a shard holds at a time in order to make progress, even if they exceed their shares of the memory.
+pub const SHARD_BATCHES_MAX: usize = 3;
 /// The size from which an in-memory disk returns its memory to the operating system when it is released. That takes
 /// milliseconds, and the next cluster can reuse the memory of a smaller disk.
 pub const RETURNED_DISK_BYTES_MIN: u64 = 16 << 20;
@@ -184,6 +186,8 @@ pub const RETURNED_DISK_BYTES_MIN: u64 = 16 << 20;
 pub const SYNC_THREADS_MAX: usize = 16;
 /// The same limit while the disk is slow. Each further round of syncs then delays all writes and elections of the shard.
 pub const SLOW_DISK_SYNC_THREADS_MAX: usize = 64;
+/// The stack of each such thread. With the default size, the stacks of a few shards would exceed a small memory limit.
+pub const SYNC_THREAD_STACK_BYTES: usize = 256 << 10;
 /// The duration of a sync job from which the disk counts as slow for the next job.
 pub const SLOW_SYNC_JOB_TIME: Duration = Duration::from_millis(100);
 /// The maximum time between two checkpoints of a journal. A journal that is unused for a whole interval is removed.

@@ -135,6 +135,7 @@ impl BrokerParts {
                 topics: Rc::clone(&topics),
                 logs: Rc::clone(&logs),
                 peers: Rc::clone(&peers),
+                large_copies: Default::default(),
             },
         ));
         let own_coordinators =

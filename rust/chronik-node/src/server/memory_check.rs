@@ -8,6 +8,7 @@ use chronik_broker::limits::BATCH_BYTES_MAX;
 use chronik_broker::{BrokerConfig, NodeState};
 use chronik_metadata::{MetaImage, Topic};
 use chronik_replica::{MemoryBudget, MemoryUse};
+use chronik_wire::limits::MAX_BATCH_BYTES;
 
 use crate::limits;
 
@@ -18,8 +19,9 @@ pub(super) async fn run(node: Arc<NodeState>) {
     let mut reported_mib = [limit_mib; 2];
     loop {
         let image = node.image();
-        let needs = [need_of_replicas(&image, config), need_of_batches(&image, config)];
-        for ((needed_bytes, cause), reported_mib) in needs.into_iter().zip(&mut reported_mib) {
+        let replicas = need_of_replicas(&image, config);
+        let batches = need_of_batches(&image, config, replicas.0);
+        for ((needed_bytes, cause), reported_mib) in [replicas, batches].into_iter().zip(&mut reported_mib) {
             let needed_mib = needed_bytes.div_ceil(1 << 20);
             if needed_mib > *reported_mib {
                 *reported_mib = needed_mib;
@@ -48,7 +50,7 @@ fn need_of_replicas(image: &MetaImage, config: &BrokerConfig) -> (usize, String)
 }
 
 /// Returns the limit that the largest `max.message.bytes` needs, and a description.
-fn need_of_batches(image: &MetaImage, config: &BrokerConfig) -> (usize, String) {
+fn need_of_batches(image: &MetaImage, config: &BrokerConfig, fixed_need: usize) -> (usize, String) {
     let batch_bytes = |topic: &Topic| {
         let resolved =
             image.resolve_topic_config(topic, "max.message.bytes", config.node, &config.broker_config)?;
@@ -56,7 +58,17 @@ fn need_of_batches(image: &MetaImage, config: &BrokerConfig) -> (usize, String) 
     };
     let largest = image.topics().filter_map(|topic| Some((batch_bytes(topic)?, &*topic.name))).max();
     let (bytes, topic) = largest.unwrap_or_default();
-    let cause =
-        format!("max.message.bytes={bytes} of topic {topic}, so the node rejects the largest batches");
-    (MemoryBudget::limit_for_entry(bytes.min(BATCH_BYTES_MAX)), cause)
+    let limit_bytes = config.memory.limit_bytes();
+    let (for_one, for_all_shards) = (
+        MemoryBudget::limit_for_entry(bytes.min(BATCH_BYTES_MAX)),
+        limits::SHARD_BATCHES_MAX * config.shards * bytes.min(BATCH_BYTES_MAX),
+    );
+    let effect = if for_one > limit_bytes {
+        "rejects the largest batches"
+    } else {
+        "may exceed it with several such batches"
+    };
+    // The fixed costs include batches of the default size.
+    let needed = if bytes > MAX_BATCH_BYTES { for_one.max(fixed_need + for_all_shards) } else { 0 };
+    (needed, format!("max.message.bytes={bytes} of topic {topic}, so the node {effect}"))
 }

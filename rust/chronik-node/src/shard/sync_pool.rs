@@ -8,6 +8,8 @@ use std::{io, iter, vec};
 
 use parking_lot::Mutex;
 
+use crate::limits;
+
 /// The items of one call of [`SyncPool::run`] that no thread has taken yet.
 type Remaining<T> = Arc<Mutex<vec::IntoIter<T>>>;
 
@@ -53,7 +55,8 @@ impl<T: Send + 'static, R: Send + 'static> Helper<T, R> {
     fn start(sync: fn(T) -> R) -> io::Result<Self> {
         let (work, queue) = sync_channel(1);
         let (result_sender, results) = sync_channel(1);
-        let thread = thread::Builder::new().name("chronik-sync".to_owned()).spawn(move || {
+        let builder = thread::Builder::new().name("chronik-sync".to_owned());
+        let thread = builder.stack_size(limits::SYNC_THREAD_STACK_BYTES).spawn(move || {
             for remaining in queue {
                 // The pool is waiting for these results.
                 let _ = result_sender.send(drain(&remaining, sync));

@@ -143,14 +143,14 @@ impl SendQueue {
         true
     }
 
-    /// Whether a message fits. Light flows have space of their own, so that busy partitions cannot crowd them out.
+    /// Whether a message fits. A nearly empty queue admits any size. Light flows have space of their own, so that busy partitions cannot crowd them out.
     fn has_space(&self, key: FlowKey, bytes: usize) -> bool {
         let fits = |bytes_max| self.data_bytes + bytes <= bytes_max;
         let stays_light =
             || self.flows.get(&key).map_or(0, |flow| flow.bytes) + bytes <= limits::LIGHT_FLOW_BYTES_MAX;
         // A queue leaves as much memory as it holds, so a slow peer cannot take that of the others.
         self.data_messages < limits::PEER_QUEUE_MESSAGES_MAX
-            && (self.flows.is_empty()
+            && (!self.fills_a_write()
                 || (fits(limits::PEER_QUEUE_BYTES_MAX) && self.data_bytes < self.available_bytes())
                 || (stays_light()
                     && self.available_bytes() > 0

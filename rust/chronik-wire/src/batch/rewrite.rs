@@ -164,6 +164,10 @@ fn compress_after_header(
     max_bytes: usize,
 ) -> Result<BytesMut, BatchError> {
     let mut output = BoundedBatch { bytes: copy_header(batch), length: HEADER_BYTES, max_bytes };
+    if codec == Compression::None {
+        // Growing the buffer by doubling could take twice the size of the batch.
+        output.bytes.reserve(batch.bytes().len().min(max_bytes));
+    }
     let compressed = codec.compress_into(records, &mut output);
     if output.length > max_bytes {
         return Err(BatchError::TooLarge { bytes: output.length, max: max_bytes });

@@ -11,6 +11,8 @@ use crate::limits;
 
 /// How much larger a record can be in the middle of a batch than at its start, because of its offset delta.
 const OFFSET_DELTA_BYTES_MAX: usize = 5;
+/// How much the length fields of a record, its key and its value can grow with the data.
+const LENGTHS_BYTES_MAX: usize = 12;
 
 /// The values that all records of one batch share.
 pub(super) struct DeadLetterTemplate {
@@ -50,9 +52,14 @@ impl DeadLetterTemplate {
     }
 
     fn record_bytes(&self, letter: &DeadLetter, original: Option<&Record>) -> usize {
+        let data_bytes =
+            original.map_or(0, |record| record.key.iter().chain(&record.value).map(Bytes::len).sum());
+        // A large record is not copied just to measure it.
+        let is_large = data_bytes > limits::DEAD_LETTER_BYTES_MAX;
         let mut alone = BatchBuilder::new();
-        self.push(&mut alone, letter, original);
+        self.push(&mut alone, letter, original.filter(|_| !is_large));
         alone.uncompressed_batch_bytes() - HEADER_BYTES
+            + if is_large { data_bytes + LENGTHS_BYTES_MAX } else { 0 }
     }
 
     fn push(&self, batch: &mut BatchBuilder, letter: &DeadLetter, original: Option<&Record>) {

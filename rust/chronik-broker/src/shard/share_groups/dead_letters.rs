@@ -12,17 +12,18 @@ use chronik_metadata::group_settings::{BrokerValues, ShareSettings};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use chronik_wire::types::{LeaderEpoch, PartitionIndex, PartitionKey};
+use tokio::sync::Mutex;
 
 use super::dead_letter_batch::DeadLetterTemplate;
-use super::log_read::{ShareLogRead, read_log};
+use super::log_read::{ShareLogBatches, ShareLogRead, read_log};
 use crate::limits;
 use crate::shard::admin::topics::{TopicAdmin, check_new_topic, topic_with_defaults};
-use crate::shard::blocking;
 use crate::shard::cold_reads::LogReader;
 use crate::shard::context::ShardContext;
 use crate::shard::internal_rpc::controller::ControllerClient;
 use crate::shard::internal_rpc::leader_calls::Leader;
 use crate::shard::internal_rpc::peer_requests::{PeerRequests, RequestOrigin};
+use crate::shard::{blocking, response_memory};
 use crate::state::fences::requester::Requester;
 
 const PRODUCE_VERSION: i16 = 13;
@@ -37,6 +38,8 @@ pub(crate) struct DeadLetterWriter {
     pub(crate) topics: Rc<TopicAdmin>,
     pub(crate) logs: Rc<LogReader>,
     pub(crate) peers: Rc<PeerRequests>,
+    /// Held while a letter may be far larger than a usual batch, so that a shard has only one of them in memory.
+    pub(crate) large_copies: Mutex<()>,
 }
 
 impl DeadLetterWriter {
@@ -62,12 +65,15 @@ impl DeadLetterWriter {
         }
         self.check_name_and_create(&name).await?;
         let (destination, bytes_max) = self.find_destination(&name, id.partition)?;
+        let bytes_max = bytes_max.min(node.config.memory.entry_bytes_max());
+        let may_be_large = settings.copies_dead_letters && bytes_max > 2 * limits::DEAD_LETTER_BYTES_MAX;
+        let _turn = if may_be_large { Some(self.large_copies.lock().await) } else { None };
         let originals = if settings.copies_dead_letters {
             self.read_originals(id, epoch, &mut letters)
                 .await
                 .map_err(|code| format!("cannot read the records: {code}"))?
         } else {
-            Vec::new()
+            ShareLogBatches::default()
         };
         let template = DeadLetterTemplate {
             group: id.group.clone(),
@@ -77,10 +83,14 @@ impl DeadLetterWriter {
             bytes_max,
         };
         // Decompression can take long.
-        let built = blocking::run(&**runtime, move || (template.build(&letters, originals), letters));
+        let built = blocking::run(&**runtime, move || {
+            let ShareLogBatches { batches, memory: _charged, .. } = originals;
+            (template.build(&letters, batches), letters)
+        });
         let ((batch, uncopied), mut letters) = built.await.ok_or("the node is stopping")?;
         letters.truncate(batch.len());
         let batch = batch.build().map_err(|error| error.to_string())?;
+        let _charged = response_memory::charge(&node.config.memory, batch.len());
         self.produce(destination, batch)
             .await
             .map_err(|error| format!("the write to {name:?} failed with {error}"))?;
@@ -145,8 +155,8 @@ impl DeadLetterWriter {
         id: &ShareKey,
         epoch: LeaderEpoch,
         letters: &mut Vec<DeadLetter>,
-    ) -> Result<Vec<Bytes>, ErrorCode> {
-        let Some(from) = letters.first().map(|letter| letter.offset) else { return Ok(Vec::new()) };
+    ) -> Result<ShareLogBatches, ErrorCode> {
+        let Some(from) = letters.first().map(|letter| letter.offset) else { return Ok(Default::default()) };
         let (key, bytes_max) = (PartitionKey::new(id.topic, id.partition), limits::DEAD_LETTER_BYTES_MAX);
         let read = ShareLogRead { key, epoch, from, committed_only: false, bytes_max, at_least_one: true };
         let found = self.logs.read(key, move |host| read_log(host, read)).await;
@@ -154,7 +164,7 @@ impl DeadLetterWriter {
         let end = found.ranges.last().map_or(found.log_start.0, |range| range.last.0 + 1);
         letters.retain(|letter| letter.offset.0 < end);
         // A read returns nothing while memory is short.
-        if letters.is_empty() { Err(ErrorCode::OFFSET_NOT_AVAILABLE) } else { Ok(found.batches) }
+        if letters.is_empty() { Err(ErrorCode::OFFSET_NOT_AVAILABLE) } else { Ok(found) }
     }
 
     async fn produce(&self, key: PartitionKey, batch: Bytes) -> Result<(), String> {
@@ -169,8 +179,10 @@ impl DeadLetterWriter {
         };
         let (leader, origin) = (Leader::of(key, leader), RequestOrigin::default());
         let response =
-            self.peers.call_leader(leader, origin, (PRODUCE_VERSION, &request), self.deadline_ms()).await;
-        match response.and_then(|mut response| response.responses.pop()?.partition_responses.pop()) {
+            self.peers.call_leader(leader, origin, (PRODUCE_VERSION, &request), self.deadline_ms());
+        // The frame has its own copy of the batch.
+        drop(request);
+        match response.await.and_then(|mut response| response.responses.pop()?.partition_responses.pop()) {
             Some(result) if result.error_code.is_none() => Ok(()),
             Some(result) => {
                 Err(format!("{} {}", result.error_code, result.error_message.unwrap_or_default()))

@@ -466,6 +466,8 @@ impl ShareLeader {
                     == limits::DEAD_LETTER_FAILURES_BEFORE_REPORT
                 {
                     self.leaders.dead_letters.report(&self.id, &format!("dead letters are waiting: {cause}"));
+                } else if self.dead_letter_failures > limits::DEAD_LETTER_FAILURES_BEFORE_REPORT {
+                    self.leaders.dead_letters.context.node.config.reached_limits.prolong("dead_letters");
                 }
             }
         }

@@ -36,7 +36,7 @@ pub(super) struct ShareLogBatches {
     pub(super) batches: Vec<Bytes>,
     /// For each batch, its offset range and whether it can be delivered.
     pub(super) ranges: Vec<LogBatchRange>,
-    memory: Option<Charge>,
+    pub(super) memory: Option<Charge>,
 }
 
 /// Reads batches from the log. Runs on the partition's shard.

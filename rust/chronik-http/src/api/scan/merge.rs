@@ -227,7 +227,13 @@ impl Merge {
         let mut found = VecDeque::new();
         for record in stream_records(decoder.context, batch)? {
             consume_budget().await;
-            let record = record?;
+            let record = match record {
+                Err(error @ BatchError::DecompressionBomb { .. }) => {
+                    self.note.get_or_insert(format!("skipped a record of partition {partition}: {error}"));
+                    continue;
+                }
+                record => record?,
+            };
             self.decoded_bytes += limits::SCAN_RECORD_OVERHEAD_BYTES + data_bytes(&record);
             if !unread.contains(&record.offset.0) || !self.filter.matches(&record, is_marker, decoder).await {
                 continue;
