@@ -118,6 +118,8 @@ counters! {
     snapshots_too_large,
     /// Compactions that completed and were installed in their log.
     compactions,
+    /// Passes over a log. A compaction needs several if its keys exceed the key map.
+    compaction_passes,
     /// Chunks of the files that hold a log's compacted records (its compacted prefix), sent to followers that
     /// need them to install a snapshot.
     prefix_pieces_sent,

@@ -9,7 +9,7 @@ import time
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
 from functools import partial
 
 from chronik.testing import Connection, encode_batch, wait_for
@@ -41,6 +41,7 @@ COMPACTED = {"segment.bytes": str(SEGMENT_MIB * MIB), "min.cleanable.dirty.ratio
 WIDE_PARTITIONS = 50
 PARTITION_PRODUCERS_MAX = 100_000
 POLL_SECONDS = 0.1
+COMPACTION_PASSES = "chronik_compaction_passes_total"
 LARGE_RECORD_BYTES = 10_000_000
 LARGE = {"max.message.bytes": str(10 * MIB), "segment.bytes": str(64 * MIB)}
 # The codec of each partition. With more partitions than shards, a node rewrites several batches concurrently.
@@ -59,6 +60,8 @@ class Load(Client):
         super().__init__(servers.nodes)
         self.servers, self.application, self.topic, self.expiry_seconds = servers, application, topic, expiry_seconds
         self.seconds = self.cpu_seconds = self.rejected_ratio = 0.0
+        self.passes = 1.0
+        """How often each node had to process the load's records. The cost is divided by this number."""
 
     @contextmanager
     def measured(self) -> Iterator[None]:
@@ -216,19 +219,27 @@ def few_survivors(load: Load, count: int) -> None:
 
 
 def many_keys(load: Load, count: int) -> None:
-    """Compacts a log that has each of `count` thousand keys twice."""
-    now = now_ms()
+    """Compacts a log that has each of `count` thousand keys twice. The passes grow with the number of keys."""
+
+    def total_passes() -> float:
+        return sum(scrape.sum(COMPACTION_PASSES) for scrape in load.servers.scrape())
+
+    now, earlier_passes = now_ms(), total_passes()
     template = batch((b"########%03d" % number, b"v", now) for number in range(1000))[HEADER.size :]
     payloads = (template.replace(b"########", b"%08d" % (number % count)) for number in range(2 * count))
     batches = (batch([(None, None, now)], payload=payload, count=1000, last_offset_delta=999) for payload in payloads)
-    _compact(load, batches, count * 1000 - 1, count * 1000)
+    _compact(load, batches, count * 1000 - 1, count * 1000, measures_writes=False)
+    load.passes = (total_passes() - earlier_passes) / len(NODES)
+    assert load.passes >= 1, f"{COMPACTION_PASSES} grew by {load.passes:.1f} per node; expected at least 1"
 
 
 def _one_mib(timestamp_ms: int | None = None) -> list[bytes]:
     return [encode_batch([bytes(MIB // 8)], key=b"filler", timestamp_ms=timestamp_ms)] * 8
 
 
-def _compact(load: Load, batches: Iterable[bytes], last_obsolete: int, survivors: int) -> None:
+def _compact(
+    load: Load, batches: Iterable[bytes], last_obsolete: int, survivors: int, *, measures_writes: bool = True
+) -> None:
     def headers(id: int, offset: int, max_bytes: int) -> list[Fields]:
         response = load.connections[id].ask("Fetch", 11, topics=_fetched(load, 1, offset, max_bytes))
         return batch_headers(response["responses"][0]["partitions"][0]["records"])
@@ -245,15 +256,16 @@ def _compact(load: Load, batches: Iterable[bytes], last_obsolete: int, survivors
             offset = found[-1]["base_offset"] + found[-1]["last_offset_delta"] + 1
         return records == survivors
 
-    with load.temporary_topic(config=COMPACTED), load.measured():
+    with load.temporary_topic(config=COMPACTED), load.measured() if measures_writes else nullcontext():
         load.write(batches)
         end = load.admin.list_offsets(load.topic).offset
         # Only closed segments are compacted.
         load.write(_one_mib() * (SEGMENT_MIB + 1))
-        configure_topic(load.nodes[NODES[0]], load.topic, "cleanup.policy", "compact")
-        for id in NODES:
-            _poll(partial(is_compacted, id), f"compaction at node {id}")
-            _poll(partial(has_only_survivors, id), f"exactly {survivors} records at node {id}")
+        with nullcontext() if measures_writes else load.measured():
+            configure_topic(load.nodes[NODES[0]], load.topic, "cleanup.policy", "compact")
+            for id in NODES:
+                _poll(partial(is_compacted, id), f"compaction at node {id}")
+                _poll(partial(has_only_survivors, id), f"exactly {survivors} records at node {id}")
 
 
 def _fetched(load: Load, partitions: int, offset: int = 0, max_bytes: int = MIB) -> list[Fields]:

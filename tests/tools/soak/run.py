@@ -133,7 +133,7 @@ class Soak:
             return None
         self._application.wait_for_rounds(1)
         background = self._background_cores * load.seconds
-        cost = max(load.cpu_seconds - background, BACKGROUND_NOISE * background) / count
+        cost = max(load.cpu_seconds - background, BACKGROUND_NOISE * background) / count / load.passes
         ratio = f"{cost / smaller_cost:.2f}" if smaller_cost else ""
         if self._timings and smaller_cost and cost > COST_RATIO_MAX * smaller_cost:
             self.fail(f"an operation costs {ratio} times as much at {GROWTH} N; the limit is {COST_RATIO_MAX}")

@@ -53,6 +53,7 @@ const STATS_METRICS: &[(&str, &str, &str)] = &[
     ("replicas_diverged", "chronik_raft_replicas_diverged_total",
         "Replicas stopped because their log differs from the majority's."),
     ("compactions", "chronik_compactions_total", "Completed log compactions."),
+    ("compaction_passes", "chronik_compaction_passes_total", "Completed passes of log compactions."),
 ];
 
 const BUILD: Metric = ("chronik_build_info", "Always 1; the version label holds the chronik version.");

@@ -81,6 +81,13 @@ pub struct CompactionDone {
     pub(crate) unfinished: Option<Pass>,
 }
 
+impl CompactionDone {
+    /// Whether this is a whole pass or its last part.
+    pub fn ends_pass(&self) -> bool {
+        self.unfinished.is_none()
+    }
+}
+
 enum Stage {
     Start,
     CollectKeys { collected_to: Offset },

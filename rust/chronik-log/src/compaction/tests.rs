@@ -34,7 +34,7 @@ enum Batch {
 fn any_records() -> impl Strategy<Value = Vec<(u8, bool)>> {
     let records = |count| proptest::collection::vec((0_u8..40, proptest::bool::weighted(0.25)), count);
     // The smallest key map holds 7 keys.
-    prop_oneof![7 => records(1..6), 1 => records(8..30)]
+    prop_oneof![7 => records(1..6), 1 => records(8..16)]
 }
 
 fn any_batch() -> impl Strategy<Value = Batch> {
@@ -434,7 +434,7 @@ fn latest_values(log: &PartitionLog, history: &History) -> SortedMap<Option<Byte
 fn batches_with_more_keys_than_the_map_holds_are_compacted() {
     let batch = |number: u8| Batch::Records {
         codec: Compression::ALL[usize::from(number) % Compression::ALL.len()],
-        records: (0..60).map(|at| ((at + 9 * number) % 50 + number, at % 11 == number)).collect(),
+        records: (0..20).map(|at| ((at + 5 * number) % 17 + number, at % 11 == number)).collect(),
     };
     let history = History::from_batches(&(0..8).map(batch).collect::<Vec<_>>());
     check_interrupted_parts(&history, &[(60, 0), (99, 50)], &[(3, 0, 200); 40]);

@@ -94,8 +94,10 @@ impl Replica {
         if member.is_stopped() {
             return;
         }
+        let ends_pass = result.as_ref().is_ok_and(CompactionDone::ends_pass);
         match result.and_then(|done| member.log_mut().finish_compaction(done)) {
             Ok(true) => {
+                shared.env.counters.compaction_passes.add(ends_pass.into());
                 if self.state.compaction.is_plan_executed(self.log()) {
                     shared.env.counters.compactions.increment();
                     self.on_plan_executed(shared);
@@ -111,7 +113,7 @@ impl Replica {
                 shared.env.config.reached_limits.record(
                     "compaction_space",
                     format_args!(
-                        "compaction of {:?} cannot proceed and will be retried: {error}. Free 1.5 times the \
+                        "compaction of {:?} cannot proceed and will be retried: {error}; free 1.5 times the \
                          size of {} in addition to the disk reserve of {} bytes",
                         member.key(),
                         if shared.env.level >= Level::V7 { "a segment" } else { "its live records" },
