@@ -293,10 +293,6 @@ const REMEDIES: &[(Errno, &str)] = &[
         Errno::ROFS,
         "the file system is read-only, possibly after a disk error; repair it and remount it read-write",
     ),
-    (
-        Errno::IO,
-        "the disk or its connection is failing; check the kernel log, replace the disk and restart the node",
-    ),
     (Errno::STALE, "the file handle is stale; remount the file system and restart the node"),
     (Errno::NOLCK, "the file server does not provide locks; start its lock service or use a local disk"),
     (Errno::INVAL, UNSUPPORTED_REMEDY),
@@ -309,6 +305,10 @@ const REMEDIES: &[(Errno, &str)] = &[
     (Errno::TIMEDOUT, UNREACHABLE_REMEDY),
     (Errno::NODEV, UNREACHABLE_REMEDY),
     (Errno::NXIO, UNREACHABLE_REMEDY),
+    // The block layer's codes for a lost path, and for a target that rejects the command.
+    (Errno::NOLINK, UNREACHABLE_REMEDY),
+    #[cfg(target_os = "linux")]
+    (Errno::REMOTEIO, UNREACHABLE_REMEDY),
     // The remedies for `NOSPC` and `DQUOT` apply to failed syncs. For a write these errors become
     // `DiskError::Full`, and the write is retried when there is space.
     (Errno::NOSPC, "free space and restart the node"),
@@ -321,6 +321,15 @@ const REMEDIES: &[(Errno, &str)] = &[
 /// The error codes of file systems that cannot sync directories, such as some network and FUSE file systems.
 const DIRECTORY_SYNC_UNSUPPORTED_CODES: &[Errno] = &[Errno::INVAL, Errno::NOTSUP, Errno::OPNOTSUPP];
 
+/// A buffered read reports every failure of the device as `EIO`. A direct read passes on the code of the block layer:
+/// `ENODATA` for a medium error, and `EILSEQ` for a failed integrity check (`blk_errors` in `block/blk-core.c`). File
+/// systems use `EBADMSG` for a wrong checksum, and `EUCLEAN` for corrupt structures.
+#[cfg(target_os = "linux")]
+const MEDIA_ERROR_CODES: &[Errno] = &[Errno::IO, Errno::NODATA, Errno::ILSEQ, Errno::BADMSG, Errno::UCLEAN];
+/// macOS reports a failed read as `EIO`, with or without its cache.
+#[cfg(not(target_os = "linux"))]
+const MEDIA_ERROR_CODES: &[Errno] = &[Errno::IO, Errno::BADMSG];
+
 fn errno_of(error: &io::Error) -> Option<Errno> {
     error.raw_os_error().map(Errno::from_raw_os_error)
 }
@@ -332,7 +341,7 @@ pub(crate) fn is_out_of_descriptors(error: &io::Error) -> bool {
 
 /// Whether the device cannot read a sector, or the file system has found a checksum mismatch.
 pub(crate) fn is_media_error(error: &io::Error) -> bool {
-    matches!(errno_of(error), Some(Errno::IO | Errno::BADMSG))
+    errno_of(error).is_some_and(|code| MEDIA_ERROR_CODES.contains(&code))
 }
 
 /// Whether the error from a directory sync means that the file system does not support the operation.
@@ -341,6 +350,32 @@ pub(crate) fn is_sync_unsupported(error: &io::Error) -> bool {
 }
 
 pub(crate) fn remedy_for(error: &io::Error) -> Option<&'static str> {
+    if is_media_error(error) {
+        return Some(
+            "the disk or its connection is failing; check the kernel log, replace the disk and restart the node",
+        );
+    }
     let code = errno_of(error)?;
     REMEDIES.iter().find(|(known, _)| *known == code).map(|(_, remedy)| *remedy)
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_codes_of_a_direct_read_distinguish_a_bad_sector_from_a_lost_device() {
+        for (code, is_bad_sector) in [
+            (Errno::NODATA, true),
+            (Errno::ILSEQ, true),
+            (Errno::UCLEAN, true),
+            (Errno::NOLINK, false),
+            (Errno::REMOTEIO, false),
+            (Errno::TIMEDOUT, false),
+        ] {
+            let error = io::Error::from(code);
+            assert_eq!(is_media_error(&error), is_bad_sector, "{error}");
+            assert_eq!(remedy_for(&error) != Some(UNREACHABLE_REMEDY), is_bad_sector, "{error}");
+        }
+    }
 }

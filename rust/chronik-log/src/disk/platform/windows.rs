@@ -280,6 +280,11 @@ pub(crate) fn is_media_error(error: &io::Error) -> bool {
         Some(
             codes::ERROR_IO_DEVICE
                 | codes::ERROR_CRC
+                | codes::ERROR_SECTOR_NOT_FOUND
+                | codes::ERROR_READ_FAULT
+                | codes::ERROR_DEVICE_HARDWARE_ERROR
+                | codes::ERROR_DISK_OPERATION_FAILED
+                | codes::ERROR_DISK_CORRUPT
                 | codes::ERROR_FILE_CORRUPT
                 | codes::ERROR_DATA_CHECKSUM_ERROR
         )
@@ -302,7 +307,12 @@ pub(crate) fn remedy_for(error: &io::Error) -> Option<&'static str> {
             "close the program that has the file open, and exclude the data directory from virus scans"
         }
         codes::ERROR_WRITE_PROTECT => "the volume is read-only; make it writable and restart the node",
-        codes::ERROR_NOT_READY | codes::ERROR_NETNAME_DELETED | codes::ERROR_UNEXP_NET_ERR => {
+        codes::ERROR_NOT_READY
+        | codes::ERROR_DEVICE_NOT_CONNECTED
+        | codes::ERROR_NO_SUCH_DEVICE
+        | codes::ERROR_SEM_TIMEOUT
+        | codes::ERROR_NETNAME_DELETED
+        | codes::ERROR_UNEXP_NET_ERR => {
             "the drive or file server is not responding; reconnect it and restart the node"
         }
         codes::ERROR_DISK_FULL | codes::ERROR_HANDLE_DISK_FULL => "free space and restart the node",
