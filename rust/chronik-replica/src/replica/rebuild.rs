@@ -94,7 +94,7 @@ impl Replica {
                 && !self.divergence.is_in_conflict(),
             knows_members: self.pending_rebuild.is_none()
                 && !member.may_have_member_change_through(member.commit_index()),
-            is_reliable: env.config.sync != SyncMode::Never
+            is_reliable: (env.config.sync != SyncMode::Never || member.has_caught_up_since_opening())
                 && !self.divergence.is_undecided()
                 && !member.may_have_member_change_through(member.last_index()),
             applied: member.applied_index().min(member.persisted_index()),

@@ -33,13 +33,21 @@ pub(super) struct MemberStatus {
     has_left: bool,
     /// Whether the member's disk was rolled back and it has not caught up yet (see `suspension`).
     is_suspended: bool,
+    was_suspended: bool,
     /// The elections in which the member takes part despite its suspension.
     vote_floor: Option<Box<VoteFloor>>,
 }
 
 impl MemberStatus {
     pub(super) fn new(successor: Option<u64>, voter_status: Option<VoterStatus>) -> MemberStatus {
-        MemberStatus { successor, voter_status, has_left: false, is_suspended: false, vote_floor: None }
+        MemberStatus {
+            successor,
+            voter_status,
+            has_left: false,
+            is_suspended: false,
+            was_suspended: false,
+            vote_floor: None,
+        }
     }
 }
 
@@ -122,6 +130,15 @@ impl RaftMember {
 
     pub(in crate::replica) fn set_suspended(&mut self, is_suspended: bool) {
         (self.member_status.is_suspended, self.member_status.vote_floor) = (is_suspended, None);
+        self.member_status.was_suspended |= is_suspended;
+    }
+
+    /// Whether the log has every entry that it has acknowledged, even if it is never synced. Only a restart can lose
+    /// entries, and an applied entry of a later leader follows all that were committed before.
+    pub(in crate::replica) fn has_caught_up_since_opening(&self) -> bool {
+        !self.member_status.was_suspended
+            && self.term() > self.opened_in_term
+            && self.applied_term() == self.term()
     }
 
     /// Lets a suspended member take part in the elections above `floor`.

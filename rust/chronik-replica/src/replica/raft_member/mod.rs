@@ -100,6 +100,7 @@ pub(crate) struct RaftMember {
     key: PartitionKey,
     node: NodeId,
     raw: engine::Engine,
+    opened_in_term: Term,
     /// Why the replica stopped. Once this is set, `raw` must get no more input.
     stop_reason: Option<String>,
     applied: Index,
@@ -145,6 +146,7 @@ impl RaftMember {
             key: spec.key,
             node: spec.node,
             grace: election_grace::ElectionGrace::none_since(Term(raw.raft.term)),
+            opened_in_term: Term(raw.raft.term),
             raw: engine::Engine::new(raw),
             stop_reason: None,
             applied: spec.applied,
