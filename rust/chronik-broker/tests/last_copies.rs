@@ -134,6 +134,8 @@ fn accepting_a_corrupt_metadata_log_keeps_the_topics_that_it_lost() {
     create_topic(&mut cluster, &[1]);
     cluster.kill(NodeId(1));
     assert!(disk.flip_bit(&dir, &segment, end + 20, 0));
+    // With its label, the topic would be recovered.
+    disk.remove(&first_directory(), "topic").unwrap();
     disk.create("node", "accept-data-loss").unwrap();
     for _ in 0..2 {
         cluster.restart(NodeId(1));

@@ -14,7 +14,8 @@ use chronik_sorted::SortedMap;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::describe_log_dirs::METADATA_TOPIC;
 use chronik_wire::messages::elect_leaders::{ElectLeadersRequest, RepairAction, RepairResult};
-use chronik_wire::types::{NodeId, PartitionIndex, PartitionKey};
+use chronik_wire::types::{NodeId, Offset, PartitionIndex, PartitionKey};
+use futures_util::future::join_all;
 
 use super::unclean_elections::{self, Consent};
 use crate::api::health::readmission;
@@ -129,17 +130,22 @@ fn describe_election(plan: &ElectionPlan, consent: Consent) -> RepairResult {
 /// Ends the suspension of a replica that has no leader to catch up with (see `cluster::rollback_recovery`).
 async fn resume_vote(broker: &BrokerParts, key: PartitionKey, topic: &str, consent: Consent) -> Outcome {
     let node = broker.node.config.node;
+    let committed = high_watermark_of_running_replicas(broker, key).await;
     let resume = move |host: &mut Host| {
         let replica =
             host.replica(key).filter(|replica| replica.is_suspended() && replica.leader().is_none())?;
-        let lost = match key {
-            PartitionKey::META => "Changes to topics, configuration, users and ACLs",
-            _ => "Acknowledged records",
+        let (lost, advice) = match key {
+            PartitionKey::META => (
+                "Changes to topics, configuration, users and ACLs",
+                " To keep the topics that were created there, stop all nodes and use `chronik-server restore` instead.",
+            ),
+            _ => ("Acknowledged records", ""),
         };
         let message = format!(
-            "Let the replica on node {node} vote, with log end offset {}. {lost} from offset {} on may be lost.",
+            "Let the replica on node {node} vote, with log end offset {}. {lost} from offset {} on may be \
+             lost.{advice}",
             replica.log().log_end(),
-            replica.high_watermark()
+            replica.high_watermark().max(committed)
         );
         if consent == Consent::AcceptLoss {
             host.end_suspension(key);
@@ -153,6 +159,17 @@ async fn resume_vote(broker: &BrokerParts, key: PartitionKey, topic: &str, conse
         tracing::warn!(node = node.0, topic, partition = key.partition.0, "accepting data loss: {message}");
     }
     Ok(RepairResult { message, ..Default::default() })
+}
+
+/// Returns the highest offset that a running voter knows to be committed. The votes are resumed for a bare majority, which
+/// includes all running voters and elects the most recent log, so the records before that offset remain.
+async fn high_watermark_of_running_replicas(broker: &BrokerParts, key: PartitionKey) -> Offset {
+    let (image, mut nodes) = (broker.node.image(), broker.node.with_cluster_view(|view| view.live_nodes()));
+    nodes.retain(|node| image.assignment(key).is_none_or(|known| known.replicas.contains(node)));
+    let standings =
+        join_all(nodes.into_iter().map(|node| broker.replica_queries.request_standing(node, key)));
+    let voters = standings.await.into_iter().flatten().flatten().filter(|standing| standing.can_vote);
+    voters.filter_map(|voter| Some(voter.voters_and_high_watermark?.1)).max().unwrap_or(Offset::ZERO)
 }
 
 async fn stop_corrupt(broker: &BrokerParts, key: PartitionKey, consent: Consent) -> Outcome {

@@ -10,6 +10,9 @@
 //!   forgotten nothing.
 //! - With one, the replica is reinstated immediately, because no better copy exists.
 //!
+//! A rolled-back metadata replica may have been cut at any entry (see `metadata_repair`), and so may its peer. It is
+//! reinstated immediately only if exactly one other voter confirms that it has lost nothing.
+//!
 //! The replica's list of voters may be as old as the restored copy. If the list lacks a node that now belongs
 //! to the group, the replica must pass the read gate in any case.
 //!
@@ -65,6 +68,8 @@ enum RecoveryStep {
     PassGate,
     /// Compare the logs of these voters.
     CompareLogs(SortedSet<NodeId>),
+    /// Reinstate the replica if this is the only other voter, and has lost nothing.
+    ConsultPeer(NodeId),
     Reinstate,
 }
 
@@ -81,7 +86,13 @@ impl ExpectedReplica {
         // An unreachable voter may be a candidate that still counts a vote which this disk has forgotten.
         let are_all_live = voters.iter().all(|voter| self.live.contains(voter));
         if are_all_live && voters.len() <= 2 && self.nodes.iter().all(|node| voters.contains(node)) {
-            return RecoveryStep::Reinstate;
+            if self.key != PartitionKey::META || !self.is_rolled_back {
+                return RecoveryStep::Reinstate;
+            }
+            let peer = voters.iter().find(|voter| **voter != replica.member_id().node);
+            if let Some(peer) = peer.filter(|_| replica.leader().is_none()) {
+                return RecoveryStep::ConsultPeer(*peer);
+            }
         }
         if (are_all_live || !self.is_rolled_back) && replica.leader().is_some() {
             return RecoveryStep::PassGate;
@@ -174,6 +185,14 @@ impl Cluster {
             Ok(RecoveryStep::Done) => return true,
             Ok(RecoveryStep::Wait) | Err(_) => return false,
             Ok(RecoveryStep::Reinstate) => {}
+            Ok(RecoveryStep::ConsultPeer(peer)) => {
+                let Ok(Some(peer)) = self.replica_queries.request_standing(peer, key).await else {
+                    return false;
+                };
+                if !peer.can_vote || peer.voters_and_high_watermark.is_some_and(|(voters, _)| voters != 2) {
+                    return false;
+                }
+            }
             Ok(RecoveryStep::CompareLogs(voters)) => {
                 if let Some(floor) = self.request_vote_floor(key, voters).await
                     && !self.membership.is_recovering_from_rollback()

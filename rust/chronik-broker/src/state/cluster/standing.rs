@@ -4,6 +4,7 @@
 use chronik_replica::{Index, LogPosition, Term, VoteFloor};
 use chronik_wire::coded::coded_struct;
 use chronik_wire::coded::formats::Trailing;
+use chronik_wire::types::Offset;
 
 /// What a running replica reports about itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -17,6 +18,8 @@ pub(crate) struct Standing {
     pub(crate) is_intact: bool,
     /// Its current term, or `None` if it runs release 0.6.
     pub(crate) term: Option<u64>,
+    /// The number of its voters and its high watermark, or `None` before release 0.8.
+    pub(crate) voters_and_high_watermark: Option<(u32, Offset)>,
 }
 coded_struct!(Standing {
     last_entry: (u64, u64),
@@ -24,6 +27,7 @@ coded_struct!(Standing {
     awaits_reinstatement: bool,
     is_intact: bool,
     term: Option<u64> as Trailing,
+    voters_and_high_watermark: Option<(u32, Offset)> as Trailing,
 });
 
 /// Returns the floor for a group whose running voters have these standings, or `None` if none of them can be elected.
