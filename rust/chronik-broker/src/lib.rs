@@ -27,7 +27,7 @@ pub use api::{backup, health, inspection};
 pub use broker::Broker;
 pub use chronik_coordinator::groups::{GroupControl, GroupControlError};
 pub use chronik_log::SetAsideReason;
-pub use chronik_replica::{Charge, MemoryBudget, MemoryUse, guarded_bytes};
+pub use chronik_replica::{Charge, MemoryBudget, MemoryUse, ReachedLimits, guarded_bytes};
 pub use chronik_security as security;
 pub use shard::admin::topics::{CreateTopicResults, DeleteTopicResults};
 pub use shard::cluster::levels::RaiseError;

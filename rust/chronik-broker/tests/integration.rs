@@ -29,6 +29,7 @@ mod leader_acks;
 mod levels;
 mod log_lifecycle;
 mod metadata;
+mod metadata_repair;
 mod missing_files;
 mod multi_partition;
 mod offset_queries;

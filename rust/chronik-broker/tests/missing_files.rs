@@ -179,13 +179,11 @@ fn a_node_without_a_registry_keeps_its_replicas() {
 }
 
 #[test]
-fn a_node_without_its_identity_or_metadata_does_not_start_and_deletes_nothing() {
+fn a_node_without_its_identity_does_not_start_and_deletes_nothing() {
     let metadata = replica_directory(PartitionKey::META);
-    let losses: [(&[&str], &[&str], &str); 5] = [
+    let losses: [(&[&str], &[&str], &str); 3] = [
         (&[], &["identity"], "node/identity"),
         (&["node"], &[], "node/identity"),
-        (&[&metadata], &[], "metadata log is missing"),
-        (&[&metadata], &["replicas"], "metadata log is missing"),
         (&["node", &metadata], &[], "node/identity"),
     ];
     for (nodes, (directories, files, expected)) in
@@ -265,7 +263,7 @@ fn an_accepted_loss_is_taken_only_if_no_replica_is_intact() {
 }
 
 #[test]
-fn the_metadata_of_three_nodes_is_salvaged_only_if_all_losses_are_accepted() {
+fn the_metadata_of_three_nodes_is_salvaged_and_votes_if_all_losses_are_accepted() {
     for nodes in [1, 3] {
         let ((mut cluster, _), node) = (cluster_with_small_segments(nodes), NodeId(nodes));
         cluster.kill(node);
@@ -273,13 +271,13 @@ fn the_metadata_of_three_nodes_is_salvaged_only_if_all_losses_are_accepted() {
         disk.remove(&replica_directory(PartitionKey::META), "state").expect("removed");
         accept_data_loss(&disk);
         if nodes == 3 {
-            cluster.expect_start_error(node);
             disk.create_or_replace("node", "accept-data-loss")
                 .expect("created")
                 .write_at(0, b"all\n")
                 .expect("written");
         }
         cluster.restart(node);
+        assert!(!cluster.node(node).broker.node().membership.is_recovering_from_rollback());
         cluster.wait_for("the metadata", |cluster| {
             cluster.node(node).broker.node().image().topic("t").is_some()
         });

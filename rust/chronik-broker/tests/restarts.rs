@@ -177,8 +177,12 @@ fn a_node_that_lost_its_metadata_deletes_nothing() {
     let node = NodeId(3);
     let orphan = kill_and_leave_an_orphan(&mut cluster);
     cluster.stopped_disk(node).remove_dir(&replica_directory(PartitionKey::META)).expect("removed");
-    assert!(cluster.expect_start_error(node).is_corruption());
-    let present = directories(cluster.stopped_disk(node));
+    let disk = cluster.stopped_disk(node).clone();
+    disk.create(&orphan, "00000000-00000000000000000001.log").expect("records");
+    cluster.restart(node);
+    cluster.advance_ms(5_000);
+    assert!(cluster.node(node).broker.node().image().topic("t").is_some());
+    let present = directories(&disk);
     assert!(present.contains(&orphan), "{present:?}");
 }
 

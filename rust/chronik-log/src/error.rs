@@ -44,7 +44,7 @@ pub enum LogError {
         cause: DiskFullCause,
     },
     /// Persisted bytes are corrupt or missing. Returned when a log is opened or read.
-    #[error("{file} is corrupt at byte {position}: {reason}; restore the partition from another replica")]
+    #[error("{file} is corrupt at byte {position}: {reason}; check the disk")]
     Corrupt {
         file: String,
         /// Byte position of the corruption in the file.

@@ -117,6 +117,11 @@ pub struct DiskHistory {
 }
 
 impl DiskHistory {
+    /// Whether the disk has ever seen that of another node.
+    pub fn has_peers(&self) -> bool {
+        !self.peers.is_empty()
+    }
+
     /// Returns the newest known epoch of a peer's disk.
     pub fn peer_epoch(&self, directory: DirectoryId) -> Option<DiskEpoch> {
         self.peers.iter().find(|(known, _)| *known == directory).map(|(_, epoch)| *epoch)

@@ -83,6 +83,7 @@ mod identity;
 mod index_file;
 pub mod inspect;
 pub mod journal;
+pub mod label;
 mod last_segment;
 pub mod limits;
 mod log;

@@ -6,6 +6,7 @@
 use crate::Term;
 use crate::disk::{Disk, DiskError};
 use crate::error::LogError;
+use crate::label::LABEL_FILE;
 use crate::state::{self, STATE_FILE};
 
 /// Why a log is kept.
@@ -87,12 +88,15 @@ pub fn unmark_diverged(disk: &dyn Disk, dir: &str) -> Result<(), DiskError> {
     disk.sync_dir(dir)
 }
 
-/// Whether `dir` is missing or has only a state file and markers, so that it has no records to preserve.
+/// Whether `dir` is missing or has only a state file, a label and markers, so that it has no records to preserve.
 ///
 /// # Errors
 /// The directory cannot be listed.
 pub fn is_unwritten(disk: &dyn Disk, dir: &str) -> Result<bool, DiskError> {
-    Ok(disk.list(dir)?.iter().all(|name| name == STATE_FILE || SetAsideReason::of_marker(name).is_some()))
+    let has_no_records = |name: &String| {
+        [STATE_FILE, LABEL_FILE].contains(&&**name) || SetAsideReason::of_marker(name).is_some()
+    };
+    Ok(disk.list(dir)?.iter().all(has_no_records))
 }
 
 /// Returns the total size of the files in `dir`.

@@ -24,7 +24,7 @@ impl MetaImage {
     ) -> MetaImage {
         let mut image = self.clone();
         image.cluster_id = Some(cluster_id.to_owned());
-        image.next_producer_id = self.next_producer_id.saturating_add(limits::LOST_PRODUCER_IDS_MAX);
+        image.skip_lost_producer_ids();
         image.level = Level::LATEST;
         image.brokers = Arc::default();
         image.policy = Arc::new(self.policy.without_members());

@@ -22,6 +22,8 @@ pub struct Inventory {
     pub node: NodeId,
     /// The metadata after all entries of the node's metadata log.
     pub image: Arc<MetaImage>,
+    /// The offset of the last of those entries.
+    pub(crate) metadata_end: Offset,
     /// Every partition of the cluster, sorted by topic name and index.
     pub partitions: Vec<PartitionData>,
     /// The highest Raft term of any log, without the jumps of unclean elections.
@@ -194,7 +196,7 @@ impl Inventory {
                 partitions.push(partition);
             }
         }
-        Ok(Inventory { node, image, partitions, term })
+        Ok(Inventory { node, metadata_end: image.offset, image, partitions, term })
     }
 
     /// Reads every replica of a stopped node, to find its condition and its offsets.
@@ -230,6 +232,11 @@ impl Inventory {
 
     pub fn cluster_id(&self) -> &str {
         self.image.cluster_id.as_deref().unwrap_or_default()
+    }
+
+    /// Returns the partitions of which there is no complete replica.
+    pub fn incomplete_partitions(&self) -> impl Iterator<Item = &PartitionData> {
+        self.partitions.iter().filter(|partition| partition.condition != Condition::Intact)
     }
 
     /// Fails if a replica is corrupt.

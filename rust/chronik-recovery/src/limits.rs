@@ -21,7 +21,7 @@ pub(crate) const INDEX_INTERVAL_BYTES: u32 = 4 << 20;
 
 /// The number of Raft terms that a new cluster skips, because the lost one may have used them. Clients and
 /// coordinators ignore a leader whose epoch is below one that they have seen.
-pub(crate) const LOST_TERMS_MAX: u64 = 1_000;
+pub(crate) const LOST_TERMS_MAX: u64 = chronik_broker::limits::LOST_TERMS_MAX;
 
 /// Maximum number of records in a batch that recovery appends to an internal topic.
 pub(crate) const BATCH_RECORDS_MAX: usize = 16;

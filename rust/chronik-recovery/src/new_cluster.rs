@@ -67,9 +67,11 @@ pub(crate) fn found_cluster(
         cluster,
         commits: PreparedCommits::default(),
         ends: SortedMap::new(),
+        groups: SortedSet::new(),
         report,
     };
     recovery.recover_partitions(progress)?;
+    recovery.report_remaining_groups();
     recovery.keep_unused_replicas()?;
     recovery.replace_metadata_and_identity()?;
     // The surviving metadata may be older than some topics.
@@ -109,6 +111,8 @@ struct Recovery<'a> {
     commits: PreparedCommits,
     /// The end offsets of the partitions that are done.
     ends: SortedMap<PartitionKey, Offset>,
+    /// The groups that have committed offsets.
+    groups: SortedSet<Arc<str>>,
     report: String,
 }
 
@@ -171,6 +175,7 @@ impl Recovery<'_> {
             Some(InternalTopic::ConsumerOffsets) => {
                 let (machine, state) = offline_coordinator::<GroupsState>(partition.key);
                 let replica = self.open(partition, Some(machine))?;
+                self.groups.extend(state.read().groups_with_offsets().cloned());
                 let rewinds = state.read().rewind_to_log_ends(|topic, index| {
                     self.log_end(self.inventory.image.topic(topic)?.id, PartitionIndex(index))
                 });
@@ -213,6 +218,19 @@ impl Recovery<'_> {
             }
         }
         Ok(())
+    }
+
+    /// The names of the groups that lose their offsets are lost with them, so this names the others.
+    fn report_remaining_groups(&mut self) {
+        let has_offsets = |partition: &PartitionData| {
+            InternalTopic::of(&partition.topic) == Some(InternalTopic::ConsumerOffsets)
+        };
+        if self.inventory.incomplete_partitions().any(has_offsets) {
+            let groups: Vec<_> = self.groups.iter().map(|group| format!("{group:?}")).collect();
+            let groups = if groups.is_empty() { "none".to_owned() } else { groups.join(", ") };
+            self.report +=
+                &format!("Groups that keep their offsets: {groups}. All other groups have lost them.\n");
+        }
     }
 
     fn log_end(&self, topic: TopicId, index: PartitionIndex) -> Option<Offset> {

@@ -1,6 +1,8 @@
 //! Describes for the operator what a node's data holds, and what may have been lost.
 
 use chronik_broker::stored::InternalTopic;
+use chronik_metadata::Topic;
+use chronik_sorted::SortedSet;
 use chronik_wire::types::NodeId;
 
 use crate::choice::Choice;
@@ -35,19 +37,23 @@ impl Inventory {
     }
 
     fn describe_losses(&self) -> String {
-        format!(
+        let internal: SortedSet<_> = self
+            .incomplete_partitions()
+            .filter_map(|partition| describe_internal_loss(&partition.topic))
+            .collect();
+        let general = format!(
             "\nRecords from each end offset on are lost, if there were any. So are changes to topics, configuration, \
              users and ACLs after metadata offset {}.\n\
              The new cluster skips a range of schema ids, producer ids and leader epochs, so that none is assigned \
              twice. It does reuse the offsets of lost records and the version numbers of lost schemas.",
-            self.image.offset
-        )
+            self.metadata_end
+        );
+        internal.into_iter().fold(general, |text, loss| format!("{text}\nWARNING: {loss}."))
     }
 
     /// Returns a warning that names the partitions of which the node has no complete replica, if there are any.
     fn missing_data_warning(&self) -> Option<String> {
-        let lacking: Vec<_> =
-            self.partitions.iter().filter(|partition| partition.condition != Condition::Intact).collect();
+        let lacking: Vec<_> = self.incomplete_partitions().collect();
         let topics = lacking.chunk_by(|a, b| a.key.topic == b.key.topic).map(|partitions| {
             let indexes: Vec<String> =
                 partitions.iter().map(|partition| partition.key.partition.to_string()).collect();
@@ -99,6 +105,11 @@ impl Survivors {
         } else {
             self.report_with_sources()
         };
+        if !self.labelled.is_empty() {
+            let topics = self.labelled.iter().map(|name| &**name).collect::<Vec<_>>().join(", ");
+            report +=
+                &format!("These topics and their settings are recovered from their directories: {topics}.\n");
+        }
         report.extend(self.general_losses().map(|loss| format!("WARNING: {loss}.\n")));
         report.extend(self.unused.iter().map(|path| {
             format!(
@@ -136,10 +147,9 @@ impl Survivors {
                 disk.corruption.as_ref()?
             ))
         });
-        let metadata = self
-            .lost_metadata
-            .iter()
-            .map(|lost| format!("the metadata log loses {lost}, and the topics that were created there"));
+        let metadata = self.lost_metadata.iter().map(|lost| {
+            format!("the metadata log loses {lost}, with the changes to ACLs, users and settings there")
+        });
         journals.chain(metadata).chain(self.describe_changed_sources())
     }
 
@@ -187,9 +197,7 @@ impl Survivors {
             lines.push(format!("{name:width$}  {start:>12}  {end:>12}  {source:source_width$}  {state}"));
         }
         lines.push(inventory.describe_losses());
-        let lacking =
-            inventory.partitions.iter().filter(|partition| partition.condition != Condition::Intact);
-        lines.extend(Some(lacking.count()).filter(|count| *count > 0).map(|count| {
+        lines.extend(Some(inventory.incomplete_partitions().count()).filter(|count| *count > 0).map(|count| {
             format!(
                 "WARNING: no directory has a complete replica of {count} of {} partitions. In the new cluster, they \
                  are empty or incomplete.",
@@ -212,6 +220,21 @@ impl Survivors {
         let is_compared =
             |node: &NodeId| candidates.iter().any(|found| self.all[found.survivor].node == *node);
         with_unread_nodes(state, partition.assignment().replicas.iter().filter(|node| !is_compared(node)))
+    }
+}
+
+/// Names what users lose with a partition of an internal topic.
+fn describe_internal_loss(topic: &Topic) -> Option<&'static str> {
+    match InternalTopic::of(topic)? {
+        InternalTopic::ConsumerOffsets => Some(
+            "the groups in the lost partitions of __consumer_offsets lose their committed offsets, and their consumers \
+             continue according to auto.offset.reset",
+        ),
+        InternalTopic::ShareGroupState => Some("some share groups lose their positions"),
+        InternalTopic::Schemas => {
+            Some("the Schema Registry loses its schemas; import them before producers start")
+        }
+        InternalTopic::TransactionState => Some("some transactions that were being committed are aborted"),
     }
 }
 

@@ -9,7 +9,7 @@ use chronik_sorted::{SortedMap, SortedSet};
 
 use crate::archive::{BackupReader, Item};
 use crate::error::RecoveryError;
-use crate::inventory::{Inventory, metadata_directory};
+use crate::inventory::{Inventory, PartitionData, metadata_directory};
 use crate::new_cluster::{NewCluster, found_cluster};
 use crate::progress::Progress;
 
@@ -32,7 +32,8 @@ pub fn begin_restore(disk: &dyn Disk) -> Result<(), RecoveryError> {
     Ok(())
 }
 
-/// Restores a backup to `disk`, after [`begin_restore`]. Returns the report for the operator.
+/// Restores a backup to `disk`, after [`begin_restore`]. Returns the report for the operator, and the names of the
+/// partitions that the backup lacks.
 ///
 /// # Errors
 /// The backup is truncated or corrupt, or the disk fails.
@@ -41,7 +42,7 @@ pub fn restore(
     disk: &Arc<dyn Disk>,
     cluster: &NewCluster,
     progress: &Progress,
-) -> Result<String, RecoveryError> {
+) -> Result<(String, Vec<String>), RecoveryError> {
     progress.begin("extracting", backup.header().data_bytes);
     let (mut inventory, next) = extract_metadata(&mut backup, &**disk, progress)?;
     let mut targets = SortedMap::new();
@@ -58,7 +59,8 @@ pub fn restore(
     inventory.verify(&**disk, progress)?;
     inventory.reject_corruption()?;
     let warning = backup.header().warning.clone().or_else(|| inventory.backup_warning());
-    found_cluster(disk, &inventory, cluster, inventory.report(warning), progress)
+    let report = found_cluster(disk, &inventory, cluster, inventory.report(warning), progress)?;
+    Ok((report, inventory.incomplete_partitions().map(PartitionData::name).collect()))
 }
 
 /// Reads a backup without storing it. Returns a warning unless it is complete and current.

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use chronik_broker::stored::{partition_of_directory, read_metadata};
+use chronik_broker::stored::{partition_of_directory, read_labels, read_metadata};
 use chronik_log::journal::ReplayedDisk;
 use chronik_log::{
     Disk, DiskError, FrozenLog, Index, InitialMembers, LogError, MemDisk, MergedLog, PartitionLog, Term,
@@ -14,7 +14,7 @@ use chronik_log::{
 use chronik_metadata::limits::UNCLEAN_ELECTION_TERM_GAP;
 use chronik_metadata::{Member, MetaImage};
 use chronik_replica::MemberId;
-use chronik_sorted::SortedMap;
+use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::types::{DirectoryId, NodeId, Offset, PartitionKey};
 
 use crate::choice::{Candidate, Choice, describe_lost_offsets};
@@ -69,6 +69,8 @@ pub struct Survivors {
     pub(crate) metadata_from: Option<usize>,
     /// The offsets of the metadata log that no survivor can supply.
     pub(crate) lost_metadata: Option<String>,
+    /// The topics whose directories know more than the metadata log.
+    pub(crate) labelled: SortedSet<Arc<str>>,
     /// What the new cluster will hold. Its node is that of the first survivor.
     pub(crate) inventory: Inventory,
     /// The origin of each partition of `inventory`.
@@ -103,20 +105,34 @@ impl Survivors {
             .chain(merged.map(|merged| (None, merged)))
             .rev()
             .max_by_key(|(_, found)| found.last_entry);
-        let (metadata_from, best) = best.ok_or(RecoveryError::NoCluster)?;
+        let (metadata_from, best) = best.ok_or(RecoveryError::EmptySource)?;
         let term = intact().map(|(_, found)| found.term).fold(best.term, Term::max);
-        let mut inventory = Inventory::of_image(best.image, nodes[0], None, term).map_err(|error| {
+        let mut labels = Vec::new();
+        for survivor in all.iter().filter(|_| !all[0].has_all_copies()) {
+            labels.extend(
+                read_labels(&survivor.disk)?.into_iter().filter(|label| label.offset > best.image.offset),
+            );
+        }
+        // A log that was missing, or was cut at an earlier start, shows its loss only by such labels.
+        let lost_metadata = (lost_metadata.flatten())
+            .or_else(|| labels.first().map(|_| format!("all offsets from {}", best.image.offset.0 + 1)));
+        let (metadata_end, labelled) =
+            (best.image.offset, labels.iter().map(|label| Arc::clone(&label.name)).collect());
+        let image = Arc::new(best.image.with_labelled_topics(labels, nodes[0]));
+        let mut inventory = Inventory::of_image(image, nodes[0], None, term).map_err(|_| {
             all.iter()
                 .find_map(|found| found.metadata.clone().err())
-                .map_or(error, RecoveryError::CorruptMetadata)
+                .map_or(RecoveryError::EmptySource, RecoveryError::CorruptMetadata)
         })?;
+        inventory.metadata_end = metadata_end;
         inventory.partitions.iter_mut().for_each(PartitionData::mark_missing);
         let unused = find_unused_logs(&all, &inventory.image)?;
         Ok(Survivors {
             all,
             nodes,
             metadata_from,
-            lost_metadata: lost_metadata.flatten(),
+            lost_metadata,
+            labelled,
             inventory,
             choices: Vec::new(),
             unused,

@@ -92,8 +92,10 @@ fn repair_directory(options: &RepairOptions, path: &Path) -> Result<(), String> 
              running node.",
         ),
         Some(Cure::None) => Err(format!("{shown} cannot be repaired; follow the remedy above")),
-        Some(Cure::Start) => Err("not repaired yet; start the node, and run the command again".to_owned()),
-        Some(_) if faults.iter().any(|fault| fault.cure != Cure::Start && !options.selects(fault)) => Err(
+        Some(Cure::Start | Cure::CopyFromPeers) => {
+            Err("not repaired yet; start the node, and run the command again".to_owned())
+        }
+        Some(_) if faults.iter().any(|fault| !fault.cure.is_automatic() && !options.selects(fault)) => Err(
             "nothing was changed, because a stopped node can only accept the whole plan; start the node first, or omit \
              --topic"
                 .to_owned(),
@@ -113,11 +115,12 @@ fn repair_directory(options: &RepairOptions, path: &Path) -> Result<(), String> 
 fn format_fault(Fault { partition, cure, plan }: &Fault) -> String {
     let label = match cure {
         Cure::Start => "lossless",
+        Cure::CopyFromPeers => "peers",
         Cure::AcceptLoss | Cure::AcceptAll => "LOSS",
         Cure::None => "blocked",
     };
     let subject = partition.as_ref().map(|(topic, index)| format!("{topic}/{index}: ")).unwrap_or_default();
-    format!("{label:8}  {subject}{plan}")
+    format!("{label:8}  {subject}{}", plan.replace('\n', "\n          "))
 }
 
 fn print(line: &str) -> Result<(), String> {

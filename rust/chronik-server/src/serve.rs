@@ -215,7 +215,7 @@ fn explain_start_error(error: NodeError, settings: &Settings) -> ServeError {
                 None => ServeError::Start(error),
             }
         }
-        NodeError::Start { problem, .. } => match problem.strip_suffix(PARTITION_REMEDY_SUFFIX) {
+        NodeError::Start { problem, .. } => match problem.strip_suffix(CORRUPTION_SUFFIX) {
             Some(corruption) => ServeError::Corrupt { corruption: corruption.to_owned() },
             None => ServeError::Start(error),
         },
@@ -223,9 +223,8 @@ fn explain_start_error(error: NodeError, settings: &Settings) -> ServeError {
     }
 }
 
-/// The remedy that `chronik-log` appends to a corruption error. It does not apply at startup, because peers
-/// can restore a partition only to a running node.
-const PARTITION_REMEDY_SUFFIX: &str = "; restore the partition from another replica";
+/// The remedy that `chronik-log` appends to a corruption error. This binary has a better one.
+const CORRUPTION_SUFFIX: &str = "; check the disk";
 
 /// Returns the node's listeners except the metrics port, each with the flag that changes its port.
 fn listeners_with_flags(settings: &Settings) -> Vec<(&'static str, HostPort)> {

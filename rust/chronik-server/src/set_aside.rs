@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use chronik_admin::format::{self, Align};
-use chronik_broker::stored::{partition_of_directory, read_metadata};
+use chronik_broker::stored::{partition_of_directory, read_label, read_metadata};
 use chronik_log::{Disk, ReadOnlyDisk, SetAsideReason, directory_bytes, read_owner, set_aside_reason};
 use chronik_wire::types::PartitionKey;
 use clap::Args;
@@ -90,7 +90,9 @@ fn find(data_dir: &Path) -> Result<Vec<SetAsideDirectory>, Box<dyn Error>> {
         if let Some(reason) = set_aside_reason(&*disk, &name)?
             .filter(|_| !is_assigned && (key, generation) != (PartitionKey::META, 0))
         {
-            let topic = image.topic_by_id(key.topic).map_or("(unknown)", |topic| &topic.name);
+            let (known, label) = (image.topic_by_id(key.topic), read_label(&*disk, &name)?);
+            let topic = known.map(|topic| &*topic.name).or(label.as_ref().map(|label| &*label.name));
+            let topic = topic.unwrap_or("(unknown)");
             let (partition, bytes) = (format!("{topic}-{}", key.partition), directory_bytes(&*disk, &name)?);
             found.push(SetAsideDirectory { name, partition, reason, bytes });
         }

@@ -3,8 +3,8 @@
 //! The disk identity, the replica registry and the metadata log are checked against each other. On a new disk
 //! the registry is written first, then the identity, then the metadata log. A missing registry is rebuilt
 //! from the metadata log; this is also how a directory of release 0.1 gets one. Release 0.1 does not update
-//! the registry, so it is completed in the same way after a rollback to that release. If the identity or the
-//! metadata log is missing from a used disk, the node does not start.
+//! the registry, so it is completed in the same way after a rollback to that release. If the identity is
+//! missing from a used disk, the node does not start. `metadata_repair` handles a missing or corrupt metadata log.
 
 use std::sync::Arc;
 
@@ -21,6 +21,7 @@ use chronik_wire::types::{NodeId, Offset, PartitionKey};
 
 use crate::limits::ACCEPT_DATA_LOSS_BYTES_MAX;
 use crate::shard::directory_names::{directory_name, parse_directory_name};
+use crate::shard::metadata_repair::{self, LostMetadata, Source, unless_corrupt};
 use crate::shard::partitions::corrupt_replicas::REPLICAS_MIN;
 use crate::shard::partitions::salvage::apply_and_log;
 use crate::shard::stored::read_metadata;
@@ -154,11 +155,7 @@ impl DataDirectory<'_> {
     fn open_registry(&self) -> Result<ReplicaRegistry, LogError> {
         let is_registry_stale = self.was_last_used_by_release_0_1()?;
         let accepted = self.read_accepted_loss()?;
-        if let Some(accepted) = accepted
-            && (accepted == AcceptedLoss::All || self.count_cluster_nodes()? < REPLICAS_MIN)
-        {
-            self.salvage_metadata()?;
-        }
+        self.repair_metadata(accepted)?;
         let registry = match ReplicaRegistry::open(Arc::clone(self.disk)) {
             Err(error) if error.corrupt_file().is_some() => {
                 self.rebuild_registry(SortedSet::new(), &error.to_string())?
@@ -186,6 +183,35 @@ impl DataDirectory<'_> {
             self.disk.sync_dir(dir)?;
         }
         Ok(registry)
+    }
+
+    fn repair_metadata(&self, accepted: Option<AcceptedLoss>) -> Result<(), LogError> {
+        metadata_repair::finish_rebuild(self.disk, self.node)?;
+        let registered = unless_corrupt(ReplicaRegistry::read(&**self.disk))?;
+        // A disk that has not learned the members of its cluster has never voted.
+        if registered.is_some_and(|replicas| !replicas.contains(&METADATA))
+            || self.membership.with_bootstrap(|bootstrap| bootstrap.initial_members().is_empty())
+        {
+            return Ok(());
+        }
+        match (LostMetadata::find(self.disk, self.node)?, accepted) {
+            (Some(lost), None | Some(AcceptedLoss::Irreplaceable)) if lost.source == Source::Peers => {
+                lost.prepare_copy_from_peers(self.node)?;
+                set_aside_unknown_topics(self.disk)
+            }
+            (Some(lost), Some(_)) if lost.source == Source::Labels => {
+                lost.begin_rebuild(self.node)?;
+                metadata_repair::finish_rebuild(self.disk, self.node)
+            }
+            (_, Some(accepted))
+                if accepted == AcceptedLoss::All || self.count_cluster_nodes()? < REPLICAS_MIN =>
+            {
+                self.salvage_metadata()
+            }
+            (Some(lost), _) if lost.source == Source::Labels => Err(lost.cause),
+            // Opening the log reports any corruption.
+            _ => Ok(()),
+        }
     }
 
     fn read_accepted_loss(&self) -> Result<Option<AcceptedLoss>, LogError> {

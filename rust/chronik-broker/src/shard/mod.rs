@@ -15,6 +15,7 @@ pub(crate) mod expiry;
 pub(crate) mod expiry_evidence;
 pub(crate) mod internal_rpc;
 pub(crate) mod metadata;
+mod metadata_repair;
 pub(crate) mod partitions;
 pub(crate) mod produce;
 pub(crate) mod response_memory;

@@ -4,15 +4,17 @@
 use std::sync::Arc;
 
 use chronik_log::{
-    Disk, FrozenLog, LogConfig, LogError, PartitionLog, ReplicaRegistry, Salvage, directory_bytes,
-    is_marked_diverged, journal, read_identity, read_owner,
+    Disk, LogError, ReplicaRegistry, Salvage, directory_bytes, is_marked_diverged, journal, read_identity,
+    read_owner,
 };
 use chronik_metadata::MetaImage;
 use chronik_sorted::SortedSet;
 use chronik_wire::types::{NodeId, Offset, PartitionKey};
 
+use crate::limits::PLAN_NAMES_MAX;
 use crate::shard::data_directory::is_replicated_elsewhere;
 use crate::shard::directory_names::directory_name;
+use crate::shard::metadata_repair::{LostMetadata, Source, open_frozen, unless_corrupt};
 use crate::shard::partitions::corrupt_replicas::REPLICAS_MIN;
 use crate::shard::stored::read_metadata;
 
@@ -26,12 +28,21 @@ const RESTORE: &str =
 pub enum Cure {
     /// The node repairs the fault when it runs.
     Start,
+    /// The same, but only if another node has an intact copy, which a stopped node cannot know.
+    CopyFromPeers,
     /// An empty `node/accept-data-loss`.
     AcceptLoss,
     /// That file with the content `all`.
     AcceptAll,
     /// The directory cannot be repaired.
     None,
+}
+
+impl Cure {
+    /// Whether starting the node is enough.
+    pub fn is_automatic(self) -> bool {
+        self <= Cure::CopyFromPeers
+    }
 }
 
 /// One corrupt part of a data directory.
@@ -59,7 +70,7 @@ pub fn find_faults(
     on_progress: &mut dyn FnMut(u64, u64),
 ) -> Result<Vec<Fault>, LogError> {
     let mut faults = Vec::new();
-    let image = unless_corrupt(read_metadata(disk))?.unwrap_or_default();
+    let mut image = unless_corrupt(read_metadata(disk))?.unwrap_or_default();
     let identity = unless_corrupt(read_identity(&**disk))?.flatten();
     let mut nodes: SortedSet<NodeId> = image.brokers.keys().copied().collect();
     nodes.extend(identity.iter().flat_map(|(_, members)| members.keys()));
@@ -84,9 +95,10 @@ pub fn find_faults(
             )]);
         }
         Err(LogError::CorruptJournal { problem }) => faults.push(match is_replicated_elsewhere(disk) {
-            Ok(true) => {
-                Fault::of_node(Cure::Start, format!("{problem}. Copy its records from the other nodes."))
-            }
+            Ok(true) => Fault::of_node(
+                Cure::CopyFromPeers,
+                format!("{problem}. Copy its records from the other nodes."),
+            ),
             _ => Fault::of_node(
                 Cure::AcceptAll,
                 format!(
@@ -100,16 +112,36 @@ pub fn find_faults(
     if is_marked_diverged(&**disk, &dir)? {
         return beyond_repair("The metadata log differs from that of the majority.");
     }
-    if verified_end(&**disk, &dir)?.is_none() {
-        let salvage = Salvage::plan(disk, &dir)?;
-        if is_replaceable || salvage.kept_offsets().end == Offset::ZERO {
+    match LostMetadata::find(disk, node)? {
+        // `all` would salvage the log instead, and let it vote.
+        Some(lost)
+            if lost.source == Source::Peers && faults.iter().all(|fault| fault.cure < Cure::AcceptAll) =>
+        {
+            let plan =
+                "Copy the metadata log from the other nodes. Nothing is lost if one of them is intact.";
+            faults.push(Fault::of_node(Cure::CopyFromPeers, plan.to_owned()));
+            image = Arc::new(lost.readable.with_labelled_topics(lost.labels, node));
+        }
+        Some(lost) if lost.source == Source::Labels => {
+            image = Arc::new(lost.rebuilt_image(node));
+            faults.push(Fault::of_node(Cure::AcceptLoss, describe_rebuild(&lost, &image)));
+        }
+        Some(lost) if is_replaceable || lost.salvage.kept_offsets().end == Offset::ZERO => {
             return beyond_repair("The metadata log is missing or corrupt.");
         }
-        let plan = format!(
-            "Salvage the metadata log, and set aside the topics that it then lacks. {}",
-            describe_salvage(&salvage)
-        );
-        faults.push(Fault::of_node(Cure::AcceptLoss, plan));
+        Some(lost) => {
+            let plan = format!(
+                "Salvage the metadata log, and set aside the topics that it then lacks. {} To keep those topics, use \
+                 `chronik-server restore` instead.",
+                describe_salvage(&lost.salvage)
+            );
+            faults.push(Fault::of_node(Cure::AcceptLoss, plan));
+        }
+        None if verified_end(&**disk, &dir)?.is_none() => {
+            let plan = "Replace the corrupt entries of the metadata log with its snapshot.";
+            faults.push(Fault::of_node(Cure::Start, plan.to_owned()));
+        }
+        None => {}
     }
     add_partition_faults(disk, &image, node, &mut faults, on_progress)?;
     Ok(faults)
@@ -160,12 +192,14 @@ fn add_partition_faults(
         faults.push(Fault { partition: Some(partition), cure, plan });
     }
     // These need no consent, but the consent that another fault needs can extend to them.
-    let needed = faults.iter().map(|fault| fault.cure).max().unwrap_or(Cure::Start);
+    let needed = faults.iter().map(|fault| fault.cure).fold(Cure::CopyFromPeers, Cure::max);
     for (dir, partition, assignment) in with_peers {
         let is_covered = loses_journal || assignment.target_members().count() < REPLICAS_MIN;
-        let cure = if is_covered { needed } else { Cure::Start };
+        let cure = if is_covered { needed } else { Cure::CopyFromPeers };
         let mut plan = "Repair the corrupt replica from the others.".to_owned();
-        if cure != Cure::Start {
+        if cure.is_automatic() {
+            plan += " Nothing is lost if one of them is intact.";
+        } else {
             plan +=
                 &format!(" If none is intact, salvage it. {}", describe_salvage(&Salvage::plan(disk, &dir)?));
         }
@@ -176,16 +210,48 @@ fn add_partition_faults(
 
 /// Returns the end offset of a log, or `None` if the log is missing or corrupt.
 fn verified_end(disk: &dyn Disk, dir: &str) -> Result<Option<Offset>, LogError> {
-    let config = Arc::new(LogConfig { fsync: false, ..LogConfig::default() });
-    let log = FrozenLog::capture(disk, dir, &Arc::default())
-        .and_then(|frozen| PartitionLog::open_existing(Arc::new(frozen), dir, config));
-    unless_corrupt(log.and_then(|log| log.verify_all().map(|()| log.log_end())))
+    unless_corrupt(open_frozen(disk, dir).and_then(|log| log.verify_all().map(|()| log.log_end())))
 }
 
-fn unless_corrupt<T>(result: Result<T, LogError>) -> Result<Option<T>, LogError> {
-    match result {
-        Err(error) if error.corrupt_file().is_some() => Ok(None),
-        result => result.map(Some),
+/// Names what a single node keeps and loses if it rebuilds its metadata log as `image`.
+fn describe_rebuild(lost: &LostMetadata, image: &MetaImage) -> String {
+    let labelled: SortedSet<&str> = lost.labels.iter().map(|label| &*label.name).collect();
+    let mut unlabelled =
+        image.topics().map(|topic| &*topic.name).filter(|name| !labelled.contains(name)).peekable();
+    let users: SortedSet<&str> = image.scram_credentials.keys().map(|(user, _)| user.as_str()).collect();
+    let nodes = [None].into_iter().chain(image.brokers.keys().copied().map(Some));
+    let settings = nodes.flat_map(|node| image.broker_overrides(node).keys().map(String::as_str));
+    let mut lines = vec![
+        "Rebuild the metadata log from its readable entries and from the directories of the topics."
+            .to_owned(),
+        format!("Topics that keep their records and settings: {}.", list_names(labelled.iter().copied())),
+    ];
+    if unlabelled.peek().is_some() {
+        lines.push(format!(
+            "Topics whose settings, including retention, may be outdated: {}.",
+            list_names(unlabelled)
+        ));
+    }
+    lines.extend([
+        format!(
+            "Changes to ACLs, users, quotas, and broker and group settings from metadata offset {} on may be lost.",
+            lost.salvage.kept_offsets().end
+        ),
+        format!("ACLs that are kept: {}.", image.acls.len()),
+        format!("SCRAM users that are kept: {}.", list_names(users.into_iter())),
+        format!("Dynamic broker settings that are kept: {}.", list_names(settings)),
+        "All others are lost. If a lost change denied or revoked access, the node allows that access again.".to_owned(),
+        "A directory that does not name its topic is set aside, unless the log still has that topic.".to_owned(),
+    ]);
+    lines.join("\n")
+}
+
+fn list_names<'a>(mut names: impl Iterator<Item = &'a str>) -> String {
+    let listed = names.by_ref().take(PLAN_NAMES_MAX).collect::<Vec<_>>().join(", ");
+    match names.count() {
+        0 if listed.is_empty() => "none".to_owned(),
+        0 => listed,
+        more => format!("{listed} and {more} more"),
     }
 }
 

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use chronik_log::inspect::LogFiles;
-use chronik_log::{Disk, EntryKind, LogError, Offset};
-use chronik_metadata::{Controller, MetaImage};
+use chronik_log::{Disk, EntryKind, LogError, Offset, is_marked_diverged, label};
+use chronik_metadata::{Controller, MetaImage, TopicLabel};
 pub use chronik_replica::describe_entry;
 use chronik_replica::{StateMachine, state_machine_snapshot};
 use chronik_wire::level::Level;
@@ -24,6 +24,28 @@ pub fn partition_of_directory(directory: &str) -> Option<(PartitionKey, u32)> {
 /// Returns the name of the directory of a partition's replica with this generation.
 pub fn directory_of_partition(key: PartitionKey, generation: u32) -> String {
     directory_name(key, generation)
+}
+
+/// Returns the label of a replica's directory, unless it is missing or corrupt.
+///
+/// # Errors
+/// The disk fails.
+pub fn read_label(disk: &dyn Disk, directory: &str) -> Result<Option<TopicLabel>, LogError> {
+    Ok(label::read(disk, directory)?.and_then(|bytes| TopicLabel::decode(&bytes).ok()))
+}
+
+/// Returns the labels of all replicas on the disk that have not diverged.
+///
+/// # Errors
+/// The disk fails.
+pub fn read_labels(disk: &dyn Disk) -> Result<Vec<TopicLabel>, LogError> {
+    let mut labels = Vec::new();
+    for directory in disk.list_dirs()? {
+        if parse_directory_name(&directory).is_some() && !is_marked_diverged(disk, &directory)? {
+            labels.extend(read_label(disk, &directory)?);
+        }
+    }
+    Ok(labels)
 }
 
 /// Returns a state machine of the metadata partition whose state is `image`.

@@ -433,6 +433,14 @@ impl TestCluster {
         started.err().expect("the node fails to start")
     }
 
+    /// Runs the start of a node that is down, which may fail, and leaves the node down.
+    pub fn start_and_drop(&mut self, node: NodeId) {
+        let disk = self.down[&node].clone();
+        drop(try_start_node(node, &self.initial_members, &self.time, &self.options, 1, disk));
+        self.adopt_new_tasks();
+        self.tasks.retain(|(owner, _)| *owner != node);
+    }
+
     /// Restarts a node, running or not, so that it supports levels up to `max_level`. `Level::V1` emulates
     /// release 0.1.
     pub fn restart_with_max_level(&mut self, node: NodeId, max_level: Level) {

@@ -9,7 +9,7 @@ use chronik_admin::format;
 use chronik_log::{ReadOnlyDisk, recovery_marker};
 use chronik_node::offline::{LockedDirectory, mark_for_restore};
 use chronik_recovery::{
-    BackupReader, Condition, NewCluster, RecoveryError, Survivors, begin_restore, restore, verify_backup,
+    BackupReader, NewCluster, PartitionData, RecoveryError, Survivors, begin_restore, restore, verify_backup,
 };
 
 use super::common::{CommandResult, STANDARD_STREAM, describe_backup, new_cluster, print_outcome};
@@ -43,7 +43,8 @@ pub(super) fn run(
             let (cluster, description) =
                 (new_cluster(settings, backup.header().node), describe_backup(backup.header()));
             check_free_space(target, backup.header().data_bytes)?;
-            let report = with_progress(|progress| restore(backup, &target.disk, &cluster, progress))?;
+            let (report, lost) = with_progress(|progress| restore(backup, &target.disk, &cluster, progress))?;
+            warn_of_unaccepted_loss(&lost, accept_loss, "use another backup");
             Ok((format!("Restored {description}.\n\n{report}"), cluster))
         }),
         None if dry_run => check_directories(sources, accept_loss),
@@ -56,9 +57,24 @@ pub(super) fn run(
                     survivors.reject_losses(ACCEPT_LOSS)?;
                 }
                 let cluster = new_cluster(settings, survivors.inventory().node);
-                Ok((with_progress(|progress| survivors.restore(&target.disk, &cluster, progress))?, cluster))
+                let lost: Vec<_> =
+                    survivors.inventory().incomplete_partitions().map(PartitionData::name).collect();
+                let report = with_progress(|progress| survivors.restore(&target.disk, &cluster, progress))?;
+                warn_of_unaccepted_loss(&lost, accept_loss, "add the directory of another node");
+                Ok((report, cluster))
             })
         }
+    }
+}
+
+/// The command still succeeds, because scripts for release 0.7 rely on that.
+fn warn_of_unaccepted_loss(partitions: &[String], accept_loss: bool, remedy: &str) {
+    if !partitions.is_empty() && !accept_loss {
+        output::write_stderr_line(format_args!(
+            "chronik-server: warning: these partitions are empty or incomplete in the new cluster: {}; to keep their \
+             records, {remedy} and restore again, or pass {ACCEPT_LOSS} to accept the loss",
+            partitions.join(", ")
+        ));
     }
 }
 
@@ -83,7 +99,7 @@ fn check_directories(sources: &[PathBuf], accept_loss: bool) -> CommandResult {
         return Ok(());
     }
     survivors.reject_losses(ACCEPT_LOSS)?;
-    if survivors.inventory().partitions.iter().all(|partition| partition.condition == Condition::Intact) {
+    if survivors.inventory().incomplete_partitions().next().is_none() {
         return Ok(());
     }
     Err(format!(

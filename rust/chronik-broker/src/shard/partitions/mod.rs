@@ -4,6 +4,7 @@
 pub(crate) mod corrupt_replicas;
 mod disposal;
 mod fencing;
+mod labels;
 pub(crate) mod metadata_replica;
 mod opening;
 pub(crate) mod reassignment_reports;

@@ -16,6 +16,7 @@ use std::sync::Arc;
 use chronik_metadata::{Assignment, MetaImage, Topic};
 use chronik_replica::{Host, LeaderChange, MemberId, RecoveredLog, ReplicaSpec, TargetMember, VoterStatus};
 use chronik_sorted::{SortedMap, SortedSet};
+use chronik_wire::level::Level;
 use chronik_wire::types::{PartitionIndex, PartitionKey, TopicId};
 
 use super::Partitions;
@@ -44,6 +45,8 @@ pub(crate) struct ReconcileState {
     is_current: bool,
     /// Topics with a local replica whose creation is deferred until the image is current.
     deferred: SortedSet<TopicId>,
+    /// Topics whose directories may lack a current label.
+    unlabelled: SortedSet<TopicId>,
     open_queue: LogOpenQueue,
 }
 
@@ -97,6 +100,12 @@ impl Partitions {
                         break self.salvage(request, &mut state).await
                     }
                     () = self.runtime.sleep_until(retry_at_ms), if !state.failed_to_open.is_empty() => break,
+                    () = std::future::ready(()), if state.open_queue.is_empty() && !state.unlabelled.is_empty() => {
+                        // The retry of these topics marks them again.
+                        state.unlabelled.retain(|id| !state.failed_to_open.contains(id));
+                        self.update_labels(&image, &mut state.unlabelled).await;
+                        continue;
+                    }
                 };
                 self.on_log_recovered(&image, new_replica, log, &mut state);
                 self.dispose_of_closed_directories().await;
@@ -235,6 +244,12 @@ impl Partitions {
         changed.extend(image.topics_changed_since(&state.image));
         if !image.has_same_broker_overrides(&state.image) {
             changed.extend(state.topics.keys());
+        }
+        if state.is_current && image.level >= Level::V8 {
+            state.unlabelled.extend(changed.iter().copied());
+            if state.image.level < Level::V8 {
+                state.unlabelled.extend(state.topics.keys().copied());
+            }
         }
         state.image = Arc::clone(image);
         for id in changed.iter().filter(|id| image.topic_by_id(**id).is_none()) {
