@@ -329,6 +329,21 @@ tests:
         eval_time: 60m
         exp_samples: [{ labels: "{}", value: 1 }]
 
+  - name: ChronikLimitReached
+    interval: 1m
+    input_series:
+      - series: chronik_limit_reached_total{job="chronik", limit="dead_letters"}
+        values: 0x9 1x19 2+1x40
+      - series: chronik_limit_reached_total{job="chronik", limit="fetch_sessions"}
+        values: 0+1x70
+    alert_rule_test:
+      - { eval_time: 20m, alertname: ChronikLimitReached, exp_alerts: [] }
+      - { eval_time: 29m, alertname: ChronikLimitReached, exp_alerts: [] }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ChronikLimitReached", alertstate="firing"})
+        eval_time: 60m
+        exp_samples: [{ labels: "{}", value: 1 }]
+
   - name: ChronikStateAtLimit
     interval: 1m
     input_series:

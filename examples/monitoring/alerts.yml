@@ -203,6 +203,16 @@ groups:
           summary: "Node {{ $labels.node_id }} has a p99 sync latency above 500 ms."
           description: Reduce other load on the disk, or use a faster disk.
 
+      - alert: ChronikLimitReached
+        # The omitted limits cost a well-behaved client nothing.
+        expr: |
+          increase(chronik_limit_reached_total{limit!~"fetch_session.*|log_lines|memory_limit|producer_evictions|quota_buckets|unread_responses"}[6m]) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Node {{ $labels.node_id }} keeps rejecting or delaying work at the limit {{ $labels.limit }}."
+          description: Run `chronik-server cluster describe`, which prints the cause and the remedy.
+
       - alert: ChronikStateAtLimit
         expr: |
           increase(chronik_state_limit_rejections_total[10m]) > 0

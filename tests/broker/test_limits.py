@@ -5,11 +5,14 @@ docs/reference/limits.md lists the limits.
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 import chronik
 from chronik.testing import Connection, encode_batch, wait_for
 from tests.support.group_requests import find_coordinator, join
+from tests.support.paths import ROOT
 from tests.support.web import WebClient
 
 INVALID_COMMIT_OFFSET_SIZE = 28
@@ -55,6 +58,10 @@ def test_reached_limits_are_counted_and_logged():
         for limit, count in {"groups": 3, "metadata": 1, "request_items": 1}.items():
             assert found.values("chronik_limit_reached_total", limit=limit) == [count]
             assert f"limit={limit}" in str(cluster.node(1).logs())
+        page = (ROOT / "docs/reference/limits.md").read_text().partition("## Cluster")[0]
+        documented = re.findall(r"^\| `(\w+)` \|", page, re.MULTILINE)[1:]
+        assert documented
+        assert all(found.values("chronik_limit_reached_total", limit=limit) for limit in documented)
 
 
 def test_a_rejected_batch_is_not_overtaken_after_thousands_of_other_rejections():

@@ -46,6 +46,7 @@ pub(crate) fn find(survey: &Survey) -> Vec<Problem> {
         if survey.has_topics { offline_partitions(survey) } else { vec![no_controller(survey)] };
     problems.extend(faulty_replicas(survey));
     problems.extend(survey.findings.iter().filter_map(|finding| explain_finding(survey, finding)));
+    problems.extend(missing_replicas(survey));
     problems.extend(survey.nodes.iter().filter_map(|(node, state)| absent_node(survey, *node, *state)));
     problems
 }
@@ -132,6 +133,19 @@ fn faulty_replicas(survey: &Survey) -> Vec<Problem> {
     problems.collect()
 }
 
+fn missing_replicas(survey: &Survey) -> Option<Problem> {
+    let partitions: Vec<_> =
+        survey.partitions.iter().filter(|(_, group)| group.has_vacancy).map(|(key, _)| key.clone()).collect();
+    let cause = format!(
+        "{} without the replicas of former members, after a restore or the removal of a node",
+        format::count(partitions.len(), "partition")
+    );
+    let remedy = "start new nodes on empty data directories with --join; do not start a former member on its old \
+        directory";
+    (!partitions.is_empty())
+        .then(|| Problem { partitions, ..Problem::new(Finding::MISSING_REPLICAS, None, cause, remedy) })
+}
+
 /// The remedy for a replica that has stopped although its data may be intact.
 pub(crate) fn restart_remedy(node: i32) -> String {
     format!(
@@ -141,10 +155,15 @@ pub(crate) fn restart_remedy(node: i32) -> String {
 
 fn explain_finding(survey: &Survey, Finding { kind, node, cause }: &Finding) -> Option<Problem> {
     let is_waiting = survey.nodes_with(Finding::NEEDS_READMISSION).contains(node);
+    let mut cause = cause.as_str();
     let remedy = match kind.as_str() {
         // Another problem names the cause of each of these.
         Finding::NOT_SERVING if !survey.has_topics || is_waiting => return None,
         Finding::NEEDS_READMISSION if !is_waiting => return None,
+        Finding::MISSING_REPLICAS => return None,
+        Finding::BELOW_MIN_ISR if survey.nodes.values().any(|state| *state == NodeState::Down) => {
+            return None;
+        }
         Finding::UNCLEAN_STOP | Finding::DISK_ROLLBACK
             if survey.majority(&survey.quorum) == Majority::Lost =>
         {
@@ -164,6 +183,16 @@ fn explain_finding(survey: &Survey, Finding { kind, node, cause }: &Finding) -> 
         Finding::FULL_DISK => {
             "add space, or lower retention with `chronik-server cluster configs set --topic TOPIC retention.ms=MS`"
         }
+        Finding::BELOW_MIN_ISR => {
+            "wait until the replicas have caught up; if they do not, check their nodes, or lower the minimum with \
+             `chronik-server cluster configs set --topic TOPIC min.insync.replicas=N`"
+        }
+        // The node's message ends with the remedy.
+        Finding::LIMIT_REACHED => {
+            let remedy;
+            (cause, remedy) = cause.rsplit_once("; ").unwrap_or((cause, "see the manual's page on limits"));
+            remedy
+        }
         Finding::STALLED_DISK => "check the volume and the kernel log",
         Finding::SETTING_DISAGREEMENT => {
             "give all nodes the same value, and restart the changed ones one at a time"
@@ -171,7 +200,7 @@ fn explain_finding(survey: &Survey, Finding { kind, node, cause }: &Finding) -> 
         Finding::CLOCK_DEVIATION => "synchronize the clock of its machine",
         _ => "if this persists, see the node's log",
     };
-    Some(Problem::new(kind, (*node >= 0).then_some(*node), cause.clone(), remedy))
+    Some(Problem::new(kind, (*node >= 0).then_some(*node), cause.to_owned(), remedy))
 }
 
 fn absent_node(survey: &Survey, node: i32, state: NodeState) -> Option<Problem> {
@@ -189,7 +218,8 @@ fn absent_node(survey: &Survey, node: i32, state: NodeState) -> Option<Problem> 
             "node_down",
             "is down",
             format!(
-                "start it; if it cannot return, add a node and run `chronik-server remove --node-id {node}`"
+                "start it; if it is running, see the node's log; if it cannot return, add a node and run \
+                 `chronik-server remove --node-id {node}`"
             ),
         ),
     };

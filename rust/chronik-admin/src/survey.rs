@@ -29,6 +29,8 @@ pub(crate) enum NodeState {
 #[derive(Debug, Default)]
 pub(crate) struct Group {
     pub(crate) has_leader: bool,
+    /// Whether a replica of a former member awaits a new node.
+    pub(crate) has_vacancy: bool,
     /// By node. A node that is down, or that does not run chronik 0.7 or later, has no report.
     pub(crate) replicas: SortedMap<i32, Option<ReplicaReport>>,
 }
@@ -98,7 +100,9 @@ impl Survey {
             for row in &topic.partitions {
                 let key = TopicPartition::new(topic.name.as_deref().unwrap_or_default(), row.partition_index);
                 let replicas = row.replica_nodes.iter().map(|node| (*node, None)).collect();
-                survey.partitions.insert(key, Group { has_leader: row.leader_id >= 0, replicas });
+                survey
+                    .partitions
+                    .insert(key, Group { has_leader: row.leader_id >= 0, has_vacancy: false, replicas });
             }
         }
         let reachable: SortedSet<i32> = client.nodes.keys().copied().chain(client.members()).collect();
@@ -115,6 +119,7 @@ impl Survey {
             }
             survey.nodes.insert(node, state);
         }
+        survey.separate_vacancies();
         // A Metadata response omits a node that is down, but the replica lists of its partitions still include it.
         let assigned = survey.partitions.values().flat_map(|group| group.replicas.keys().copied());
         for node in assigned.chain(survey.quorum.voters()) {
@@ -150,6 +155,22 @@ impl Survey {
             self.partitions.get_mut(&key).and_then(|group| group.replicas.get_mut(&node))
         {
             *assigned = Some(report);
+        }
+    }
+
+    /// The replica lists have the ids of former members in the place of vacancies. These nodes must not be taken for ones
+    /// that are down: after a restore, starting them would revive the old cluster next to the new one.
+    fn separate_vacancies(&mut self) {
+        for Finding { node, .. } in
+            self.findings.iter().filter(|found| found.kind == Finding::MISSING_REPLICAS)
+        {
+            if self.diagnosed.contains(node) {
+                continue;
+            }
+            self.nodes.remove(node);
+            for group in self.partitions.values_mut() {
+                group.has_vacancy |= group.replicas.remove(node).is_some();
+            }
         }
     }
 

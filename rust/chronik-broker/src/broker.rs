@@ -293,6 +293,7 @@ impl Broker {
     /// heartbeat interval.
     pub fn on_heartbeat_interval(&self, now_ms: u64) {
         self.parts.cluster.on_heartbeat_interval(now_ms);
+        self.parts.node.config.reached_limits.sample(now_ms);
         readiness::observe_metadata_replica(&self.parts, now_ms);
         self.parts.cluster.maintain_disk_history();
     }

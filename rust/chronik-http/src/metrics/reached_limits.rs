@@ -1,5 +1,7 @@
 //! The metric for the capacity limits that a node has reached.
 
+use chronik_broker::ReachedLimits;
+
 use super::exposition::{Exposition, Metric};
 use crate::node::LocalNode;
 
@@ -8,7 +10,9 @@ const REACHED: Metric =
 
 pub(super) fn write(out: &mut Exposition, node: &dyn LocalNode) {
     out.add_with_labels(REACHED, &[("limit", "log_lines")], &node.dropped_log_lines());
-    for (limit, count) in node.state().config.reached_limits.counts() {
-        out.add_with_labels(REACHED, &[("limit", limit)], &count);
+    // `increase()` would miss the first event of a series that begins with it.
+    let counts = node.state().config.reached_limits.counts();
+    for limit in ReachedLimits::names() {
+        out.add_with_labels(REACHED, &[("limit", limit)], counts.get(limit).unwrap_or(&0));
     }
 }

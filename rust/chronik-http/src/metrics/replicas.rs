@@ -149,12 +149,8 @@ fn write_leadership_metrics(out: &mut Exposition, context: &RequestContext<'_>) 
 
 fn write_min_isr_metrics(out: &mut Exposition, context: &RequestContext<'_>, replicas: &[ReplicaSummary]) {
     let (mut at_minimum, mut under_minimum) = (0, 0);
-    for replica in replicas.iter().filter(|replica| replica.is_leader) {
-        let isr_size = context.state().with_cluster_view(|view| {
-            // A newly elected leader has not announced an ISR yet.
-            view.live_leader(replica.key).filter(|(leader, _)| *leader == context.node_id())?;
-            Some(view.leadership(replica.key)?.isr.len())
-        });
+    for replica in replicas {
+        let isr_size = replica.isr_size(context.state());
         at_minimum += usize::from(isr_size == Some(replica.min_isr));
         under_minimum += usize::from(isr_size.is_some_and(|size| size < replica.min_isr));
     }

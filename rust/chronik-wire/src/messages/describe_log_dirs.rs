@@ -123,6 +123,10 @@ impl Finding {
     pub const UNCLEAN_STOP: &str = "unclean_stop";
     pub const SETTING_DISAGREEMENT: &str = "setting_disagreement";
     pub const CLOCK_DEVIATION: &str = "clock_deviation";
+    pub const LIMIT_REACHED: &str = "limit_reached";
+    pub const BELOW_MIN_ISR: &str = "below_min_isr";
+    /// Its node is a former member, whose id marks the replicas that no other node has taken over.
+    pub const MISSING_REPLICAS: &str = "missing_replicas";
 }
 
 impl ReplicaReport {

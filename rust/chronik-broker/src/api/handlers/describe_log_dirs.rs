@@ -44,13 +44,13 @@ pub(crate) async fn handle(
     let image = broker.node.image();
     let Inventory { replicas, volume, is_disk_full } = collect_inventory(&broker.hosts).await;
     let mut topics: SortedMap<&str, Vec<DescribeLogDirsPartition>> = SortedMap::new();
-    for replica in replicas {
+    for replica in &replicas {
         let Some(topic) = image.topic_by_id(replica.key.topic) else { continue };
         if requested
             .as_ref()
             .is_none_or(|requested| requested.contains(&(&topic.name, replica.key.partition.0)))
         {
-            topics.entry(&topic.name).or_default().push(describe_replica(&replica, request.include_progress));
+            topics.entry(&topic.name).or_default().push(describe_replica(replica, request.include_progress));
         }
     }
     let topic = |(name, mut partitions): (&str, Vec<DescribeLogDirsPartition>)| {
@@ -76,6 +76,7 @@ pub(crate) async fn handle(
         response.diagnosed_by = broker.node.config.node.0;
         let may_see_settings = context.permissions.allows_on_cluster(Operation::DescribeConfigs);
         response.findings = diagnosis::findings(&broker.node, is_disk_full, may_see_settings);
+        response.findings.extend(diagnosis::rejections(broker, &replicas));
         response.replica_reports = diagnosis::replica_reports(broker).await;
     }
     Ok(Some(response))

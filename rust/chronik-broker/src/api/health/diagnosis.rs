@@ -2,13 +2,16 @@
 //!
 //! It reads only local state, so it also works without a controller.
 
+use chronik_metadata::Assignment;
 use chronik_replica::{Host, Replica, ReplicaError};
+use chronik_sorted::SortedSet;
 use chronik_wire::messages::describe_log_dirs::{Finding, METADATA_TOPIC, ReplicaReport};
 use chronik_wire::types::PartitionKey;
 use futures_util::future::join_all;
 
 use super::replicas::assigned_partitions;
 use super::{readiness, readmission};
+use crate::api::inspection::ReplicaSummary;
 use crate::api::parts::BrokerParts;
 use crate::state::node_state::NodeState;
 
@@ -19,7 +22,7 @@ pub(crate) fn findings(node: &NodeState, is_disk_full: bool, may_see_settings: b
     if is_disk_full {
         add(Finding::FULL_DISK, id, format!("node {id} has a full disk, and rejects produce requests"));
     }
-    if let Some(latency) = node.disk.disabling_stall() {
+    if let Some(latency) = Some(node.disk.latency()).filter(|latency| node.disk.is_stall(latency.ms)) {
         add(Finding::STALLED_DISK, id, format!("node {id} has a stalled disk: {latency}"));
     }
     if node.clock.deviates() {
@@ -32,8 +35,9 @@ pub(crate) fn findings(node: &NodeState, is_disk_full: bool, may_see_settings: b
         );
     }
     if node.membership.is_recovering_from_rollback() {
-        let cause =
-            format!("node {id} runs on an older copy of its disk, so its replicas do not all vote yet");
+        let cause = format!(
+            "node {id} runs on an older copy of its disk or metadata log, so its replicas do not all vote yet"
+        );
         add(Finding::DISK_ROLLBACK, id, cause);
     } else if node.membership.has_stopped_uncleanly() {
         add(
@@ -52,6 +56,11 @@ pub(crate) fn findings(node: &NodeState, is_disk_full: bool, may_see_settings: b
         let cause = format!("node {other} has no vote: its disk has changed and has not been readmitted");
         add(Finding::NEEDS_READMISSION, other.0, cause);
     }
+    let assignments = image.topics().flat_map(|topic| &topic.partitions);
+    let vacated: SortedSet<_> = assignments.flat_map(Assignment::vacancies).collect();
+    for former in vacated.into_iter().filter(|former| !image.brokers.contains_key(former)) {
+        add(Finding::MISSING_REPLICAS, former.0, format!("node {former} is no longer a member"));
+    }
     for disagreement in image.policy.disagreements() {
         let mut cause = format!("the nodes disagree on {}", disagreement.setting);
         if may_see_settings {
@@ -61,6 +70,31 @@ pub(crate) fn findings(node: &NodeState, is_disk_full: bool, may_see_settings: b
             cause += &format!(": {}; {applied} applies", values.join(", "));
         }
         add(Finding::SETTING_DISAGREEMENT, -1, cause);
+    }
+    findings
+}
+
+/// Returns the conditions under which this node rejects or delays work although its replicas are intact.
+pub(crate) fn rejections(broker: &BrokerParts, replicas: &[ReplicaSummary]) -> Vec<Finding> {
+    let (node, id, image) = (&*broker.node, broker.node.config.node.0, broker.node.image());
+    let finding = |kind: &str, cause| Finding { kind: kind.to_owned(), node: id, cause };
+    let limits = node.config.reached_limits.lasting(broker.runtime.now_ms()).into_iter();
+    let mut findings: Vec<_> = limits
+        .map(|(limit, message)| {
+            finding(Finding::LIMIT_REACHED, format!("node {id} has reached the limit {limit}: {message}"))
+        })
+        .collect();
+    let mut below =
+        replicas.iter().filter(|replica| replica.isr_size(node).is_some_and(|size| size < replica.min_isr));
+    if let Some(ReplicaSummary { key, .. }) = below.next() {
+        let topic = image.topic_by_id(key.topic).map_or("", |topic| &topic.name);
+        let others = Some(below.count()).filter(|count| *count > 0).map(|count| format!(" and {count} more"));
+        let cause = format!(
+            "node {id} rejects writes with acks=all to {topic}/{}{}, because the ISR is below min.insync.replicas",
+            key.partition,
+            others.unwrap_or_default()
+        );
+        findings.push(finding(Finding::BELOW_MIN_ISR, cause));
     }
     findings
 }

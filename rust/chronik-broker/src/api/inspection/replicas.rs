@@ -4,6 +4,7 @@ use chronik_replica::Host;
 use chronik_wire::types::{Offset, PartitionKey};
 
 use crate::state::hosts::Hosts;
+use crate::state::node_state::NodeState;
 
 /// The local state of one replica, which is not confirmed by the read gate.
 #[derive(Debug, Clone, Copy)]
@@ -36,6 +37,16 @@ pub struct ReplicaSummary {
     pub is_hibernating: bool,
     /// Whether the replica has stopped after a fault.
     pub is_stopped: bool,
+}
+
+impl ReplicaSummary {
+    /// Returns the size of the ISR if the replica is the leader. A newly elected leader has not announced one yet.
+    pub fn isr_size(&self, node: &NodeState) -> Option<usize> {
+        node.with_cluster_view(|view| {
+            view.live_leader(self.key).filter(|(leader, _)| self.is_leader && *leader == node.config.node)?;
+            Some(view.leadership(self.key)?.isr.len())
+        })
+    }
 }
 
 /// The replicas and the disk usage of a node.
