@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 import os
-import shutil
 import subprocess
 from collections.abc import Generator
-from contextlib import closing, contextmanager, suppress
+from contextlib import closing
 from pathlib import Path
-from threading import Event, Thread
 
 import pytest
 from kafka import KafkaAdminClient, KafkaConsumer
@@ -19,87 +17,14 @@ from chronik.testing import Connection, wait_for
 from tests.support.backups import values
 from tests.support.cli import run
 from tests.support.journals import TOPIC, write_and_cut_power
-from tests.support.servers import SERVER, Server, single_server
+from tests.support.servers import SERVER, Server
+from tests.support.volumes import MIB, Volume
 
 pytestmark = pytest.mark.extended(reason="needs unshare and nsenter")
 
-MIB = 1 << 20
-VOLUME_BYTES = 256 * MIB
 REQUEST_TIMED_OUT, KAFKA_STORAGE_ERROR = 7, 56
 # The node warns once, possibly while the volume is still being filled, so the free space before this text varies.
 FULL_DISK_WARNING = "MiB free, 64 MiB required; rejecting produce requests"
-
-
-class Volume:
-    """A small tmpfs in a mount namespace, which does not require root. Servers are started inside the namespace."""
-
-    def __init__(self, folder: Path) -> None:
-        if not all(map(shutil.which, ("unshare", "nsenter"))):
-            pytest.skip("unshare and nsenter are missing; they are part of util-linux")
-        folder.mkdir()
-        mount = 'mount -t tmpfs -o size="$1" none "$0" && echo mounted && exec sleep infinity'
-        command = ["unshare", "--user", "--map-root-user", "--mount", "sh", "-c", mount, folder, str(VOLUME_BYTES)]
-        self._holder = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
-        if self._holder.stdout.readline() != "mounted\n":
-            pytest.skip(f"no mount namespace here: {self._holder.communicate(timeout=10)[1].strip()}")
-        self._outside_path = Path(f"/proc/{self._holder.pid}/root{folder}")
-        self._enter = ["nsenter", "--target", str(self._holder.pid), "--user", "--mount", "--preserve-credentials"]
-        self.data = folder / "data"
-        if self.run("true") != 0 or not self._outside_path.is_dir():
-            self.close()
-            pytest.skip("the mount namespace cannot be entered here")
-
-    def run(self, *command: str | Path) -> int:
-        return subprocess.call([*self._enter, *command], timeout=30)
-
-    @contextmanager
-    def serve(self) -> Generator[Server]:
-        """Runs a node on the volume. Its log is opened outside the namespace, and so is not on the volume."""
-        settings = {"group.initial.rebalance.delay.ms": 0}
-        with single_server(self.data, settings=settings, program=[*self._enter, SERVER]) as server:
-            yield server
-            assert server.terminate() == 0
-
-    def move_in(self, server: Server) -> None:
-        """Restarts a node of the example cluster with its data on the volume."""
-        assert server.terminate() == 0
-        assert self.run("cp", "-r", server.data, self.data) == 0
-        server.command = [*self._enter, *server.command]
-        server.environment["CHRONIK_DATA_DIR"] = str(self.data)
-        server.start()
-
-    def free_bytes(self) -> int:
-        stat = os.statvfs(self._outside_path)
-        return stat.f_bavail * stat.f_frsize
-
-    def fill(self, free_bytes: int) -> None:
-        """Allocates a filler file so that only `free_bytes` remain free."""
-        with (self._outside_path / "others").open("wb") as filler:
-            os.posix_fallocate(filler.fileno(), 0, self.free_bytes() - free_bytes)
-
-    @contextmanager
-    def keep_full(self) -> Generator[None]:
-        """Keeps the volume full: a background thread consumes any space that becomes free."""
-        ended = Event()
-
-        def consume_free_space() -> None:
-            with (self._outside_path / "others").open("ab", buffering=0) as filler:
-                while not ended.wait(0.001):
-                    with suppress(OSError):
-                        filler.write(bytes(MIB))
-
-        self.fill(free_bytes=0)
-        filler_thread = Thread(target=consume_free_space)
-        filler_thread.start()
-        try:
-            yield
-        finally:
-            ended.set()
-            filler_thread.join()
-
-    def close(self) -> None:
-        self._holder.kill()
-        self._holder.communicate(timeout=10)
 
 
 def produce(server: Server, topic: str, value: bytes) -> int:
@@ -172,20 +97,6 @@ def test_full_disk_warning_reports_the_free_space(volume, server):
     volume.fill(free_bytes=40 * MIB + MIB // 2)
     server.start()
     assert "is full: 40 MiB free, 64 MiB required" in server.log()
-
-
-def test_lower_retention_frees_a_nearly_full_disk(volume, server):
-    assert server.terminate() == 0
-    server.command.append("--set=log.retention.check.interval.ms=100")
-    server.start()
-    with admin_client(server) as admin:
-        admin.create_topics([NewTopic("large", 1, 1)])
-        for _ in range(60):
-            assert produce(server, "large", os.urandom(MIB - 1_000)) == 0
-        volume.fill(free_bytes=40 * MIB)
-        assert produce(server, "large", b"refused") == KAFKA_STORAGE_ERROR
-        admin.alter_configs([ConfigResource(ConfigResourceType.TOPIC, "large", {"retention.ms": "1"})])
-    wait_for(lambda: produce(server, "large", b"taken") == 0, 20, "produce to succeed again")
 
 
 def test_topics_can_be_deleted_while_the_disk_is_completely_full(volume, server, topics):

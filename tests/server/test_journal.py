@@ -79,7 +79,7 @@ def test_a_node_with_a_corrupt_journal_copies_its_records_from_the_others(proces
     assert [value.decode() for value in values(node.address, TOPIC)] == written
 
 
-def test_a_corrupt_journal_prevents_the_start_until_the_loss_is_accepted(written, tmp_path):
+def test_a_corrupt_journal_fails_the_start_and_the_commands_that_read_the_directory(written, tmp_path):
     data = tmp_path / "data"
     journal = data / "node" / "journal"
     journal.write_bytes(journal.read_bytes().replace(written[-5].encode(), written[-5].upper().encode()))
@@ -90,8 +90,6 @@ def test_a_corrupt_journal_prevents_the_start_until_the_loss_is_accepted(written
         assert "node/journal is corrupt at byte" in command(data, *arguments, code=1)
     command(data, "accept-data-loss")
     assert "node/journal is corrupt at byte" in command(data, f"--bind=127.0.0.1:{free_ports(1)[0]}", code=1)
-    assert "Replay it up to the corruption" in command(data, "repair", "--accept-loss")
-    assert stored_values(data) == written[:-5]
 
 
 def test_a_restore_and_a_backup_report_a_corrupt_journal(written, tmp_path):

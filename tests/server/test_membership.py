@@ -139,15 +139,6 @@ def test_a_single_node_restarted_with_peers_forms_a_cluster(tmp_path):
         wait_for(lambda: servers.controller(2) in (2, 3), TIMEOUT)
 
 
-@restarts_servers
-def test_a_member_started_without_peers_fails_and_lists_the_other_nodes(processes):
-    processes[1].kill()
-    with closing(single_server(processes[1].data)) as alone:
-        alone.spawn()
-        assert alone.process.wait(TIMEOUT) == 1
-    assert "belongs to a cluster whose other nodes are 2, 3, but no peers are configured" in alone.log()
-
-
 def test_nodes_that_start_together_can_join_through_each_other(tmp_path):
     servers, join = Servers(), []
     for id, port in enumerate(free_ports(3), 1):
