@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import lzma
+import shutil
 import subprocess
 from contextlib import closing
 
@@ -309,6 +310,16 @@ def test_stored_vote_is_replayed_from_the_journal(release, tmp_path):
         # The other nodes are not running, so no election can produce this vote.
         voter.spawn()
         wait_for(lambda: level_7.read_vote(state) == stored["vote"], TIMEOUT_SECONDS, "the vote in the state file")
+
+
+@pytest.mark.parametrize("archive", sorted(DATA_DIR.glob("*/labels/server.tar.xz")), ids=lambda path: path.parts[-3])
+def test_stored_labels_rebuild_the_metadata(archive, tmp_path):
+    expected, data = unpack(archive, tmp_path), tmp_path / "data"
+    shutil.rmtree(data / f"{1:032x}-0")
+    command(data, "repair", "--accept-loss")
+    with serve(data) as server:
+        assert [value.decode() for value in values(server.address, "orders")] == expected["orders"]
+        assert read_topic_configs(server.address, ["orders"]) == {"orders": expected["configuration"]}
 
 
 @pytest.mark.parametrize("path", HISTORIES, ids=archive_id)

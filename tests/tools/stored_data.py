@@ -3,8 +3,8 @@
 With a release installed, `python -m tests.tools.stored_data NAME` writes the data set `tests/data/NAME`. It
 contains one archive for each way to run chronik (in process or as servers) and to stop it (cleanly or killed),
 one archive with users, one with schemas, one after an unclean election, one with a journal, three with the formats
-of levels 6 and 7, a backup, a saved history and a snapshot. Add a set whenever a format changes. Never modify the sets
-of published releases, because they are the exact output of those.
+of levels 6 and 7, one with topic labels, a backup, a saved history and a snapshot. Add a set whenever a format
+changes. Never modify the sets of published releases, because they are the exact output of those.
 
 Each of the four main archives contains the data directories of three nodes, and `expected.json`, which records
 what clients read from the cluster before it was stopped.
@@ -33,7 +33,7 @@ from chronik import cli
 from chronik.testing import Connection, FetchResult, ListOffsetsResult, ProduceResult, encode_batch, wait_for
 from tests.support import backups, journals
 from tests.support.paths import ROOT
-from tests.support.servers import NODES
+from tests.support.servers import NODES, single_server
 from tests.tools.chaos.servers import ProxiedServers
 from tests.tools.stored_level_7 import trim_journal, write_single_server, write_voter
 from tests.tools.stored_schemas import call, read_schemas, write_schemas
@@ -514,6 +514,22 @@ def write_level_7_archives(archives: Path) -> None:
             pack(Path(folder), archives / f"{name}.tar.xz")
 
 
+def write_label_archive(archive: Path) -> None:
+    """Archives a single server with the label of a topic, from which `repair` can rebuild the metadata."""
+    config = {"retention.ms": "-1", "segment.ms": FOREVER_MS}
+    with tempfile.TemporaryDirectory() as folder:
+        data = Path(folder) / "data"
+        with single_server(data) as server:
+            admin = AdminClient({"bootstrap.servers": server.address})
+            admin.create_topics([NewTopic("orders", 1, 1, config=config)])["orders"].result(TIMEOUT_SECONDS)
+            produce_at_leader(server.address, "orders", 0, encode_batch([b"labelled"]))
+            wait_for(lambda: any(data.glob("*/topic")), TIMEOUT_SECONDS, "the label")
+            assert server.terminate() == 0
+        (Path(folder) / "expected.json").write_text(json.dumps({"orders": ["labelled"], "configuration": config}))
+        archive.parent.mkdir(parents=True)
+        pack(Path(folder), archive)
+
+
 def write_backup(path: Path) -> None:
     """Backs up three running servers, and saves next to the file what clients read from them."""
     with tempfile.TemporaryDirectory() as folder, run_servers(Path(folder), config=WRITE_CONFIG) as opened:
@@ -549,6 +565,7 @@ def main(name: str) -> None:
     write_journal_archive(set_dir / "journal" / "server.tar.xz")
     write_level_6_archive(set_dir / "level-6" / "cluster.tar.xz")
     write_level_7_archives(set_dir / "level-7")
+    write_label_archive(set_dir / "labels" / "server.tar.xz")
     write_backup(set_dir / "running-cluster.backup")
     write_snapshot(set_dir / "snapshot.chronik")
 
