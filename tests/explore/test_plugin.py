@@ -98,6 +98,10 @@ def test_accepted(chronik_cluster):
     assert f"Timeline: {timeline.as_uri()}" in result.stdout.str()
     cases = ElementTree.parse(pytester.path / "junit.xml").findall(".//testcase")
     assert [[child.tag for child in case if child.tag == "failure"] for case in cases] == [["failure"], []]
+    properties = [{each.get("name"): each.get("value") for each in case.iter("property")} for case in cases]
+    assert properties[0]["chronik_faults"].endswith("@Produce:$1/0#1")
+    assert "but duplicates@Produce:orders is accepted" in properties[1]["chronik_not_counted"]
+    assert f"  not counted: {properties[1]['chronik_not_counted']}" in result.outlines
     first, _ = map(json.loads, (pytester.path / "report.jsonl").read_text().splitlines())
     assert first["findings"][0]["token"].endswith("@Produce:$1/0#1")
     cached = json.loads((pytester.path / ".pytest_cache/v/chronik/explore").read_text())
@@ -181,7 +185,7 @@ def test_dying(chronik_cluster):
         "test_without_traffic": "no Kafka client sent a request t",
         "test_failing": "it fails without faults",
         "test_skipped": "it is skipped",
-        "test_expected_failure": "it fails without faults",
+        "test_expected_failure": "it is expected to fail",
         "test_with_a_fault": "it injects a fault itself (inter",
         "test_with_a_token": "it replays the faults of its mar",
         "test_with_state": "its second run without faults fa",
@@ -211,6 +215,92 @@ def test_thread(chronik_cluster):
         ["  Crash: a thread ended with AddressError: *", "*chronik exception in a thread*", "logged"]
     )
     run(pytester, tests, "--chronik-replay", LOST).assert_outcomes(failed=1)
+
+
+HIDDEN_FAILURES = """
+import asyncio
+
+def test_subtest(chronik_cluster, subtests):
+    with subtests.test("before the write"):
+        pass
+    with subtests.test("the write"):
+        assert publish(chronik_cluster) == ["a"]
+
+def test_plugin(chronik_cluster, request):
+    request.node.is_wrong = publish(chronik_cluster) != ["a"]
+
+def test_thread(chronik_cluster):
+    thread = threading.Thread(target=lambda: 1 / (publish(chronik_cluster) == ["a"]))
+    thread.start()
+    thread.join()
+
+@pytest.mark.parametrize("end", ["kept", "cancelled", "handled"])
+def test_task(chronik_cluster, end, request):
+    async def serve():
+        assert publish(chronik_cluster) == ["a"]
+
+    async def main():
+        request.node.task = task = asyncio.create_task(serve())
+        await asyncio.wait([task])
+        if end == "cancelled":
+            task.cancel()
+        if end != "kept":
+            await asyncio.gather(task, return_exceptions=True)
+
+    asyncio.run(main())
+"""
+FAILING_PLUGIN = """
+import pytest
+
+@pytest.hookimpl(wrapper=True, tryfirst=True)
+def pytest_runtest_makereport(item, call):
+    report = yield
+    if call.when == "call" and getattr(item, "is_wrong", False):
+        report.outcome, report.longrepr = "failed", "a soft assertion failed"
+    return report
+"""
+
+
+@pytest.mark.parametrize("way", [pytest.param("search", marks=slow("has forty runs")), "replay", "marker"])
+def test_subtests_plugins_threads_and_tasks_fail_a_run(pytester, way):
+    pytester.makeconftest(FAILING_PLUGIN)
+    marker = f"pytestmark.append(pytest.mark.chronik(faults='{LOST}'))" if way == "marker" else ""
+    options = {"search": ["--chronik-explore", "--chronik-explore-runs=1"], "replay": ["--chronik-replay", LOST]}
+    output = run(pytester, HIDDEN_FAILURES + marker, "-rfp", *options.get(way, [])).stdout.str()
+    assert re.findall(r"^PASSED test_shop.py::(\S+)", output, re.MULTILINE) == ["test_task[handled]"]
+    assert len(set(re.findall(r"^FAILED test_shop.py::(\S+)", output, re.MULTILINE))) == 5
+    assert "point not reached" not in output
+
+
+@slow("waits for a write that never arrives")
+def test_a_write_that_was_held_back_is_lost_only_if_it_does_not_arrive_after_the_test(pytester):
+    tests = """
+from confluent_kafka import Producer
+from chronik._explore import limits
+
+pytestmark = pytestmark[:1]
+
+@pytest.mark.parametrize("is_dropped", [True, False])
+def test_write(chronik_cluster, is_dropped, request, monkeypatch):
+    monkeypatch.setattr(limits, "LATE_WRITE_SECONDS", 0.5 if is_dropped else 60)
+    trace = request.config.pluginmanager.getplugin("chronik-replay").run.trace
+    producer = Producer({"bootstrap.servers": chronik_cluster.bootstrap_servers})
+    producer.produce("orders", "a")
+    # The test gives up at the first error, as if a timeout had expired during the outage.
+    while producer.flush(0.01) and not any(step.error for step in trace.steps):
+        pass
+    trace.is_held_back = bool(trace.fired)
+    if is_dropped:
+        del producer
+    assert chronik_cluster.records("orders")
+"""
+    outage = ["outage.NOT_ENOUGH_REPLICAS@Produce:orders/0#1"]
+    cache = pytester.path / ".pytest_cache/v/chronik/explore"
+    cache.parent.mkdir(parents=True)
+    cache.write_text(json.dumps({f"test_shop.py::test_write[{each}]": outage for each in (True, False)}))
+    lines = summary(run(pytester, tests, "--chronik-explore", "--chronik-explore-runs=1"))
+    assert "1 failed;" in lines["test_write[True]"]
+    assert "outlasted the test's wait" in lines["test_write[False]"]
 
 
 def test_tests_without_kafka_share_their_session_and_fail_the_exploration(pytester):

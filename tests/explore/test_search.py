@@ -7,6 +7,7 @@ import itertools
 from collections import Counter
 
 import pytest
+from confluent_kafka import KafkaError, KafkaException
 
 from chronik._explore import report
 from chronik._explore.candidates import Selection, single_faults
@@ -18,6 +19,7 @@ from chronik._explore.roles import Trait
 from chronik._explore.search import Search, Settings
 from chronik._explore.tokens import format_token, parse_token
 from chronik._explore.trace import Failure, Fired, Outcome, StableNames, Step, Trace
+from chronik._plugin.explore.failures import describe_crash
 
 MEMBER = Trait.MEMBER | Trait.RESPONSE
 WRONG_TOTAL = Failure("check", "AssertionError at line 9", "wrong total")
@@ -171,6 +173,19 @@ def test_accepting_one_crash_leaves_another_under_the_same_kind_of_fault():
     assert tokens(model.explore(accept=[CRASH.origin]).findings) == ["lag@Fetch:orders/0#1"]
 
 
+def test_an_accepted_crash_does_not_hide_another_of_the_same_run():
+    other = CRASH._replace(signature="OSError at app.py:9", origin="OSError@app.py:close")
+    model = Model(edit=lambda token, outcome: outcome.crashes.extend([CRASH, other] if token else []))
+    assert [each.diagnosis.cause for each in model.explore(accept=[CRASH.origin]).findings] == [other.origin]
+
+
+@pytest.mark.parametrize(("accepted", "count"), [("", 0), (".UNKNOWN_MEMBER_ID", 0), (".NOT_COORDINATOR", 1)])
+def test_a_crash_is_accepted_with_its_own_error_code_or_without_one(accepted, count):
+    crash = describe_crash(KafkaException(KafkaError(KafkaError.UNKNOWN_MEMBER_ID)))
+    name = crash.origin.replace(".UNKNOWN_MEMBER_ID", accepted)
+    assert len(Model(lambda token: crash if token else None).explore(accept=[name], runs=1).findings) == count
+
+
 @pytest.mark.parametrize(("prefix", "found"), [("lag", ["lag@Fetch:orders/0#2"]), ("", [])])
 def test_a_crash_in_a_passing_run_is_a_finding_unless_the_recordings_have_it(prefix, found):
     model = Model(edit=lambda token, outcome: outcome.crashes.extend([CRASH] * token.startswith(prefix)))
@@ -198,14 +213,20 @@ def test_the_search_can_stop_at_the_first_failure_that_repeats():
     once, lost = iter([TIMEOUT]), "lose_response@Produce:bills/0#2"
     model = Model(lambda token: next(once, None) if token.startswith("evict") else WRONG_TOTAL if token else None)
     assert tokens(model.explore(stops_at_first=True).findings) == [lost]
-    assert model.runs[5:] == [lost] * 3 + [""] * 3
+    assert model.runs[7:] == [lost] * 3 + [""] * 3
 
 
-@pytest.mark.parametrize(("failure", "verdict"), [(TIMEOUT, "gave up"), (WRONG_TOTAL, "failed"), (CRASH, "failed")])
-def test_only_a_test_that_was_waiting_can_have_given_up(failure, verdict):
-    model = Model(
-        lambda token: failure if token else None, edit=lambda _, run: setattr(run.trace, "is_held_back", True)
-    )
+@pytest.mark.parametrize(
+    ("failure", "committed", "verdict"),
+    [(TIMEOUT, 3, "gave up"), (TIMEOUT, 4, "failed"), (WRONG_TOTAL, 3, "failed"), (CRASH, 3, "failed")],
+)
+def test_only_a_test_that_was_waiting_for_unfinished_input_can_have_given_up(failure, committed, verdict):
+    def hold_back(token, outcome):
+        if token:
+            trace = billing_trace(committed=committed)
+            outcome.trace = dataclasses.replace(trace, fired=outcome.trace.fired, is_held_back=True)
+
+    model = Model(lambda token: failure if token else None, edit=hold_back)
     assert list(model.explore(runs=1).verdicts.values()) == [verdict]
 
 
@@ -231,17 +252,31 @@ def test_a_fault_that_the_client_did_not_notice_does_not_count():
     assert never.explore(runs=2).skipped == "no fault reached a client in 4 runs"
 
 
-def test_a_failure_that_does_not_repeat_is_no_finding():
-    failures = iter([WRONG_TOTAL, WRONG_TOTAL, None, None])
-    result = Model(lambda token: next(failures) if token == "lag@Fetch:orders/0#1" else None).explore()
-    assert result.findings == []
-    assert [(each.failures, each.attempts) for each in result.unconfirmed] == [(2, 4)]
+@pytest.mark.parametrize(("second", "found", "controls"), [(None, [], 0), (WRONG_TOTAL, [(2, 6)], 10)])
+def test_a_failure_is_a_finding_if_it_repeats_at_all(second, found, controls):
+    failures = iter([WRONG_TOTAL, None, None, second])
+    model = Model(lambda token: next(failures, None) if token == "lag@Fetch:orders/0#1" else None)
+    result = model.explore()
+    assert [(each.failures, each.attempts) for each in result.findings] == found
+    assert [each.reason for each in result.uncounted] == ([] if found else ["the failure did not repeat"])
+    assert model.runs[2:].count("") == controls
+
+
+def test_a_test_that_gave_up_is_repeated_with_the_shortest_form_of_its_fault():
+    outage = "outage.NOT_COORDINATOR@OffsetCommit:g#1"
+
+    def hold_back(token, outcome):
+        outcome.trace = dataclasses.replace(billing_trace(committed=0), fired=outcome.trace.fired)
+        outcome.trace.is_held_back = token == outage
+
+    result = Model(lambda token: TIMEOUT if token else None, edit=hold_back).explore([outage], runs=1)
+    assert (tokens(result.uncounted), tokens(result.findings)) == ([outage], [outage.replace("outage", "error")])
 
 
 def test_a_test_that_later_fails_without_faults_has_no_findings():
     model = Model(lambda token: WRONG_TOTAL if len(model.runs) > 2 else None)
     result = model.explore()
-    assert (result.findings, ["flaky" in each.doubt for each in result.unconfirmed]) == ([], [True])
+    assert (result.findings, "flaky" in result.uncounted[-1].reason) == ([], True)
 
 
 def test_a_test_that_fails_its_second_recording_is_not_explored():

@@ -227,19 +227,18 @@ def _show_result(result: Result, title: str, wording: report.Wording) -> int:
         print_lines(
             f"Under {format_token(result.findings[0].schedule)}:", *_details_of(result.findings[0].outcome).lines, ""
         )
-    for finding in result.unconfirmed:
-        link = _details_of(finding.outcome).timeline.as_uri()
-        print_lines(f"warning: {report.describe_unconfirmed(finding, wording)}; timeline: {link}")
+    for finding in result.uncounted:
+        link = "" if finding.is_accepted else f"; timeline: {_details_of(finding.outcome).timeline.as_uri()}"
+        print_lines(f"not counted: {report.describe_uncounted(finding, wording)}{link}")
     for text in report.describe_failures_without_fault(result):
-        print_lines(f"warning: {text}")
-    for defect, schedule in result.defects.items():
-        print_lines(f"warning: known defect: {defect.text}; replay: {wording.replay(format_token(schedule))}")
+        print_lines(f"not counted: {text}")
     print_lines(report.summarize(result))
     return int(bool(result.findings))
 
 
 def _remove_unreported(directory: Path, result: Result) -> None:
-    reported = {_details_of(finding.outcome).timeline for finding in (*result.findings, *result.unconfirmed)}
+    failed = (*result.findings, *result.uncounted)
+    reported = {_details_of(finding.outcome).timeline for finding in failed if not finding.is_accepted}
     for path in set(directory.iterdir()) - reported:
         path.unlink()
     if not reported:

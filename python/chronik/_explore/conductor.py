@@ -71,14 +71,26 @@ class Conductor:
         for conducted in self._clusters:
             runtime = runtime_of(conducted.cluster)
             outcome.topics_read.update(runtime.topics_read)
-            self.trace.has_requests |= conducted.may_have_fed_clients()
+            # A fetch from before the run may have delivered records.
+            self.trace.has_requests |= conducted.had_clients and conducted.has_appended(since_start=True)
             # Passing runs with faults are compared with nothing.
             if failure is not None or not self.schedule:
                 outcome.topics |= conducted.read_topics()
             outcome.application_errors += [error for running in runtime.applications for error in running.errors]
             if runtime.first_fault is not None:
                 outcome.obstacle = f"it injects a fault itself ({runtime.first_fault})"
+        is_writing = self.trace.is_held_back and any(fired.step.api == "Produce" for fired in self.trace.fired)
+        if is_writing and failure is not None and failure.kind in ("check", "timeout"):
+            outcome.has_late_write = self._wait_for_late_write()
         return outcome
+
+    def _wait_for_late_write(self) -> bool:
+        deadline = clock.monotonic() + limits.LATE_WRITE_SECONDS
+        while not any(conducted.has_appended() for conducted in self._clusters):
+            if clock.monotonic() > deadline:
+                return False
+            clock.sleep(limits.DENIAL_SECONDS)
+        return True
 
 
 class _ConductedCluster:
@@ -99,6 +111,7 @@ class _ConductedCluster:
         self._is_closed = False
         stats = cluster.stats()
         self.had_clients, self._appended = stats["connections_open"] > 0, stats["records_appended"]
+        self._appended_at_close = 0
         groups = Groups(self._current_members() if self.had_clients else [])
         self._injector = Injector(progress, groups, self._changes.count_followers)
         self._thread = HolderThread(
@@ -111,7 +124,7 @@ class _ConductedCluster:
         with self._lock:
             if self._is_closed:
                 return
-            self._is_closed = True
+            self._is_closed, self._appended_at_close = True, self._count_appended()
             self._perform(self._injector.close(clock.monotonic()))
             while self._held:
                 self._held.popitem()[1].release()
@@ -119,15 +132,17 @@ class _ConductedCluster:
         with contextlib.suppress(ValueError):
             self._runtime.before_stop.remove(self._before_stop)
 
-    def may_have_fed_clients(self) -> bool:
-        """Whether a fetch from before the run may have delivered records."""
-        is_running = self._runtime.engine is self._engine
-        return self.had_clients and is_running and self.cluster.stats()["records_appended"] > self._appended
+    def has_appended(self, *, since_start: bool = False) -> bool:
+        """Whether the cluster has stored records since the faults ended, or since the start of the run."""
+        return self._count_appended() > (self._appended if since_start else self._appended_at_close)
 
     def read_topics(self) -> contents.Contents:
         if self._runtime.engine is self._engine:
             self._saved_topics |= contents.read(self._runtime, self._progress.trace)
         return self._saved_topics
+
+    def _count_appended(self) -> int:
+        return self.cluster.stats()["records_appended"] if self._runtime.engine is self._engine else 0
 
     def _current_members(self) -> list[Member]:
         applications = {

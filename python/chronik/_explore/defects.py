@@ -1,4 +1,4 @@
-"""Known defects of client libraries. They would fail every test that uses the library, so they are only warnings."""
+"""Known defects of client libraries. They would fail every test that uses the library, so they do not count."""
 
 from __future__ import annotations
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+from collections.abc import Collection
 from typing import Final, NamedTuple
 from urllib.parse import quote
 
@@ -49,14 +51,24 @@ def diagnose(baseline: Baseline, outcome: Outcome) -> Diagnosis:
     return Diagnosis(kind, evidence, _name_cause(kind, baseline, trace))
 
 
-def has_given_up(baseline: Baseline, outcome: Outcome) -> bool:
-    """Whether the test stopped waiting for something that a fault was still holding back."""
+def is_accepted(name: str, accepted: Collection[str]) -> bool:
+    """Whether a finding is among the accepted ones. The name of a crash without its error code matches every code."""
+    return name in accepted or re.sub(r"^(\w+)\.\w+@", r"\1@", name) in accepted
+
+
+def has_given_up(baseline: Baseline, outcome: Outcome, *, is_application: bool) -> bool:
+    """Whether the test ended while a fault held a client back, and the application had not finished its input."""
     failure, trace = outcome.failure, outcome.trace
     if failure is None or failure.kind not in ("check", "timeout") or not trace.is_held_back:
         return False
-    is_behind = baseline.fewer_deliveries(trace) or baseline.has_fewer_writes(trace)
-    is_only_delayed = trace.fired[-1].fault.kind == "slow"
-    return failure.kind == "timeout" or bool(is_behind) or is_only_delayed
+    if outcome.has_late_write:
+        return True
+    if failure.kind == "check" and has_abandoned_write(baseline, outcome, is_application=is_application):
+        return False
+    if baseline.fewer_deliveries(trace):
+        return True
+    is_waiting = failure.kind == "timeout" or baseline.has_fewer_writes(trace) or trace.fired[-1].fault.kind == "slow"
+    return is_waiting and not baseline.has_committed_input(trace)
 
 
 def is_refusal(baseline: Baseline, outcome: Outcome) -> bool:
@@ -81,8 +93,8 @@ def awaits_refused_commit(baseline: Baseline, outcome: Outcome) -> bool:
     return is_outage and failure is not None and failure.awaits_commits and not is_behind
 
 
-def has_ignored_refusal(baseline: Baseline, outcome: Outcome, *, is_application: bool) -> bool:
-    """Whether the application has continued as if a write that it never repeated had succeeded.
+def has_abandoned_write(baseline: Baseline, outcome: Outcome, *, is_application: bool) -> bool:
+    """Whether the application has continued as if a write had succeeded that no broker has acknowledged.
 
     ``is_application`` is whether the writer is known to be the code under test, and not the writer of its input.
     """

@@ -40,12 +40,12 @@ class Baseline:
     def __init__(self, first: Outcome, second: Outcome) -> None:
         """Both recordings have passed."""
         self.names = StableNames(first.trace, second.trace)
+        self.crashes = {crash.signature: crash for crash in (*first.crashes, *second.crashes)}
         self._recordings = (first, second)
 
-    def failure_of(self, outcome: Outcome) -> Failure | None:
-        """Returns the first crash that the recordings do not have, or else the test's own failure."""
-        usual = {crash.signature for recording in self._recordings for crash in recording.crashes}
-        return next((crash for crash in outcome.crashes if crash.signature not in usual), outcome.failure)
+    def new_crashes(self, outcome: Outcome) -> list[Failure]:
+        """Returns the crashes that the recordings do not have."""
+        return [crash for crash in outcome.crashes if crash.signature not in self.crashes]
 
     def topic_differences(self, outcome: Outcome) -> Iterator[Difference]:
         """Yields how the topics differ that all three runs could read."""

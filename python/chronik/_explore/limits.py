@@ -26,6 +26,8 @@ DISCOVERY_SECONDS: Final = 4.0
 REJOIN_SECONDS_MAX: Final = 10.0
 # How long a denied request waits. Without a wait, some clients would repeat it in a busy loop.
 DENIAL_SECONDS: Final = 0.1
+# How long a producer gets to repeat a write after the faults have ended.
+LATE_WRITE_SECONDS: Final = 3.0
 # Just above the default `fetch.max.wait.ms` of all clients.
 EARLIER_FETCH_SECONDS: Final = 0.6
 
@@ -36,10 +38,13 @@ HANG_DURATION_FACTOR: Final = 5
 # How long a run that is ended early gets to tear down its fixtures.
 TEARDOWN_SECONDS_MAX: Final = 30.0
 
-# How often a failure must repeat, and how many runs without faults must pass afterwards.
-CONFIRMATIONS: Final = 2
-HANG_CONFIRMATIONS: Final = 1
+# A schedule is repeated until it has failed or passed this often. A hang takes long, so two are enough.
+FAILURES_MAX: Final = 3
+HANGS_MAX: Final = 2
+PASSES_MAX: Final = 4
+# How many runs without faults must pass afterwards. A failure that is intermittent may also be so without its fault.
 CONTROL_RUNS: Final = 3
+INTERMITTENT_CONTROL_RUNS: Final = 10
 # How many schedules with the same failure are tried before that failure counts as not repeatable.
 CONFIRMED_SCHEDULES_MAX: Final = 2
 

@@ -142,20 +142,22 @@ def summarize(result: Result) -> str:
     return ", ".join(parts) + (f"; not tried: {', '.join(result.not_tried)}" if result.not_tried else "")
 
 
-def describe_unconfirmed(finding: Finding, wording: Wording) -> str:
-    """Returns the warning about a failure that is not a finding."""
+def describe_uncounted(finding: Finding, wording: Wording) -> str:
+    """Returns the line about a failure that is not a finding."""
     token = format_token(finding.schedule)
     counts = f"failed {finding.failures} of {format_count(finding.attempts, 'time')}"
     others = f"; also under {_join_some(map(format_token, finding.similar))}" if finding.similar else ""
-    text = f"{token} {counts} ({describe_failure(finding)}), but {finding.doubt}{others}"
+    text = f"{token} {counts} ({describe_failure(finding)}), but {finding.reason}{others}"
     return printable(f"{text}; replay: {wording.replay(token)}")
 
 
 def describe_failures_without_fault(result: Result) -> list[str]:
-    """Returns a warning for each way in which runs have failed before any fault."""
+    """Returns a line for each way in which runs have failed before any fault."""
     remedy = "the test is flaky, or its runs share a port or state that was not cleaned up"
     summaries = list(result.failures_without_fault.values())[:_LISTED_MAX]
-    return [printable(f"a run failed without a fault, with {summary}; {remedy}") for summary in summaries]
+    texts = [f"a run failed without a fault, with {summary}; {remedy}" for summary in summaries]
+    texts += [f"{crash.summary}, but it also does without faults" for crash in result.usual_crashes]
+    return list(map(printable, texts))
 
 
 def suggest_jobs(option: str, seconds: float, cpu_seconds: float) -> list[str]:

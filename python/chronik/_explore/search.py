@@ -11,14 +11,14 @@ from .._common import clock
 from .._common.counts import format_count
 from . import candidates, diagnosis, limits
 from .catalogue import KINDS
-from .defects import Defect, find_defect
+from .defects import find_defect
 from .diagnosis import Diagnosis
 from .differences import Baseline
 from .novelty import Novelty
-from .tokens import Schedule
-from .trace import Outcome, Trace
+from .tokens import Schedule, shortest_form
+from .trace import Failure, Outcome, Trace
 
-Phase: TypeAlias = Literal["faults", "pairs", "confirming"]
+Phase: TypeAlias = Literal["faults", "pairs", "shortening", "confirming"]
 Verdict: TypeAlias = Literal[
     "passed", "failed", "not reached", "not noticed", "accepted", "gave up", "refused", "client defect"
 ]
@@ -26,6 +26,7 @@ Verdict: TypeAlias = Literal[
 _NOT_TRIED: Final = ("not reached", "not noticed")
 # Bounds the runs of a test whose faults mostly do not count.
 _RUNS_PER_COUNTED_MAX: Final = 2
+_GAVE_UP: Final = "the test ended while the fault held a client back, before the application had finished its input"
 NO_REQUESTS: Final = "no Kafka client sent a request to a chronik cluster"
 
 
@@ -84,7 +85,8 @@ class Finding:
         failures: How many of those runs failed in the same way.
         similar: The other schedules whose failures have the same name.
         other_failures: The summaries of those that ended in other places.
-        doubt: Why the failure is only a warning.
+        reason: Why the failure does not count.
+        is_accepted: Whether the user has accepted it.
     """
 
     schedule: Schedule
@@ -95,7 +97,8 @@ class Finding:
     failures: int = 1
     similar: list[Schedule] = field(default_factory=list)
     other_failures: list[str] = field(default_factory=list)
-    doubt: str = ""
+    reason: str = ""
+    is_accepted: bool = False
 
 
 @dataclass
@@ -108,9 +111,9 @@ class Result:
         verdicts: The verdict of each schedule that was tried.
         suspects: The failures that have not been confirmed or rejected yet.
         findings: The confirmed failures, the gravest first.
-        unconfirmed: The failures that are only warnings.
+        uncounted: The failures that are not findings.
         failures_without_fault: The summaries of the runs that failed before any fault, by signature.
-        defects: The defects of clients that explain failures, each with a schedule that shows it.
+        usual_crashes: The crashes of the recordings.
         not_tried: What the search left out.
         seconds: How long the schedules took, without the recordings and confirmations, which are always serial.
     """
@@ -120,9 +123,9 @@ class Result:
     verdicts: dict[Schedule, Verdict] = field(default_factory=dict)
     suspects: list[Finding] = field(default_factory=list)
     findings: list[Finding] = field(default_factory=list)
-    unconfirmed: list[Finding] = field(default_factory=list)
+    uncounted: list[Finding] = field(default_factory=list)
     failures_without_fault: dict[str, str] = field(default_factory=dict)
-    defects: dict[Defect, Schedule] = field(default_factory=dict)
+    usual_crashes: list[Failure] = field(default_factory=list)
     not_tried: list[str] = field(default_factory=list)
     seconds: float = 0
 
@@ -159,6 +162,7 @@ class Search:
         if result.skipped is not None:
             return result
         self._baseline = baseline = Baseline(*recordings)
+        result.usual_crashes = list(baseline.crashes.values())
         self._novelty, trace = Novelty(baseline.names), recordings[0].trace
         singles = candidates.single_faults(trace, baseline.names, self._selection)
         if not singles:
@@ -177,6 +181,7 @@ class Search:
             passed = [(schedule, self._passed[schedule]) for schedule in singles if schedule in self._passed]
             pairs = candidates.pairs(passed, baseline.names, self._selection)
             self._try("pairs", iter(pairs), runs)
+        self._try_shortest_forms()
         result.not_tried = self._describe_not_tried(trace, len({*singles, *pairs} - self._started))
         self._confirm()
         if all(verdict in _NOT_TRIED for verdict in result.verdicts.values()):
@@ -205,10 +210,7 @@ class Search:
                 self._observer.begin_phase(phase)
             began, is_announced = clock.monotonic(), True
             for schedule, outcome in self._runner.run_all(itertools.chain([first], batch), self._seconds):
-                verdict = result.verdicts[schedule] = self._evaluate(schedule, outcome)
-                if verdict in _NOT_TRIED:
-                    self._novelty.forget(schedule)
-                self._observer.end_run(schedule, verdict)
+                self._end_run(schedule, outcome)
             result.seconds += clock.monotonic() - began
             if self._settings.stops_at_first and result.suspects:
                 self._confirm()
@@ -223,6 +225,12 @@ class Search:
                 return
             self._started.add(schedule)
             yield schedule
+
+    def _end_run(self, schedule: Schedule, outcome: Outcome) -> None:
+        verdict = self.result.verdicts[schedule] = self._evaluate(schedule, outcome)
+        if verdict in _NOT_TRIED:
+            self._novelty.forget(schedule)
+        self._observer.end_run(schedule, verdict)
 
     def _evaluate(self, schedule: Schedule, outcome: Outcome) -> Verdict:
         trace = outcome.trace
@@ -239,36 +247,54 @@ class Search:
         return "passed"
 
     def _note_failure(self, outcome: Outcome) -> None:
-        outcome.failure = failure = self._baseline.failure_of(outcome)
+        """Makes a crash the run's failure, because it explains the test's own. An accepted one comes last."""
+        crashes = self._baseline.new_crashes(outcome)
+        crashes.sort(key=lambda crash: diagnosis.is_accepted(crash.origin, self._settings.accept))
+        outcome.failure = failure = next(iter(crashes), outcome.failure)
         if failure is not None and not outcome.trace.fired:
             self.result.failures_without_fault.setdefault(failure.signature, failure.summary)
 
     def _classify(self, failed: Finding) -> Verdict:
         baseline, settings, outcome, found = self._baseline, self._settings, failed.outcome, failed.diagnosis
-        if found.cause in settings.accept or (found.kind == "duplicates" and settings.duplicates):
+        is_application = bool(settings.clients)
+        if diagnosis.is_accepted(found.cause, settings.accept) or (found.kind == "duplicates" and settings.duplicates):
+            failed.is_accepted = True
+            self._discount(failed, f"{found.cause} is accepted")
             return "accepted"
-        if diagnosis.has_given_up(baseline, outcome):
-            self._warn(failed, "the test ended while the fault still held a client back; let it wait for 15 s")
+        if diagnosis.has_given_up(baseline, outcome, is_application=is_application):
+            self._discount(failed, _GAVE_UP)
             return "gave up"
         may_give_up = "refuse" not in settings.also and diagnosis.is_refusal(baseline, outcome)
-        if may_give_up and not diagnosis.has_ignored_refusal(baseline, outcome, is_application=bool(settings.clients)):
+        if may_give_up and not diagnosis.has_abandoned_write(baseline, outcome, is_application=is_application):
+            self._discount(failed, "nothing shows that the application took the rejected write for a success")
             return "refused"
         if diagnosis.awaits_refused_commit(baseline, outcome):
+            self._discount(failed, "the application had finished its input, and the test lacked only a rejected commit")
             return "refused"
         if defect := find_defect(outcome, found.kind):
-            self.result.defects.setdefault(defect, failed.schedule)
+            self._discount(failed, f"this is a known defect: {defect.text}")
             return "client defect"
         self.result.suspects.append(failed)
         return "failed"
 
-    def _warn(self, failed: Finding, doubt: str) -> None:
-        """Adds a warning, unless there is one for the same reason and failure."""
-        for known in self.result.unconfirmed:
-            if (known.doubt, _signature(known.outcome)) == (doubt, _signature(failed.outcome)):
+    def _discount(self, failed: Finding, reason: str) -> None:
+        """Lists a failure that is not a finding, together with those of the same reason and place."""
+        for known in self.result.uncounted:
+            if (known.reason, _signature(known.outcome)) == (reason, _signature(failed.outcome)):
                 known.similar += [failed.schedule, *failed.similar]
                 return
-        failed.doubt = doubt
-        self.result.unconfirmed.append(failed)
+        failed.reason = reason
+        self.result.uncounted.append(failed)
+
+    def _try_shortest_forms(self) -> None:
+        """Finds out whether a test that has given up also fails if its fault ends as early as possible."""
+        early = [each for each, verdict in self.result.verdicts.items() if verdict == "gave up"]
+        untried = [each for each in dict.fromkeys(map(shortest_form, early)) if each not in self._started]
+        if untried and not self.result.findings:
+            self._observer.begin_phase("shortening")
+            self._started.update(untried)
+            for schedule, outcome in self._runner.run_all(untried, self._seconds):
+                self._end_run(schedule, outcome)
 
     def _confirm(self) -> None:
         """Confirms one schedule for each cause. The runs are serial, because load causes timeouts."""
@@ -288,16 +314,18 @@ class Search:
             places = {each.signature: each.summary for other in group if (each := other.outcome.failure)}
             chosen.other_failures = [text for place, text in places.items() if place != _signature(chosen.outcome)]
             if finding is None:
-                self._warn(chosen, "the failure does not always repeat")
+                self._discount(chosen, "the failure did not repeat")
                 continue
             confirmed.append(chosen)
             if self._settings.stops_at_first:
                 break
-        for _ in range(limits.CONTROL_RUNS if confirmed else 0):
+        is_intermittent = any(finding.attempts > finding.failures + 1 for finding in confirmed)
+        controls = limits.INTERMITTENT_CONTROL_RUNS if is_intermittent else limits.CONTROL_RUNS
+        for _ in range(controls if confirmed else 0):
             self._run_again(())
         for finding in sorted(confirmed, key=lambda each: (diagnosis.KINDS.index(each.diagnosis.kind), each.run)):
             if _signature(finding.outcome) in result.failures_without_fault:
-                self._warn(finding, "the test also fails in this way without faults, so it is flaky")
+                self._discount(finding, "the test also fails in this way without faults, so it is flaky")
             else:
                 result.findings.append(finding)
         result.suspects = []
@@ -316,11 +344,11 @@ class Search:
         return suspect
 
     def _repeats(self, suspect: Finding) -> bool:
-        """Whether the failure happens often enough. One run may differ, because the test may have other failures."""
+        """Whether the failure happens a second time."""
         is_hang = suspect.outcome.failure is not None and suspect.outcome.failure.kind == "hang"
-        required = 1 + (limits.HANG_CONFIRMATIONS if is_hang else limits.CONFIRMATIONS)
+        enough = limits.HANGS_MAX if is_hang else limits.FAILURES_MAX
         others: list[Outcome] = []
-        while suspect.failures < required and len(others) <= 1:
+        while suspect.failures < enough and len(others) < limits.PASSES_MAX:
             suspect.attempts += 1
             if _reproduces(outcome := self._run_again(suspect.schedule), suspect.schedule, suspect):
                 suspect.failures += 1
@@ -330,7 +358,7 @@ class Search:
         if len(others) > 1 and all(other.failure is not None and not other.trace.fired for other in others):
             suspect.attempts = suspect.failures
             return True
-        return suspect.failures >= required
+        return suspect.failures > 1
 
     def _run_again(self, schedule: Schedule) -> Outcome:
         outcome = self._run_one(schedule)

@@ -183,7 +183,7 @@ class Failure(NamedTuple):
         signature: The exception's type and line, or the exit status. Failures with the same signature are the same.
         summary: One line for the report.
         operands: The two collections of the comparison that failed, with their items as text.
-        origin: For an error, its type and the function that raised it.
+        origin: For an error, its type, its Kafka error code and the function that raised it.
         awaits_commits: Whether the test timed out waiting for the commits of a group.
         stacks: Where the threads and tasks of a run were when it hung.
     """
@@ -207,6 +207,7 @@ class Outcome:
         failure: None if the run passed.
         topics: The partition and a digest of each committed record, for the topics that clients wrote to.
         topics_read: The topics that the test has read with the methods of its cluster.
+        has_late_write: Whether a write that a fault was holding back arrived after the test had failed.
         crashes: The exceptions that ended threads or asyncio tasks.
         application_errors: One line for each application that exited with an error.
         obstacle: Why the test cannot be explored, such as a fault that it injects itself.
@@ -218,6 +219,7 @@ class Outcome:
     failure: Failure | None = None
     topics: dict[str, list[tuple[int, bytes]]] = field(default_factory=dict)
     topics_read: set[str] = field(default_factory=set)
+    has_late_write: bool = False
     crashes: list[Failure] = field(default_factory=list)
     application_errors: list[str] = field(default_factory=list)
     obstacle: str | None = None

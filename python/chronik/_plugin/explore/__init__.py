@@ -18,7 +18,7 @@ import pytest
 
 from ...cluster import Cluster
 from . import jobs, options
-from .replay import CrashPlugin, ReplayPlugin
+from .replay import PhasePlugin, ReplayPlugin
 from .runner import SpawnedPytest
 from .session import ExplorePlugin
 
@@ -32,8 +32,7 @@ def register(config: pytest.Config, is_left_behind: Callable[[Cluster], bool]) -
     chosen = options.read_options(config)
     replay = ReplayPlugin(chosen.replay, is_left_behind)
     config.pluginmanager.register(replay, _NAME)
-    if chosen.depth or chosen.replay:
-        config.pluginmanager.register(CrashPlugin(replay))
+    config.pluginmanager.register(PhasePlugin(replay))
     if (jobs_file := jobs.take_jobs_file()) is not None:
         config.pluginmanager.register(SpawnedPytest(jobs_file, replay), "chronik-explore-run")
     elif chosen.depth is not None:

@@ -15,7 +15,7 @@ import traceback
 import warnings
 from collections.abc import Callable, Generator, Sequence
 from pathlib import Path
-from typing import Final, NoReturn
+from typing import TYPE_CHECKING, Final, NoReturn
 
 import pytest
 from _pytest.runner import runtestprotocol
@@ -25,12 +25,15 @@ from ..._cluster.base import runtime_of
 from ..._cluster.summaries import output_lines
 from ..._common import clock
 from ..._explore.conductor import Conductor
-from ..._explore.trace import Outcome
+from ..._explore.trace import Failure, Outcome
 from ..timelines import file_stem
 from . import coverage_data, failures, jobs
 from .interruption import Interrupter
 from .jobs import Details, Job
 from .replay import ReplayPlugin
+
+if TYPE_CHECKING:
+    import pluggy
 
 _WARNINGS_MAX: Final = 100
 _POLL_SECONDS: Final = 0.1
@@ -111,6 +114,7 @@ class _Run:
         replay.run = self._conductor = Conductor(job.schedule, self._save_trace, is_exact=details.is_first)
         self._began = clock.monotonic()
         self._outcome: Outcome | None = None
+        self._failure: Failure | None = None
         self._operands: failures.Operands = None
         # Taken, and never released, by the thread that ends the run.
         self._ending = threading.Lock()
@@ -125,7 +129,7 @@ class _Run:
         elif stop_file.exists():
             self._details.is_last = True
             self._interrupter.tear_down(self._item)
-        self._finish(self._outcome or self._conductor.finish(None))
+        self._finish(self._outcome or self._conductor.finish(None), *self._replay.watch.take())
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_protocol(self, item: pytest.Item, nextitem: pytest.Item | None) -> bool | None:
@@ -143,21 +147,24 @@ class _Run:
     def pytest_assertrepr_compare(self, op: str, left: object, right: object) -> None:
         self._operands = failures.reduce_operands(left, right) if op == "==" else None
 
-    @pytest.hookimpl(hookwrapper=True, trylast=True)
-    def pytest_runtest_makereport(self, item: pytest.Item, call: pytest.CallInfo[None]) -> Generator[None]:
-        """Takes the outcome while the cluster still has the test's data."""
-        yield
-        is_skipped = call.excinfo is not None and call.excinfo.errisinstance(pytest.skip.Exception)
-        failure = None
-        if call.excinfo is not None and not is_skipped:
-            failure = failures.describe_exception(item, call.excinfo, self._operands)
-        if self._outcome is None and (call.when == "call" or call.excinfo is not None):
-            self._outcome = self._conductor.finish(failure)
-            if failure is None and self._job.schedule and self._replay.watch.crashes:
+    @pytest.hookimpl(hookwrapper=True, tryfirst=True)
+    def pytest_runtest_makereport(
+        self, item: pytest.Item, call: pytest.CallInfo[None]
+    ) -> Generator[None, pluggy.Result[pytest.TestReport]]:
+        """Takes the outcome while the cluster still has the test's data. This wrapper encloses those of all plugins."""
+        report = (yield).get_result()
+        if report.failed and self._failure is None:
+            self._failure = failures.describe_report(item, report, call.excinfo, self._operands)
+        if self._replay.is_in_phase:
+            return
+        if self._outcome is None and (call.when == "call" or not report.passed):
+            self._outcome = self._conductor.finish(self._failure)
+            if self._job.schedule and self._replay.watch.check() and self._failure is None:
                 self._save_clusters()
         if self._outcome is not None:
-            self._outcome.failure = self._outcome.failure or failure
-            self._outcome.obstacle = "it is skipped" if is_skipped else self._outcome.obstacle
+            self._outcome.failure = self._outcome.failure or self._failure
+            if hasattr(report, "wasxfail") or report.skipped:
+                self._outcome.obstacle = "it is expected to fail" if hasattr(report, "wasxfail") else "it is skipped"
 
     def pytest_warning_recorded(self, warning_message: warnings.WarningMessage) -> None:
         category, text = warning_message.category.__name__, str(warning_message.message)
@@ -180,12 +187,12 @@ class _Run:
         # A test that hangs in its teardown may have failed before.
         self._outcome = outcome = self._outcome or self._conductor.finish(hang)
         outcome.failure = outcome.failure or hang
-        crashes = list(self._replay.watch.crashes)
+        crashes = self._replay.watch.take()
         self._save_clusters()
         self._interrupter.end_test(self._item)
         # What the interruption has caused is no evidence.
-        self._details.reports, self._replay.watch.crashes = [], crashes
-        self._finish(outcome)
+        self._details.reports = []
+        self._finish(outcome, *crashes)
 
     def _save_clusters(self) -> None:
         for number, cluster in enumerate(self._conductor.clusters, start=1):
@@ -199,10 +206,10 @@ class _Run:
         # Only the timelines directly in the run's directory are reported.
         self._item.config.option.chronik_timeline_dir = str(self._job.directory / "later")
 
-    def _finish(self, outcome: Outcome) -> None:
-        outcome.seconds, outcome.crashes = clock.monotonic() - self._began, self._replay.watch.crashes
+    def _finish(self, outcome: Outcome, crashes: list[Failure], sections: list[tuple[str, str]]) -> None:
+        outcome.seconds, outcome.crashes = clock.monotonic() - self._began, crashes
         outcome.details = details = self._details
-        details.sections += self._replay.watch.sections
+        details.sections += sections
         if details.is_last and self._job.is_ordinary:
             details.coverage = coverage_data.collect()
         jobs.write(self._job.outcome_file, outcome)

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import logging
 import threading
 import traceback
 from collections.abc import Iterator
-from typing import Final
+from typing import Any, Final
 
 from ..._explore.trace import Failure
 from . import failures
@@ -17,28 +18,44 @@ _TASK_MESSAGE: Final = "Task exception was never retrieved"
 
 
 class CrashWatch:
-    """The crashes during one test.
-
-    Attributes:
-        crashes: One entry for each place at which an exception was raised.
-        sections: Their tracebacks, for the test's report.
-    """
+    """The crashes during one test: one for each place at which an exception was raised, with its traceback."""
 
     def __init__(self) -> None:
         """Watches nothing yet."""
-        self.crashes: list[Failure] = []
-        self.sections: list[tuple[str, str]] = []
+        self._crashes: list[Failure] = []
+        self._sections: list[tuple[str, str]] = []
+        self._failed_tasks: list[Any] = []
+
+    def check(self) -> list[Failure]:
+        """Returns the crashes. They now include each task whose exception has not been retrieved."""
+        while self._failed_tasks:
+            self._check_task(self._failed_tasks.pop(0))
+        return self._crashes
+
+    def take(self) -> tuple[list[Failure], list[tuple[str, str]]]:
+        """Returns the crashes and their sections, and forgets them."""
+        taken = self.check(), self._sections
+        self._crashes, self._sections = [], []
+        return taken
 
     @contextlib.contextmanager
     def watching(self) -> Iterator[None]:
         """Installs the hooks for one phase, because older versions of pytest replace theirs in each."""
         earlier, logger = threading.excepthook, logging.getLogger("asyncio")
+        loop_type: Any = asyncio.BaseEventLoop
+        create = loop_type.create_task
 
         def on_exception(raised: threading.ExceptHookArgs) -> None:
             self._add("thread", raised.exc_value)
             earlier(raised)
 
-        threading.excepthook = on_exception
+        def create_task(loop: asyncio.BaseEventLoop, *arguments: Any, **keywords: Any) -> Any:
+            task = create(loop, *arguments, **keywords)
+            task.add_done_callback(self._on_task_done)
+            return task
+
+        threading.excepthook, loop_type.create_task = on_exception, create_task
+        # Other event loops, such as uvloop, report a crashed task only when it is destroyed.
         logger.addFilter(self._on_asyncio_log)
         try:
             yield
@@ -46,6 +63,23 @@ class CrashWatch:
             logger.removeFilter(self._on_asyncio_log)
             if threading.excepthook is on_exception:
                 threading.excepthook = earlier
+            if loop_type.create_task is create_task:
+                loop_type.create_task = create
+
+    def _on_task_done(self, task: Any) -> None:
+        if _has_unretrieved_exception(task):
+            self._failed_tasks = [*filter(_has_unretrieved_exception, self._failed_tasks[:_CRASHES_MAX]), task]
+
+            def cancel(*_: object, **__: object) -> bool:
+                """The caller takes the task to be running. ``Task.cancel`` would discard its exception."""
+                self._check_task(task)
+                return False
+
+            task.cancel = cancel
+
+    def _check_task(self, task: Any) -> None:
+        if _has_unretrieved_exception(task):
+            self._add("task", task.exception())
 
     def _on_asyncio_log(self, record: logging.LogRecord) -> bool:
         if record.exc_info and str(record.msg).startswith(_TASK_MESSAGE):
@@ -53,8 +87,13 @@ class CrashWatch:
         return True
 
     def _add(self, what: str, error: BaseException | None) -> None:
-        if isinstance(error, Exception) and len(self.crashes) < _CRASHES_MAX:
+        if isinstance(error, Exception) and len(self._crashes) < _CRASHES_MAX:
             crash = failures.describe_crash(error)
-            if all(known.signature != crash.signature for known in self.crashes):
-                self.crashes.append(crash._replace(summary=f"a {what} ended with {crash.summary}"))
-                self.sections.append((f"chronik exception in a {what}", "".join(traceback.format_exception(error))))
+            if all(known.signature != crash.signature for known in self._crashes):
+                self._crashes.append(crash._replace(summary=f"a {what} ended with {crash.summary}"))
+                self._sections.append((f"chronik exception in a {what}", "".join(traceback.format_exception(error))))
+
+
+def _has_unretrieved_exception(task: object) -> bool:
+    """Reads a private flag of asyncio, because the public methods mark the exception as retrieved."""
+    return bool(getattr(task, "_log_traceback", False))

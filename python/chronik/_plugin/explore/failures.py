@@ -24,12 +24,21 @@ from ..._explore.trace import Failure
 _SUMMARY_CHARACTERS_MAX: Final = 120
 
 _TIMED_OUT: Final = re.compile(r"^\w*Timeout|^Empty:|^Failed: Timeout|code=_TIMED_OUT")
+_ERROR_CODE: Final = re.compile(r"KafkaError\{(?:\w+,)?code=(\w+)")
 
 Operands = tuple[list[str], list[str]] | None
 
 
-def describe_exception(item: pytest.Item, excinfo: pytest.ExceptionInfo[BaseException], operands: Operands) -> Failure:
-    """``operands`` are those of the last comparison that failed."""
+def describe_report(
+    item: pytest.Item,
+    report: pytest.TestReport,
+    excinfo: pytest.ExceptionInfo[BaseException] | None,
+    operands: Operands,
+) -> Failure:
+    """Describes a failed report. ``operands`` are those of the last comparison that failed."""
+    if excinfo is None:
+        # A plugin has failed the test. Its text may contain values that differ between runs.
+        return Failure("check", f"failed {report.when}", summarize(report.longreprtext) or "a plugin failed the test")
     error = _unwrap(excinfo.value)
     name, text = type(error).__name__, _text_of(error)
     location = _location(item, [(frame.f_code, line) for frame, line in traceback.walk_tb(excinfo.tb)])
@@ -49,6 +58,8 @@ def describe_crash(error: BaseException) -> Failure:
     """Identifies an exception by where it was raised, which is the same in all tests that it ends."""
     error = _unwrap(error)
     name, (frame, line) = type(error).__name__, _raised_at(error)
+    # confluent-kafka has one exception class for all errors.
+    name += "".join(f".{code}" for code in _ERROR_CODE.findall(str(error))[:1])
     file = os.path.basename(frame.f_code.co_filename)
     summary = f"{summarize(_text_of(error))} ({file}:{line})"
     return Failure("error", f"{name} at {file}:{line}", summary, origin=f"{name}@{file}:{frame.f_code.co_name}")

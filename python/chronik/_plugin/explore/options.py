@@ -86,7 +86,7 @@ def _validate(origin: str, name: str, value: Any) -> None:
     if name in _LISTS and not (isinstance(value, (list, tuple, set)) and all(isinstance(v, str) for v in value)):
         raise pytest.UsageError(f"{origin}: {value!r} must be a list of names")
     for entry in value if name == "accept" else ():
-        if not re.fullmatch(r"\w+@[^,#]+", entry):
+        if not re.fullmatch(r"[\w.]+@[^,#]+", entry):
             raise pytest.UsageError(
                 f"{origin}: {entry!r} is not the name of one finding, such as duplicates@Produce:bills"
             )

@@ -19,7 +19,7 @@ from _pytest.reports import TestReport  # pytest 6 does not export it
 
 from ..._cluster.summaries import printable
 from ..._explore import report
-from ..._explore.search import Finding, Result
+from ..._explore.search import Result
 from ..._explore.tokens import format_token
 from ..._explore.trace import Outcome
 from .. import timelines
@@ -34,7 +34,7 @@ _OMITTED_WITH_VALUE: Final = re.compile(
 
 
 class Presentation:
-    """The reports and warnings of one explored test."""
+    """The reports of one explored test."""
 
     def __init__(self, item: pytest.Item, result: Result, earlier: Mapping[str, Sequence[str]]) -> None:
         """``earlier`` has the tests in which each finding has already been reported."""
@@ -54,17 +54,21 @@ class Presentation:
                 self._new_report("teardown"),
             ]
         elif self._result.findings:
-            reports = [self._failed_call(each) if each.when == "call" else each for each in reports]
+            # The earlier reports of the call are those of subtests.
+            last = max(index for index, each in enumerate(reports) if each.when == "call")
+            reports[last] = self._failed_call(reports[last])
+            # The JUnit report takes the properties from the teardown.
+            for each in reports[last:]:
+                each.user_properties += [("chronik_faults", format_token(f.schedule)) for f in self._result.findings]
         return reports
 
-    def warnings(self) -> list[str]:
-        """Returns a warning for each failure that is not a finding, with its timeline."""
+    def describe_uncounted(self) -> list[str]:
+        """Returns a line for each failure that is not a finding, with its reason."""
         texts = report.describe_failures_without_fault(self._result)
-        for number, finding in enumerate(self._result.unconfirmed, start=1):
-            links = [
-                f"; timeline: {path.as_uri()}" for path in self._keep_timelines(finding.outcome, f"-warning-{number}")
-            ]
-            texts.append(report.describe_unconfirmed(finding, self.wording) + "".join(links))
+        for number, finding in enumerate(self._result.uncounted, start=1):
+            paths = [] if finding.is_accepted else self._keep_timelines(finding.outcome, f"-warning-{number}")
+            links = "".join(f"; timeline: {path.as_uri()}" for path in paths)
+            texts.append(report.describe_uncounted(finding, self.wording) + links)
         return texts
 
     def _failed_call(self, passed: pytest.TestReport) -> pytest.TestReport:
@@ -88,7 +92,7 @@ class Presentation:
         message = f"{findings[0].diagnosis.cause} under {format_token(findings[0].schedule)}"
         failed = self._new_report("call", _Explanation("\n\n".join(blocks), message), sections)
         failed.duration = passed.duration
-        failed.user_properties = [*passed.user_properties, *(_property(finding) for finding in findings)]
+        failed.user_properties = list(passed.user_properties)
         return failed
 
     def _describe_run(self, outcome: Outcome, suffix: str) -> tuple[str, list[Section]]:
@@ -204,7 +208,3 @@ def title_of(item: pytest.Item) -> str:
     with contextlib.suppress(ValueError):
         path = os.path.relpath(path, item.config.invocation_params.dir)
     return f"{path}::{item.nodeid.partition('::')[2]}"
-
-
-def _property(finding: Finding) -> tuple[str, str]:
-    return "chronik_faults", format_token(finding.schedule)

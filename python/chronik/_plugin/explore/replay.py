@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Callable, Generator
 from typing import TYPE_CHECKING
 
@@ -37,6 +38,7 @@ class ReplayPlugin:
     Attributes:
         run: The conductor of the next test, if the process belongs to an exploration.
         watch: The crashes of the current test.
+        is_in_phase: Whether a setup, a test's body or a teardown is running. A report is then that of a subtest.
     """
 
     def __init__(self, schedule: Schedule | None, is_left_behind: Callable[[Cluster], bool]) -> None:
@@ -44,7 +46,11 @@ class ReplayPlugin:
         self.run: Conductor | None = None
         self._schedule, self._is_left_behind = schedule, is_left_behind
         self._conductor: Conductor | None = None
-        self.watch = CrashWatch()
+        self.watch, self.is_in_phase = CrashWatch(), False
+
+    def schedule_of(self, item: pytest.Item) -> Schedule | None:
+        """Returns the faults that are replayed in a test."""
+        return self._schedule or schedule_of_marker(item)
 
     @pytest.hookimpl(trylast=True)
     def pytest_collection_finish(self, session: pytest.Session) -> None:
@@ -55,14 +61,14 @@ class ReplayPlugin:
     @pytest.hookimpl(hookwrapper=True)
     def pytest_runtest_protocol(self, item: pytest.Item) -> Generator[None]:
         """Ends the faults also if the test is interrupted."""
-        self.watch = CrashWatch()
+        self.watch.take()
         yield
         self._end()
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_setup(self, item: pytest.Item) -> None:
         """Applies the schedule to the clusters that are running, and to those that the test will start."""
-        schedule = self._schedule or schedule_of_marker(item)
+        schedule = self.schedule_of(item)
         self._conductor = conductor = self.run if schedule is None else Conductor(schedule)
         if conductor is None:
             return
@@ -75,27 +81,34 @@ class ReplayPlugin:
 
     @pytest.hookimpl(trylast=True)
     def pytest_runtest_call(self) -> None:
-        """Fails a test that has passed without one of its faults. It runs only if the test raised nothing."""
+        """Fails a test that had a crash, or lacked one of its faults. It runs only if the test raised nothing."""
         if self._conductor is not None and self._conductor is not self.run:
             self._conductor.close()
-            if error := report.describe_unreached(self._conductor.trace, self._conductor.schedule):
+            error = report.describe_unreached(self._conductor.trace, self._conductor.schedule)
+            if error := error or next((crash.summary for crash in self.watch.check()), None):
                 pytest.fail(error, pytrace=False)
 
     @pytest.hookimpl(hookwrapper=True, tryfirst=True)
     def pytest_runtest_makereport(
-        self, call: pytest.CallInfo[None]
+        self, item: pytest.Item, call: pytest.CallInfo[None]
     ) -> Generator[None, pluggy.Result[pytest.TestReport]]:
         """Ends the faults after the test's body, and describes them if it has failed."""
         conductor = self._conductor
-        is_over = call.when == "call" or call.excinfo is not None
+        is_over = not self.is_in_phase and (call.when == "call" or call.excinfo is not None)
         if is_over:
             self._end()
         outcome = yield
-        if self._schedule is not None and call.when != "setup" and outcome.excinfo is None:
-            self._fail_if_crashed(outcome.get_result())
-        if not is_over or conductor is None or conductor is self.run or outcome.excinfo is not None:
+        if outcome.excinfo is not None or self.schedule_of(item) is None:
             return
-        result, unreached = outcome.get_result(), report.describe_unreached(conductor.trace, conductor.schedule)
+        result = outcome.get_result()
+        if is_over or call.when == "teardown":
+            crashes, sections = self.watch.take()
+            result.sections += sections
+            if crashes and result.passed:
+                result.outcome, result.longrepr = "failed", crashes[0].summary
+        if conductor is None:
+            return
+        unreached = report.describe_unreached(conductor.trace, conductor.schedule) if is_over else None
         if unreached and call.when == "call" and hasattr(result, "wasxfail"):
             # The test was expected to fail under its faults, not without them.
             del result.wasxfail
@@ -104,13 +117,6 @@ class ReplayPlugin:
             lines = [*report.describe_faults(conductor.trace), *([unreached] if unreached else [])]
             result.sections.insert(0, ("chronik faults", "\n".join(lines)))
 
-    def _fail_if_crashed(self, result: pytest.TestReport) -> None:
-        """Makes the replay of a finding fail as its run did."""
-        watch, self.watch = self.watch, CrashWatch()
-        result.sections += watch.sections
-        if watch.crashes and result.passed:
-            result.outcome, result.longrepr = "failed", watch.crashes[0].summary
-
     def _end(self) -> None:
         conductor, self._conductor = self._conductor, None
         if conductor is not None:
@@ -118,17 +124,20 @@ class ReplayPlugin:
             conductor.close()
 
 
-class CrashPlugin:
-    """Watches for crashes in each phase of a test. Its wrappers run inside those of pytest."""
+class PhasePlugin:
+    """Follows the phases of a test, and watches for crashes if it has faults. Its wrappers run inside pytest's."""
 
     def __init__(self, replay: ReplayPlugin) -> None:
-        """The crashes go to the current watch of ``replay``."""
+        """The crashes go to the watch of ``replay``."""
         self._replay = replay
 
     @pytest.hookimpl(hookwrapper=True, trylast=True)
-    def pytest_runtest_call(self) -> Generator[None]:
+    def pytest_runtest_call(self, item: pytest.Item) -> Generator[None]:
         """Installs the hooks."""
-        with self._replay.watch.watching():
+        replay = self._replay
+        with replay.watch.watching() if replay.run or replay.schedule_of(item) else contextlib.nullcontext():
+            replay.is_in_phase = True
             yield
+            replay.is_in_phase = False
 
     pytest_runtest_setup = pytest_runtest_teardown = pytest_runtest_call

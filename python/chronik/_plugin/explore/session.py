@@ -15,7 +15,7 @@ from ..._explore import report
 from ..._explore.search import NO_REQUESTS, Phase, Result, Search, Verdict, obstacle_of
 from ..._explore.tokens import Schedule, format_token, parse_token
 from ..._explore.trace import Outcome
-from ...errors import ChronikError, ChronikWarning
+from ...errors import ChronikError
 from .. import timelines
 from . import coverage_data, forking
 from .jobs import details_of
@@ -85,7 +85,6 @@ class ExplorePlugin:
         self._tests_by_finding: dict[str, list[str]] = {}
         self._has_explored = False
         self._search_seconds = 0.0
-        self._defects: set[str] = set()
         self._report_file = None if options.report is None else config.invocation_params.dir / options.report
 
     @pytest.hookimpl(tryfirst=True)
@@ -161,29 +160,26 @@ class ExplorePlugin:
             raise
         self._has_explored |= result.skipped is None
         self._search_seconds += result.seconds
-        self._cache_failures(item, [finding.schedule for finding in (*result.findings, *result.unconfirmed)])
+        failed = [finding.schedule for finding in (*result.findings, *result.uncounted)]
+        self._cache_failures(item, [each for each in failed if result.verdicts.get(each, "failed") == "failed"])
         self._report(item, result, observer)
 
     def _report(self, item: pytest.Item, result: Result, observer: _Observer) -> None:
         presentation = Presentation(item, result, self._tests_by_finding)
-        texts = presentation.warnings()
-        for defect, schedule in result.defects.items():
-            if defect.text not in self._defects:
-                self._defects.add(defect.text)
-                texts.append(
-                    f"known defect: {defect.text}; replay: {presentation.wording.replay(format_token(schedule))}"
-                )
+        texts = presentation.describe_uncounted()
         item.ihook.pytest_runtest_logstart(nodeid=item.nodeid, location=item.location)
         for each in presentation.reports():
             if result.skipped not in (None, NO_REQUESTS):
                 each.user_properties.append(("chronik_not_explored", result.skipped))
+            each.user_properties += [("chronik_not_counted", text) for text in texts]
             item.ihook.pytest_runtest_logreport(report=each)
         item.ihook.pytest_runtest_logfinish(nodeid=item.nodeid, location=item.location)
-        self._warn(item, result, texts)
+        self._warn(item, result)
         if result.skipped == NO_REQUESTS:
             self._without_kafka.append(item.nodeid)
         else:
             self._lines.append(f"{item.nodeid}: {report.summarize(result)}")
+            self._lines += [f"  not counted: {text}" for text in texts]
         for finding in result.findings:
             self._tests_by_finding.setdefault(finding.diagnosis.cause, []).append(item.nodeid)
         self._write_report(json.dumps(_as_json(item, result, observer, texts)) + "\n", "a")
@@ -200,16 +196,10 @@ class ExplorePlugin:
         if result.suspects:
             self._cache_failures(item, [suspect.schedule for suspect in result.suspects])
 
-    def _warn(self, item: pytest.Item, result: Result, texts: list[str]) -> None:
-        """Shows the warnings of the first run, which pytest has filtered there, and those of the search."""
-        path, line, _ = item.reportinfo()
-        recorded = details_of(result.recording).warnings
-        messages = [
-            warnings.WarningMessage(text, type(name, (Warning,), {}), file, number)
-            for name, text, file, number in recorded
-        ]
-        messages += [warnings.WarningMessage(text, ChronikWarning, str(path), (line or 0) + 1) for text in texts]
-        for message in messages:
+    def _warn(self, item: pytest.Item, result: Result) -> None:
+        """Shows the warnings of the first run, which pytest has filtered there."""
+        for name, text, file, number in details_of(result.recording).warnings:
+            message = warnings.WarningMessage(text, type(name, (Warning,), {}), file, number)
             arguments = {"warning_message": message, "when": "runtest", "nodeid": item.nodeid, "location": None}
             item.ihook.pytest_warning_recorded.call_historic(kwargs=arguments)
 
