@@ -11,6 +11,7 @@ from pathlib import Path
 from xml.etree import ElementTree
 
 import pytest
+from coverage import CoverageData
 
 from chronik.testing import wait_for
 from tests.support.environments import NESTED_PYTEST, QUICK_START
@@ -331,7 +332,10 @@ def test_write(chronik_cluster, value):
     result.assert_outcomes(failed=2)
     assert result.stdout.str().count("  Crash: ") == 1
     (name,) = re.findall(r"^finding (\S+) in \S+ and 1 more test$", result.stdout.str(), re.MULTILINE)
-    assert run(pytester, tests, *options, "-o", f"chronik_explore_accept={name}").ret == pytest.ExitCode.OK
+    result = run(pytester, tests, *options, "-o", f"chronik_explore_accept={name} {name}x")
+    assert result.ret == pytest.ExitCode.OK
+    (hint,) = (line for line in result.outlines if "did not occur" in line)
+    assert hint.startswith(f"the accepted finding {name}x did not occur; did you mean '{name}'")
 
 
 def test_a_refused_write_is_a_finding_only_if_the_writer_ignores_it(pytester):
@@ -344,7 +348,7 @@ def test_write(chronik_cluster, checks):
     assert chronik_cluster.records("orders")
 """
     lines = summary(run(pytester, tests, "--chronik-explore", "--chronik-explore-runs=1"))
-    assert "1 failed only by a refused write;" in lines["test_write[True]"]
+    assert "1 failed only by a rejected write or commit;" in lines["test_write[True]"]
     assert "1 failed;" in lines["test_write[False]"]
 
 
@@ -370,13 +374,61 @@ def test_write(chronik_session_cluster):
     assert "assert ['imported', 'a', 'a'] ==" in replay.stdout.str()
 
 
-@needs_fork
-def test_the_coverage_of_the_ordinary_run_is_kept(pytester):
-    pytester.makepyfile(test_shop=PRODUCER + "def test_write(chronik_cluster):\n    publish(chronik_cluster)")
+@pytest.mark.parametrize("forks", [pytest.param(True, marks=needs_fork), pytest.param(False, marks=slow("spawns"))])
+def test_the_coverage_of_the_ordinary_run_is_appended(pytester, forks):
+    thread = "" if forks else "threading.Thread(target=threading.Event().wait, daemon=True).start()\n"
+    pytester.makepyfile(test_shop=PRODUCER + thread + "def test_write(chronik_cluster):\n    publish(chronik_cluster)")
+    earlier = CoverageData(str(pytester.path / ".coverage"))
+    earlier.add_lines({str(pytester.makepyfile(earlier="tested = True")): [1]})
+    earlier.close()
     coverage = [sys.executable, "-m", "coverage"]
     options = ["--chronik-explore", "--chronik-explore-runs=1"]
-    assert pytester.run(*coverage, "run", "--source=.", *NESTED_PYTEST, *QUICK_START, *options).ret == 0
-    assert pytester.run(*coverage, "report", "--fail-under=80").ret == 0
+    assert pytester.run(*coverage, "run", "--append", "--source=.", *NESTED_PYTEST, *QUICK_START, *options).ret == 0
+    pytester.run(*coverage, "report").stdout.re_match_lines([r"earlier.py .* 100%", r"test_shop.py .* [89]\d%"])
+
+
+@needs_fork
+@pytest.mark.parametrize("seed", ["random.seed(7)", "random.random()"])
+def test_runs_keep_a_seed_but_not_the_fault_of_an_earlier_test(pytester, seed):
+    pytester.makeconftest(f"import random\n{seed}")
+    tests = """
+import random
+
+@pytest.fixture(scope="module")
+def cluster():
+    with open("numbers", "a") as file:
+        print(random.random(), file=file)
+    with chronik.Cluster(1) as cluster:
+        cluster.create_topic("orders")
+        yield cluster
+
+def test_with_a_fault(cluster):
+    with cluster.intercept(api="Produce", error="NOT_ENOUGH_REPLICAS", times=1):
+        publish(cluster)
+
+def test_later(cluster):
+    publish(cluster)
+"""
+    lines = summary(run(pytester, tests, "--chronik-explore", "--chronik-explore-runs=1"))
+    assert "injects a fault itself" in lines["test_with_a_fault"]
+    assert lines["test_later"].startswith("1 schedule passed")
+    assert len(set((pytester.path / "numbers").read_text().split())) == (1 if "seed" in seed else 4)
+
+
+def test_a_replay_that_hangs_shows_its_stacks_and_continues(pytester):
+    tests = """
+def test_hanging(chronik_cluster):
+    publish(chronik_cluster)
+    chronik._explore.limits.HANG_SECONDS_BASE = 0
+    chronik_cluster.wait_for(pathlib.Path("seen").exists, 60)
+"""
+    pytester.makepyfile(test_shop=PRODUCER + tests)
+    command = [sys.executable, *NESTED_PYTEST, "--chronik-replay", LOST]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
+        assert any(line.endswith("in test_hanging\n") for line in process.stdout)
+        (pytester.path / "seen").touch()
+        process.communicate()
+    assert process.returncode == pytest.ExitCode.OK
 
 
 @needs_fork

@@ -112,6 +112,27 @@ def test_an_error_is_shown_again_only_with_an_explicit_budget():
     assert (points(Model()), points(Model(edit=fail_commit)), points(Model(), runs=999)) == (["2"], [], ["2", "1", "4"])
 
 
+@pytest.mark.parametrize(("traits", "points"), [(Trait.REPLICAS, ["2", "1", "4"]), (Trait.NONE, [])])
+def test_a_leader_change_is_tried_at_three_records_or_listed_as_not_tried(traits, points):
+    def replicate(_, outcome):
+        for step in outcome.trace.steps:
+            step.traits |= traits if step.api == "Fetch" else Trait.REPLICAS | Trait.COORDINATED
+
+    model = Model(edit=replicate)
+    result = model.explore()
+    assert [token[-1] for token in model.runs if token.startswith("move_leader@Fetch")] == points
+    assert ("leader changes (no replicas)" in result.not_tried) == (not points)
+
+
+@pytest.mark.parametrize(("error", "verdict"), [("REBALANCE_IN_PROGRESS", "refused"), ("NOT_COORDINATOR", "failed")])
+def test_a_consumer_need_not_repeat_a_commit_that_a_rebalance_rejected(error, verdict):
+    def reject(token, outcome):
+        outcome.trace.steps[4].error = error if token else None
+
+    model = Model(lambda token: TIMEOUT._replace(awaits_commits=True) if token else None, edit=reject)
+    assert list(model.explore(runs=1).verdicts.values()) == [verdict]
+
+
 def test_the_points_after_a_seek_come_first():
     trace = billing_trace(repeats=4)
     schedules = single_faults(trace, StableNames(trace, trace), Selection([KINDS["lag"]], None))

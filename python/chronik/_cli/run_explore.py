@@ -157,6 +157,8 @@ def explore_command(options: Namespace, setup: Setup) -> int:
         with contextlib.closing(progress):
             search.run()
         status = _show_result(result, title, wording)
+        for line in report.describe_unused(settings.accept, result.names):
+            print_lines(line)
         if jobs == 1 and not has_fixed_ports:
             for line in report.suggest_jobs("--explore-jobs", result.seconds, clock.cpu_seconds()):
                 print_lines(line)

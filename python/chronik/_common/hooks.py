@@ -1,5 +1,6 @@
 """Callbacks that the pytest plugin registers without importing ``chronik.Cluster``."""
 
+import random
 from collections.abc import Callable
 from typing import Any, Final
 from weakref import WeakSet
@@ -13,3 +14,6 @@ on_start: list[Callable[[Any], None]] = []
 started: WeakSet[Any] = WeakSet()
 # Called after an application has started, with the function that stops it.
 on_application: list[Callable[[Callable[[], None]], None]] = []
+
+# The state of `random` before any conftest.py could seed it.
+INITIAL_RANDOM_STATE: Final = random.getstate()

@@ -56,6 +56,11 @@ def is_accepted(name: str, accepted: Collection[str]) -> bool:
     return name in accepted or re.sub(r"^(\w+)\.\w+@", r"\1@", name) in accepted
 
 
+def unused(accepted: Collection[str], names: Collection[str]) -> list[str]:
+    """Returns the accepted names that match none of the names that have occurred."""
+    return [entry for entry in accepted if not any(is_accepted(name, [entry]) for name in names)]
+
+
 def has_given_up(baseline: Baseline, outcome: Outcome, *, is_application: bool) -> bool:
     """Whether the test ended while a fault held a client back, and the application had not finished its input."""
     failure, trace = outcome.failure, outcome.trace
@@ -84,13 +89,17 @@ def is_refusal(baseline: Baseline, outcome: Outcome) -> bool:
 
 
 def awaits_refused_commit(baseline: Baseline, outcome: Outcome) -> bool:
-    """Whether the test lacks only a commit that an outage has rejected. A consumer may leave that to its next one."""
+    """Whether the test lacks only a commit that an outage or a rebalance has rejected.
+
+    Clients do not retry such a commit, and a consumer may leave the offsets to its next one.
+    """
     failure, trace = outcome.failure, outcome.trace
-    is_outage = any(
+    commits = [step for step in trace.steps_since_fault() if step.api == "OffsetCommit"]
+    is_rejected = any(step.error == "REBALANCE_IN_PROGRESS" for step in commits[-1:]) or any(
         fired.fault.kind in ("burst", "outage") and fired.step.api == "OffsetCommit" for fired in trace.fired
     )
     is_behind = baseline.fewer_deliveries(trace) or baseline.has_fewer_writes(trace)
-    return is_outage and failure is not None and failure.awaits_commits and not is_behind
+    return is_rejected and failure is not None and failure.awaits_commits and not is_behind
 
 
 def has_abandoned_write(baseline: Baseline, outcome: Outcome, *, is_application: bool) -> bool:

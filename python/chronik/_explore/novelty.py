@@ -13,8 +13,9 @@ from .trace import StableNames, Trace, namespace_of
 
 # A fault that varies with the state is tried at its second, first and last point before any other fault is repeated.
 _POINTS_PER_TURN: Final = 3
-# The first and the last of these requests have code paths of their own in an application, such as its shutdown.
-_WRITES: Final = ("Produce", *COMMITS, "EndTxn")
+# The first and the last write have code paths of their own in an application, such as its shutdown. After a leader
+# change, a consumer validates its position, which depends on the records that it has fetched.
+_VARYING_APIS: Final = {"lose_response": ("Produce", *COMMITS, "EndTxn"), "move_leader": ("Fetch",)}
 
 
 class _Symptom(NamedTuple):
@@ -64,7 +65,7 @@ class Novelty:
 
 def _predict(fault: Fault) -> _Symptom:
     point = fault.point
-    if KINDS[fault.kind].varies_with_state or (fault.kind == "lose_response" and point.api in _WRITES):
+    if KINDS[fault.kind].varies_with_state or point.api in _VARYING_APIS.get(fault.kind, ()):
         return _Symptom(fault.kind, point)
     event = fault.error if fault.kind in ("error", "too_few_replicas") else fault.kind
     # Applications decide by the error whether they retry a commit.

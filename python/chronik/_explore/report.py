@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import os
 from collections import Counter
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from typing import Final, NamedTuple
 
 from .._cluster.summaries import printable
 from .._common.counts import format_count
+from .._common.suggestions import did_you_mean
 from .catalogue import KINDS
+from .diagnosis import unused
 from .roles import COMMITS, ERRORS, TRAIT_TEXTS
 from .search import Finding, Phase, Result, Verdict
 from .tokens import ANY_PARTITION, Fault, Schedule, format_token
@@ -30,7 +32,7 @@ _VERDICTS: Final[dict[Verdict, tuple[str, str]]] = {
     "failed": ("F", "failed"),
     "accepted": ("a", "failed in an accepted way"),
     "gave up": ("t", "outlasted the test's wait"),
-    "refused": ("r", "failed only by a refused write"),
+    "refused": ("r", "failed only by a rejected write or commit"),
     "client defect": ("w", "failed by a known defect of the client"),
     "not reached": ("-", "did not reach the point"),
     "not noticed": ("-", "had no effect on the client"),
@@ -158,6 +160,14 @@ def describe_failures_without_fault(result: Result) -> list[str]:
     texts = [f"a run failed without a fault, with {summary}; {remedy}" for summary in summaries]
     texts += [f"{crash.summary}, but it also does without faults" for crash in result.usual_crashes]
     return list(map(printable, texts))
+
+
+def describe_unused(accepted: Collection[str], names: Collection[str]) -> list[str]:
+    """Returns a line for each accepted name that matches none of the names of the failures."""
+    return [
+        printable(f"the accepted finding {name} did not occur{did_you_mean(name, sorted(names))}")
+        for name in unused(accepted, names)
+    ]
 
 
 def suggest_jobs(option: str, seconds: float, cpu_seconds: float) -> list[str]:

@@ -15,6 +15,7 @@ from .defects import find_defect
 from .diagnosis import Diagnosis
 from .differences import Baseline
 from .novelty import Novelty
+from .roles import LEADER_APIS, Trait
 from .tokens import Schedule, shortest_form
 from .trace import Failure, Outcome, Trace
 
@@ -113,6 +114,7 @@ class Result:
         findings: The confirmed failures, the gravest first.
         uncounted: The failures that are not findings.
         failures_without_fault: The summaries of the runs that failed before any fault, by signature.
+        names: The names of all failures, whether or not they count.
         usual_crashes: The crashes of the recordings.
         not_tried: What the search left out.
         seconds: How long the schedules took, without the recordings and confirmations, which are always serial.
@@ -125,6 +127,7 @@ class Result:
     findings: list[Finding] = field(default_factory=list)
     uncounted: list[Finding] = field(default_factory=list)
     failures_without_fault: dict[str, str] = field(default_factory=dict)
+    names: set[str] = field(default_factory=set)
     usual_crashes: list[Failure] = field(default_factory=list)
     not_tried: list[str] = field(default_factory=list)
     seconds: float = 0
@@ -257,6 +260,7 @@ class Search:
     def _classify(self, failed: Finding) -> Verdict:
         baseline, settings, outcome, found = self._baseline, self._settings, failed.outcome, failed.diagnosis
         is_application = bool(settings.clients)
+        self.result.names.add(found.cause)
         if diagnosis.is_accepted(found.cause, settings.accept) or (found.kind == "duplicates" and settings.duplicates):
             failed.is_accepted = True
             self._discount(failed, f"{found.cause} is accepted")
@@ -384,7 +388,7 @@ class Search:
         tried = {kind.name for kind in self._selection.kinds}
         applicable = [kind.name for kind in candidates.applicable_kinds(trace)]
         texts = [] if trace.has_applications else ["kills (no application process)"]
-        if not any(name.startswith("move_") for name in applicable):
+        if any(step.api in LEADER_APIS and step.points and Trait.REPLICAS not in step.traits for step in trace.steps):
             texts.append("leader changes (no replicas)")
         texts += [name for name in applicable if name not in tried]
         texts += ["share groups"] if trace.has_share_groups else []

@@ -18,7 +18,7 @@ import pytest
 
 from ...cluster import Cluster
 from . import jobs, options
-from .replay import PhasePlugin, ReplayPlugin
+from .replay import HangPlugin, PhasePlugin, ReplayPlugin
 from .runner import SpawnedPytest
 from .session import ExplorePlugin
 
@@ -33,6 +33,8 @@ def register(config: pytest.Config, is_left_behind: Callable[[Cluster], bool]) -
     replay = ReplayPlugin(chosen.replay, is_left_behind)
     config.pluginmanager.register(replay, _NAME)
     config.pluginmanager.register(PhasePlugin(replay))
+    if chosen.replay:
+        config.pluginmanager.register(HangPlugin(config))
     if (jobs_file := jobs.take_jobs_file()) is not None:
         config.pluginmanager.register(SpawnedPytest(jobs_file, replay), "chronik-explore-run")
     elif chosen.depth is not None:

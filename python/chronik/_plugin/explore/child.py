@@ -23,7 +23,7 @@ from _pytest.runner import runtestprotocol
 from ..._cluster import timeline
 from ..._cluster.base import runtime_of
 from ..._cluster.summaries import output_lines
-from ..._common import clock
+from ..._common import clock, hooks
 from ..._explore.conductor import Conductor
 from ..._explore.trace import Failure, Outcome
 from ..timelines import file_stem
@@ -47,6 +47,7 @@ def run_and_exit(
     """Runs the tests in order, with shared fixtures as in any session, and stores the outcome of each."""
     try:
         use_directory(session.config, batch[0].directory)
+        coverage_data.isolate(batch[0].coverage)
         prepare()
         items = {item.nodeid: item for item in session.items}
         plugins, interrupter = session.config.pluginmanager, Interrupter()
@@ -112,6 +113,9 @@ class _Run:
         self._item, self._job, self._details = item, job, details
         self._replay, self._interrupter = replay, interrupter
         replay.run = self._conductor = Conductor(job.schedule, self._save_trace, is_exact=details.is_first)
+        # A cluster that the tests share still has the faults of the earlier ones on record.
+        for cluster in () if details.is_first else list(hooks.started):
+            runtime_of(cluster).first_fault = None
         self._began = clock.monotonic()
         self._outcome: Outcome | None = None
         self._failure: Failure | None = None

@@ -72,7 +72,7 @@ def describe_hang(item: pytest.Item, seconds: float) -> Failure:
     calls = threads.get(threading.main_thread().ident or 0) or next(iter(threads.values()))
     location = _location(item, [(code, line) for code, line, _ in reversed(calls)])
     summary = f"the test hung at {location}, and was ended after {seconds:.0f} s"
-    return Failure("hang", f"hang at {location}", summary, stacks=_dump_stacks(threads))
+    return Failure("hang", f"hang at {location}", summary, stacks=dump_stacks())
 
 
 def summarize(text: str) -> str:
@@ -107,9 +107,9 @@ def _raised_at(error: BaseException) -> tuple[FrameType, int]:
     return (own or frames)[-1]
 
 
-def _dump_stacks(threads: dict[int, list[stacks.Call]]) -> str:
+def dump_stacks() -> str:
     """Returns where each thread and each asyncio task is."""
-    out = io.StringIO()
+    out, threads = io.StringIO(), stacks.of_all_threads()
     for thread in threading.enumerate():
         if not thread.name.startswith("chronik-") and thread.ident in threads:
             calls = itertools.takewhile(lambda call: not str(call.module).startswith("_pytest"), threads[thread.ident])

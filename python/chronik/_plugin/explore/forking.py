@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import contextlib
 import os
+import random
 import socket
 import sys
 import threading
 import warnings
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 import pytest
 
@@ -21,6 +22,9 @@ from ...errors import ChronikError
 
 # The threads of clusters, which are stopped before the fork, and that of an allocator that works without it.
 _DISPENSABLE_THREADS: Final = ("chronik", "tokio-", "jemalloc_bg")
+# The Mersenne Twister replaces its state after each block. Imports that draw more blocks count as having set a seed.
+_RANDOM_BLOCK_BITS: Final = 624 * 32
+_RANDOM_BLOCKS_MAX: Final = 200
 
 
 class Forking(NamedTuple):
@@ -58,9 +62,25 @@ def fork() -> int:
     """Calls ``os.fork``, without Python's warning about the threads that are known to be harmless."""
     if sys.platform != "linux":
         raise AssertionError("runs are forked only on Linux")
+    state = random.getstate()
     with warnings.catch_warnings():
         warnings.simplefilter("ignore", DeprecationWarning)
-        return os.fork()
+        pid = os.fork()
+    # CPython reseeds in every fork. Without a seed that is right, because random names must differ between runs.
+    if pid == 0 and _is_seeded(state):
+        random.setstate(state)
+    return pid
+
+
+def _is_seeded(state: tuple[Any, ...]) -> bool:
+    """Whether the initial state of ``random`` does not lead to this one, whose last item is only a position."""
+    generator = random.Random()
+    generator.setstate(hooks.INITIAL_RANDOM_STATE)
+    for _ in range(_RANDOM_BLOCKS_MAX):
+        if generator.getstate()[1][:-1] == state[1][:-1]:
+            return False
+        generator.getrandbits(_RANDOM_BLOCK_BITS)
+    return True
 
 
 def resume(cluster: Cluster) -> None:

@@ -28,6 +28,7 @@ class Job(NamedTuple):
         seconds: When the run counts as hanging.
         directory: An empty directory for the run's files.
         is_ordinary: Whether the run is the test's ordinary result.
+        coverage: The options of coverage.py, if it measures the run.
         outcome_name: The name of ``outcome_file``.
     """
 
@@ -37,6 +38,7 @@ class Job(NamedTuple):
     seconds: float
     directory: Path
     is_ordinary: bool = False
+    coverage: dict[str, Any] | None = None
     outcome_name: str = "outcome"
 
     @property

@@ -3,23 +3,28 @@
 from __future__ import annotations
 
 import contextlib
+import os
+import threading
 from collections.abc import Callable, Generator
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 import pytest
 
 from ..._cluster.base import runtime_of
-from ..._common import hooks
-from ..._explore import report
+from ..._common import clock, hooks
+from ..._explore import limits, report
 from ..._explore.conductor import Conductor
 from ..._explore.tokens import Schedule, parse_token
 from ...cluster import Cluster
 from ...errors import ChronikError
 from ..marker import combine_markers
+from . import failures
 from .crashes import CrashWatch
 
 if TYPE_CHECKING:
     import pluggy
+
+_POLL_SECONDS: Final = 0.1
 
 
 def schedule_of_marker(item: pytest.Item) -> Schedule | None:
@@ -141,3 +146,30 @@ class PhasePlugin:
             replay.is_in_phase = False
 
     pytest_runtest_setup = pytest_runtest_teardown = pytest_runtest_call
+
+
+class HangPlugin:
+    """Shows where a replay hangs. It does not end the test, so that a debugger can still be attached."""
+
+    def __init__(self, config: pytest.Config) -> None:
+        """Keeps the standard error, which pytest captures during a test."""
+        self._stderr = os.dup(2)
+        config.add_cleanup(lambda: os.close(self._stderr))
+
+    @pytest.hookimpl(hookwrapper=True)
+    def pytest_runtest_protocol(self, item: pytest.Item) -> Generator[None]:
+        """Watches one test."""
+        ended = threading.Event()
+        watchdog = threading.Thread(target=self._watch, args=(item, ended), name="chronik-watchdog", daemon=True)
+        watchdog.start()
+        yield
+        ended.set()
+        watchdog.join()
+
+    def _watch(self, item: pytest.Item, ended: threading.Event) -> None:
+        began = clock.wait_time()
+        while not ended.wait(_POLL_SECONDS):
+            if (seconds := clock.wait_time() - began) >= limits.HANG_SECONDS_BASE:
+                text = f"\nchronik: {item.nodeid} is still running after {seconds:.0f} s\n{failures.dump_stacks()}"
+                os.write(self._stderr, text.encode(errors="replace"))
+                return

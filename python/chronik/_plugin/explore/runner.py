@@ -24,7 +24,7 @@ from ..._explore import limits
 from ..._explore.tokens import Schedule
 from ..._explore.trace import Outcome, Trace
 from ..._platform import processes
-from . import child, failures, forking, jobs
+from . import child, coverage_data, failures, forking, jobs
 from .forking import Forking
 from .jobs import Details, Job, details_of
 from .replay import ReplayPlugin
@@ -101,7 +101,8 @@ class Launcher:
 
     def run_ordinarily(self, items: Sequence[pytest.Item]) -> Generator[Outcome]:
         """Yields the outcome of each test. They share one process, unless one of them ends it."""
-        waiting = deque(self._job(item, (), limits.FIRST_RUN_SECONDS_MAX)._replace(is_ordinary=True) for item in items)
+        coverage, seconds = coverage_data.current_options(), limits.FIRST_RUN_SECONDS_MAX
+        waiting = deque(self._job(item, (), seconds)._replace(is_ordinary=True, coverage=coverage) for item in items)
         while waiting:
             batch = self.start(list(waiting))
             try:

@@ -83,6 +83,8 @@ class ExplorePlugin:
         self._lines: list[str] = []
         self._without_kafka: list[str] = []
         self._tests_by_finding: dict[str, list[str]] = {}
+        self._accepted: set[str] = set()
+        self._names: set[str] = set()
         self._has_explored = False
         self._search_seconds = 0.0
         self._report_file = None if options.report is None else config.invocation_params.dir / options.report
@@ -124,6 +126,7 @@ class ExplorePlugin:
         if len(others) > _LISTED_WITHOUT_KAFKA_MAX:
             others = [format_count(len(others), "test")]
         lines = [*(f"{name}: not explored: {NO_REQUESTS}" for name in others), *self._lines]
+        lines += report.describe_unused(sorted(self._accepted), self._names)
         for cause, (first, *more) in self._tests_by_finding.items():
             lines.append(
                 f"finding {cause} in {first}" + (f" and {format_count(len(more), 'more test')}" if more else "")
@@ -151,7 +154,8 @@ class ExplorePlugin:
 
     def _explore(self, item: pytest.Item, ordinary: Outcome, launcher: Launcher, *, is_quiet: bool) -> None:
         observer, runner = _Observer(item, is_quiet=is_quiet), ItemRunner(launcher, item, self._options.jobs)
-        search = Search(runner, observer, read_settings(item, self._options), ordinary)
+        settings = read_settings(item, self._options)
+        search = Search(runner, observer, settings, ordinary)
         try:
             with contextlib.closing(observer):
                 result = search.run(self._cached_failures(item), is_recorded=details_of(ordinary).is_first)
@@ -160,6 +164,8 @@ class ExplorePlugin:
             raise
         self._has_explored |= result.skipped is None
         self._search_seconds += result.seconds
+        self._accepted.update(() if result.skipped else settings.accept)
+        self._names |= result.names
         failed = [finding.schedule for finding in (*result.findings, *result.uncounted)]
         self._cache_failures(item, [each for each in failed if result.verdicts.get(each, "failed") == "failed"])
         self._report(item, result, observer)
