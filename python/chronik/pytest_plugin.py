@@ -51,6 +51,8 @@ _EXPLORE_OPTIONS = (
     "chronik_explore_runs",
     "chronik_explore_jobs",
     "chronik_explore_report",
+    "chronik_baseline",
+    "chronik_baseline_update",
     "chronik_replay",
 )
 _TIMELINE_MODES = ("failed", "always", "never")
@@ -113,6 +115,11 @@ def pytest_addoption(parser: pytest.Parser, pluginmanager: pytest.PytestPluginMa
     group.addoption("--chronik-explore-jobs", type=int, metavar="N", help=text)
     text = "write a line of JSON for each test of an exploration"
     group.addoption("--chronik-explore-report", metavar="FILE", help=text)
+    text = "a file of known findings, which do not fail an exploration"
+    group.addoption("--chronik-baseline", metavar="PATH", help=text)
+    parser.addini("chronik_baseline", help=text)
+    text = "write the findings of this exploration to the baseline, and remove those that no longer occur"
+    group.addoption("--chronik-baseline-update", action="store_true", default=None, help=text)
     text = "the value of this keyword of the marker chronik_explore for all tests"
     for name in ("without", "also", "clients", "accept"):
         parser.addini(f"chronik_explore_{name}", type="args", help=text)

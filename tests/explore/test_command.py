@@ -72,6 +72,14 @@ def test_a_kill_of_the_application_is_found_and_its_replay_command_works(chronik
     assert "chronik: The application was killed just" in chronik_run(*replay, code=1)
 
 
+@slow("starts two interpreters for each of three runs")
+def test_the_token_of_a_baseline_is_tried_first_and_its_finding_is_accepted(chronik_run, tmp_path):
+    entry = f"{shlex.join([sys.executable, 'check.py'])}  duplicates@kill  kill_after@Produce:bills/0#1"
+    (tmp_path / "known").write_text(entry)
+    output = chronik_run(*with_application("--explore", "--explore-runs=1", "--baseline=known"), code=0)
+    assert "but duplicates@kill is accepted" in output
+
+
 @pytest.mark.parametrize(
     ("token", "code", "text"),
     [
@@ -98,6 +106,8 @@ def test_replay_kills_the_application(chronik_run, token, code, text):
         (["--explore", "--explore-also", "markers", "--", "true"], 2, "did you mean 'marker'"),
         (["--explore", "--explore-jobs=2", "--port=9", "--", "true"], 2, "cannot share fixed ports"),
         (["--explore-duplicates", "--", "true"], 2, "has no effect without --explore"),
+        (["--baseline-update", "--", "true"], 2, "--baseline-update has no effect without --explore"),
+        (["--explore", "--baseline=known", "--", "true"], 2, "cannot read the baseline known"),
         (["--application", "java '", "--", "true"], 2, "no closing quotation"),
     ],
 )

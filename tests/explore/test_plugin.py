@@ -338,6 +338,26 @@ def test_write(chronik_cluster, value):
     assert hint.startswith(f"the accepted finding {name}x did not occur; did you mean '{name}'")
 
 
+def test_a_baseline_is_updated_for_the_explored_tests_and_then_accepts_their_findings(pytester):
+    tests = """
+def test_once(chronik_cluster):
+    assert publish(chronik_cluster) == ["a"]
+
+def test_deselected():
+    pass
+"""
+    names = ("test_deleted.py::test_it", "test_shop.py::test_renamed", "test_shop.py::test_deselected")
+    path = pytester.makefile(".txt", known="".join(f"{name}  loss@Produce  {LOST}\n" for name in names))
+    options = ["--chronik-explore", "--chronik-explore-runs=1", "-k", "once"]
+    result = run(pytester, tests, *options, "--chronik-baseline", "known.txt", "--chronik-baseline-update")
+    assert (result.ret, result.stdout.str().count("no longer occurs; it was removed")) == (pytest.ExitCode.OK, 2)
+    assert path.read_text().splitlines()[1:] == [
+        f"test_shop.py::test_deselected  loss@Produce  {LOST}",
+        f"test_shop.py::test_once  duplicates@Produce:orders  {LOST}",
+    ]
+    assert run(pytester, tests, *options, "-o", "chronik_baseline=known.txt").ret == pytest.ExitCode.OK
+
+
 def test_a_refused_write_is_a_finding_only_if_the_writer_ignores_it(pytester):
     tests = """
 @pytest.mark.chronik_explore(without=["lose_response", "too_few_replicas", "slow", "timeout_after_append"])
@@ -560,6 +580,9 @@ def test_second(shared):
         ("", ["--chronik-explore", "-o", "chronik_explore_duplicates=ture"], "chronik_explore_duplicates: "),
         ("", ["--chronik-explore-runs=5"], "has no effect without --chronik-explore"),
         ("", ["--chronik-explore", "--chronik-explore-jobs=0"], "0 is out of range; expected 1 to 64"),
+        ("", ["--chronik-baseline=known"], "--chronik-baseline has no effect without --chronik-explore"),
+        ("", ["--chronik-explore", "--chronik-baseline-update"], "needs a file; add --chronik-baseline PATH"),
+        ("", ["--chronik-explore", "-o", "chronik_baseline=known"], "cannot read the baseline"),
         ("", ["--chronik-explore", "-n2"], "add -n 0"),
     ],
 )

@@ -9,12 +9,14 @@ from collections import Counter
 import pytest
 from confluent_kafka import KafkaError, KafkaException
 
+from chronik import ChronikError
 from chronik._explore import report
 from chronik._explore.candidates import Selection, single_faults
 from chronik._explore.catalogue import KINDS
 from chronik._explore.defects import find_defect
 from chronik._explore.diagnosis import diagnose
 from chronik._explore.differences import Baseline
+from chronik._explore.known import KnownFindings
 from chronik._explore.roles import Trait
 from chronik._explore.search import Search, Settings
 from chronik._explore.tokens import format_token, parse_token
@@ -327,6 +329,59 @@ def test_an_earlier_failure_is_tried_first_and_shrunk():
     model = Model(lambda token: WRONG_TOTAL if "lag@Fetch:orders/0#3" in token else None)
     result = model.explore(["evict@OffsetCommit:g#2+lag@Fetch:orders/0#3"])
     assert (tokens(result.findings), result.findings[0].run) == (["lag@Fetch:orders/0#3"], 1)
+
+
+def explore_with_baseline(path, fails, *, updates=False, **settings):
+    model, known = Model(fails), KnownFindings(path, "--update", updates=updates)
+    ((_, ordinary),) = model.run_all([()], 1)
+    search = Search(model, model, known.extend("test[a b]", Settings(**settings)), ordinary)
+    search.run(known.schedules_of("test[a b]"))
+    known.review("test[a b]", search)
+    return tokens(search.result.findings), known.lines
+
+
+def test_a_baseline_accepts_its_findings_and_lists_those_that_no_longer_occur(tmp_path):
+    path, first, second = tmp_path / "baseline", "lag@Fetch:orders/0#1", "lag@Fetch:orders/0#4"
+    both = {first: WRONG_TOTAL, second: CRASH}
+    assert explore_with_baseline(path, both.get, updates=True, stops_at_first=True) == ([], [])
+    entries = [f"test[a b]  KeyError@app.py:run  {second}", f"test[a b]  duplicates@redelivery:orders  {first}"]
+    assert path.read_text().splitlines()[1:] == entries
+    assert explore_with_baseline(path, both.get) == ([], [])
+    # The second token is not tried, so its entry is not disproved.
+    assert explore_with_baseline(path, {second: CRASH}.get, runs=1) == ([], [])
+    assert explore_with_baseline(path, {first: TIMEOUT, second: CRASH}.get) == (
+        [first],
+        ["the baseline's finding duplicates@redelivery:orders of test[a b] no longer occurs; --update removes it"],
+    )
+    assert path.read_text().splitlines()[1:] == entries
+    intermittent = iter([None, None, CRASH])
+    explore_with_baseline(path, lambda token: next(intermittent) if token == second else None, updates=True)
+    assert path.read_text().splitlines()[1:] == entries[:1]
+
+
+def test_an_accepted_failure_that_once_has_another_name_is_no_finding():
+    def vary(token, outcome):
+        outcome.topics = bills("abc") if len(model.runs) == 3 else outcome.topics
+
+    model = Model(lambda token: WRONG_TOTAL if token else None, edit=vary)
+    result = model.explore(accept=["duplicates@redelivery:orders"], runs=1)
+    assert (list(result.verdicts.values()), result.findings) == (["failed"], [])
+
+
+@pytest.mark.parametrize(
+    ("content", "message"),
+    [
+        (None, "cannot read the baseline .*; --update creates a missing file"),
+        (b"\xff", "it is not UTF-8"),
+        (b"\xef\xbb\xbf# comment\r\n\r\n<<<<<<< HEAD\r\n", "baseline:3: cannot parse '<<<<<<< HEAD'"),
+        (b"test loss@Fetch evict", "baseline:1: 'evict' is not a fault"),
+    ],
+)
+def test_a_bad_baseline_is_rejected(tmp_path, content, message):
+    if content is not None:
+        (tmp_path / "baseline").write_bytes(content)
+    with pytest.raises(ChronikError, match=message):
+        KnownFindings(tmp_path / "baseline", "--update", updates=False)
 
 
 def check(actual, expected):

@@ -596,4 +596,6 @@ def _add_explore_options(add: Callable[..., object]) -> None:
     ):
         add(f"--explore-{name}", action="append", default=[], metavar=metavar, help=f"{text}; repeatable")
     add("--explore-duplicates", action="store_true", help="accept a failure if the topics differ only by repeats")
+    add("--baseline", metavar="PATH", help="a file of known findings, which do not fail the exploration")
+    add("--baseline-update", action="store_true", help="write the findings of this exploration to the baseline")
     add("--replay", metavar="TOKEN", help="run COMMAND once, with the faults of a token that --explore has reported")

@@ -24,9 +24,9 @@ def run_command(options: Namespace) -> int:
         if options.replay is None:
             return explore_command(options, setup)
         replay = Replay(options.replay)
-    for name in ("runs", "jobs", "without", "also", "client", "accept", "duplicates"):
-        if getattr(options, f"explore_{name}") and replay is None:
-            raise UsageError(f"--explore-{name} has no effect without --explore; add it")
+    for name, value in vars(options).items():
+        if name.startswith(("explore_", "baseline")) and value and replay is None:
+            raise UsageError(f"--{name.replace('_', '-')} has no effect without --explore; add it")
     cluster = setup.create_cluster()
     with system.command_runner() as run, running_cluster(cluster), contextlib.ExitStack() as stack:
         if not options.quiet:

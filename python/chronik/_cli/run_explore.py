@@ -20,6 +20,7 @@ from .._common import clock
 from .._common.counts import format_count
 from .._explore import limits, report
 from .._explore.conductor import Conductor
+from .._explore.known import KnownFindings
 from .._explore.search import Result, Search, Settings
 from .._explore.tokens import Schedule, check_kind, format_token, parse_token
 from .._explore.trace import Failure, Outcome, Trace
@@ -140,6 +141,11 @@ def explore_command(options: Namespace, setup: Setup) -> int:
     settings, jobs = _read_settings(options), options.explore_jobs or 1
     if (has_fixed_ports := setup.has_fixed_ports()) and jobs > 1:
         raise UsageError("concurrent runs cannot share fixed ports; omit --explore-jobs, or use --port auto")
+    try:
+        path = Path(options.baseline) if options.baseline else None
+        known = KnownFindings(path, "--baseline-update", updates=options.baseline_update)
+    except InvalidValueError as error:
+        raise UsageError(str(error)) from None
     directory = Path(tempfile.mkdtemp(prefix="chronik-explore-"))
     title, wording = shlex.join(options.words), _wording(options)
 
@@ -152,12 +158,13 @@ def explore_command(options: Namespace, setup: Setup) -> int:
     runner, result = _CommandRunner(options.words, setup, directory, jobs), Result(Outcome(Trace(), 0))
     try:
         ((_, ordinary),) = runner.run_all([()], limits.FIRST_RUN_SECONDS_MAX)
-        search = Search(runner, progress, settings, ordinary)
+        search = Search(runner, progress, known.extend(title, settings), ordinary)
         result = search.result
         with contextlib.closing(progress):
-            search.run()
+            search.run(known.schedules_of(title))
+            known.review(title, search)
         status = _show_result(result, title, wording)
-        for line in report.describe_unused(settings.accept, result.names):
+        for line in (*report.describe_unused(settings.accept, result.names), *known.lines):
             print_lines(line)
         if jobs == 1 and not has_fixed_ports:
             for line in report.suggest_jobs("--explore-jobs", result.seconds, clock.cpu_seconds()):
@@ -212,7 +219,7 @@ def _wording(options: Namespace) -> report.Wording:
     words = [word for option in kept for word in option]
     return report.Wording(
         replay=lambda token: shlex.join(["chronik", "run", *words, "--replay", token, "--", *options.words]),
-        accept=lambda cause: shlex.join(["--explore-accept", cause]),
+        accept=lambda names: shlex.join(word for name in names for word in ("--explore-accept", name)),
     )
 
 

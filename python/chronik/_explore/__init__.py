@@ -14,6 +14,8 @@ These modules do no I/O:
 - ``differences``, ``diagnosis`` and ``defects``: collect the evidence about a failure;
 - ``report``: the texts.
 
+``known`` reads and writes the baseline file.
+
 ``messages``, ``conductor``, ``changes`` and ``contents`` connect them to running clusters. The callers are
 ``_plugin.explore`` and ``_cli.run_explore``, which start the runs.
 """

@@ -12,6 +12,7 @@ from .trace import Failure, Outcome, Trace, namespace_of
 
 # The gravest first. `other` is a failure for which the evidence proves none of the others.
 KINDS: Final = ("loss", "stall", "reordering", "crash", "duplicates", "other")
+NAME: Final = re.compile(r"[\w.]+@[^,#]+")
 
 
 class Diagnosis(NamedTuple):

@@ -46,11 +46,11 @@ class Wording(NamedTuple):
 
     Attributes:
         replay: Returns the command that replays a token.
-        accept: Returns the option that accepts a finding by its name.
+        accept: Returns the option that accepts a finding by its names.
     """
 
     replay: Callable[[str], str]
-    accept: Callable[[str], str]
+    accept: Callable[[list[str]], str]
 
 
 class ProgressLine:
@@ -89,7 +89,7 @@ def describe_finding(finding: Finding, title: str, wording: Wording) -> list[str
     faults = format_count(len(finding.schedule), "fault")
     them = "it" if len(finding.schedule) == 1 else "them"
     counts = f"run {finding.run}; failed {finding.failures} of {format_count(finding.attempts, 'time')}"
-    kind, evidence, cause = finding.diagnosis
+    kind, evidence, _ = finding.diagnosis
     lines = [
         *describe_faults(finding.outcome.trace),
         f"{'Crash' if kind == 'crash' else 'Failure'}: {describe_failure(finding)}",
@@ -100,7 +100,7 @@ def describe_finding(finding: Finding, title: str, wording: Wording) -> list[str
         lines.append(f"Also under: {_join_some(map(format_token, finding.similar))}")
     lines += [f"Also fails with: {summary}" for summary in finding.other_failures[:_LISTED_MAX]]
     lines.append(f"Replay: {wording.replay(format_token(finding.schedule))}")
-    lines.append(f"Accept: {wording.accept(cause)}")
+    lines.append(f"Accept: {wording.accept(list(finding.names))}")
     headline = f"FAILED {title} under {faults} ({counts}; passes without {them})"
     return [printable(headline), *(f"  {printable(line)}" for line in lines)]
 

@@ -84,6 +84,7 @@ class Finding:
         run: Its position among the schedules that were tried, from 1.
         attempts: How often the schedule has run.
         failures: How many of those runs failed in the same way.
+        names: Each name that the failure has had, with a schedule. What a client sees first can differ between runs.
         similar: The other schedules whose failures have the same name.
         other_failures: The summaries of those that ended in other places.
         reason: Why the failure does not count.
@@ -96,6 +97,7 @@ class Finding:
     run: int
     attempts: int = 1
     failures: int = 1
+    names: dict[str, Schedule] = field(default_factory=dict)
     similar: list[Schedule] = field(default_factory=list)
     other_failures: list[str] = field(default_factory=list)
     reason: str = ""
@@ -190,6 +192,13 @@ class Search:
         if all(verdict in _NOT_TRIED for verdict in result.verdicts.values()):
             result.skipped = f"no fault reached a client in {format_count(len(result.verdicts), 'run')}"
         return result
+
+    def recurs(self, name: str, schedule: Schedule) -> bool:
+        """Whether further runs of a schedule fail with a name that the search has not seen."""
+        self._observer.begin_phase("confirming")
+        outcomes = (self._run_again(schedule) for _ in range(limits.PASSES_MAX))
+        failed = (outcome for outcome in outcomes if outcome.failure is not None and outcome.trace.fired)
+        return any(diagnosis.is_accepted(diagnosis.diagnose(self._baseline, each).cause, [name]) for each in failed)
 
     def _record(self, recordings: list[Outcome]) -> list[Outcome]:
         while len(recordings) < 2 and self.result.skipped is None:
@@ -352,10 +361,16 @@ class Search:
         is_hang = suspect.outcome.failure is not None and suspect.outcome.failure.kind == "hang"
         enough = limits.HANGS_MAX if is_hang else limits.FAILURES_MAX
         others: list[Outcome] = []
+        suspect.names[suspect.diagnosis.cause] = suspect.schedule
         while suspect.failures < enough and len(others) < limits.PASSES_MAX:
             suspect.attempts += 1
-            if _reproduces(outcome := self._run_again(suspect.schedule), suspect.schedule, suspect):
+            outcome = self._run_again(suspect.schedule)
+            is_same = _reproduces(outcome, suspect.schedule, suspect)
+            name = diagnosis.diagnose(self._baseline, outcome).cause if is_same else None
+            # An accepted failure does not confirm one that timing has given another name.
+            if name is not None and not diagnosis.is_accepted(name, self._settings.accept):
                 suspect.failures += 1
+                suspect.names[name] = suspect.schedule
             else:
                 others.append(outcome)
         # The failure may have left state behind with which no run gets as far as the fault.

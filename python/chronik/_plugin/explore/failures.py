@@ -62,7 +62,8 @@ def describe_crash(error: BaseException) -> Failure:
     name += "".join(f".{code}" for code in _ERROR_CODE.findall(str(error))[:1])
     file = os.path.basename(frame.f_code.co_filename)
     summary = f"{summarize(_text_of(error))} ({file}:{line})"
-    return Failure("error", f"{name} at {file}:{line}", summary, origin=f"{name}@{file}:{frame.f_code.co_name}")
+    origin = f"{name}@{file}:{frame.f_code.co_name}".replace(" ", "%20")
+    return Failure("error", f"{name} at {file}:{line}", summary, origin=origin)
 
 
 def describe_hang(item: pytest.Item, seconds: float) -> Failure:

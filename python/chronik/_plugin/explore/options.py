@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import re
 from typing import Any, Final, NamedTuple
 
 import pytest
 
 from ..._common.suggestions import did_you_mean
-from ..._explore import limits
+from ..._explore import diagnosis, limits
+from ..._explore.known import KnownFindings
 from ..._explore.search import Settings
 from ..._explore.tokens import Schedule, check_kind, parse_token
 from ...errors import ChronikError
@@ -31,9 +31,9 @@ class Options(NamedTuple):
 def read_options(config: pytest.Config) -> Options:
     """Returns the options, or raises ``pytest.UsageError``."""
     depth, token = config.getoption("chronik_explore"), config.getoption("chronik_replay")
-    for name in ("runs", "jobs", "report"):
-        if depth is None and token is None and config.getoption(f"chronik_explore_{name}") is not None:
-            raise pytest.UsageError(f"--chronik-explore-{name} has no effect without --chronik-explore; add it")
+    for name in ("explore-runs", "explore-jobs", "explore-report", "baseline", "baseline-update"):
+        if depth is None and token is None and config.getoption(f"--chronik-{name}") is not None:
+            raise pytest.UsageError(f"--chronik-{name} has no effect without --chronik-explore; add it")
     if (depth or token is not None) and config.getoption("chronik_bootstrap") is not None:
         raise pytest.UsageError("faults cannot be injected into the cluster of --chronik-bootstrap; omit that option")
     # A replay wins, so that a token can be appended to the command that found it.
@@ -52,6 +52,13 @@ def read_options(config: pytest.Config) -> Options:
     runs = _count(config, "runs", limits.RUNS_MAX)
     jobs = _count(config, "jobs", limits.JOBS_MAX) or 1
     return Options(depth, runs, jobs, config.getoption("chronik_explore_report"), replay)
+
+
+def read_baseline(config: pytest.Config) -> KnownFindings:
+    """Returns the known findings. The flag is relative to the current directory, and the key to the root directory."""
+    flag, key = config.getoption("chronik_baseline"), config.getini("chronik_baseline")
+    path = config.invocation_params.dir / flag if flag else config.rootpath / key if key else None
+    return KnownFindings(path, "--chronik-baseline-update", updates=bool(config.getoption("chronik_baseline_update")))
 
 
 def read_settings(item: pytest.Item, options: Options) -> Settings:
@@ -86,7 +93,7 @@ def _validate(origin: str, name: str, value: Any) -> None:
     if name in _LISTS and not (isinstance(value, (list, tuple, set)) and all(isinstance(v, str) for v in value)):
         raise pytest.UsageError(f"{origin}: {value!r} must be a list of names")
     for entry in value if name == "accept" else ():
-        if not re.fullmatch(r"[\w.]+@[^,#]+", entry):
+        if not diagnosis.NAME.fullmatch(entry):
             raise pytest.UsageError(
                 f"{origin}: {entry!r} is not the name of one finding, such as duplicates@Produce:bills"
             )

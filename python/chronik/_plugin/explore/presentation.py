@@ -27,9 +27,11 @@ from .jobs import Details, details_of, path_of
 
 Section = tuple[str, str]
 # The options that a replay leaves out: those of the search, of the selection, and of files that it would overwrite.
-_OMITTED_FLAG: Final = re.compile(r"--chronik-explore(=\d)?|-[xqv]+|--exitfirst|--lf|--last-failed|--sw|--cov(=.*)?")
+_OMITTED_FLAG: Final = re.compile(
+    r"--chronik-(explore(=\d)?|baseline-update)|-[xqv]+|--exitfirst|--lf|--last-failed|--sw|--cov(=.*)?"
+)
 _OMITTED_WITH_VALUE: Final = re.compile(
-    r"--chronik-explore-\w+|-k|--maxfail|--deselect|--basetemp|--junit-?xml|--cov-(fail-under|report)"
+    r"--chronik-(explore-\w+|baseline)|-k|--maxfail|--deselect|--basetemp|--junit-?xml|--cov-(fail-under|report)"
 )
 
 
@@ -175,7 +177,7 @@ def wording_for(item: pytest.Item) -> report.Wording:
         replay=lambda token: quote(
             [*_program(), title_of(item), *_kept_options(item.config), "--chronik-replay", token]
         ),
-        accept=lambda cause: f"@pytest.mark.chronik_explore(accept={json.dumps([cause])})",
+        accept=lambda names: f"@pytest.mark.chronik_explore(accept={json.dumps(names)})",
     )
 
 

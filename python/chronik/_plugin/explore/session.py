@@ -5,21 +5,23 @@ from __future__ import annotations
 import contextlib
 import json
 import warnings
+from collections.abc import Iterator
 from typing import Final
 
 import pytest
 
+from ..._cluster.summaries import printable
 from ..._common import clock
 from ..._common.counts import format_count
 from ..._explore import report
 from ..._explore.search import NO_REQUESTS, Phase, Result, Search, Verdict, obstacle_of
 from ..._explore.tokens import Schedule, format_token, parse_token
 from ..._explore.trace import Outcome
-from ...errors import ChronikError
+from ...errors import ChronikError, InvalidValueError
 from .. import timelines
 from . import coverage_data, forking
 from .jobs import details_of
-from .options import Options, read_settings
+from .options import Options, read_baseline, read_settings
 from .presentation import Presentation, title_of, wording_for
 from .replay import ReplayPlugin, schedule_of_marker
 from .runner import ItemRunner, Launcher
@@ -87,7 +89,14 @@ class ExplorePlugin:
         self._names: set[str] = set()
         self._has_explored = False
         self._search_seconds = 0.0
+        self._collected: set[str] = set()
+        with _as_usage_error():
+            self._known = read_baseline(config)
         self._report_file = None if options.report is None else config.invocation_params.dir / options.report
+
+    def pytest_itemcollected(self, item: pytest.Item) -> None:
+        """Notes a test, which may still be deselected."""
+        self._collected.add(printable(item.nodeid))
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtestloop(self, session: pytest.Session) -> bool | None:
@@ -112,6 +121,8 @@ class ExplorePlugin:
             explorable, cpu_before = self._run_ordinarily(session, launcher, stack), clock.cpu_seconds()
             for item, outcome in explorable:
                 self._explore(item, outcome, launcher, is_quiet=bool(how.fixed_ports and how.obstacle))
+        with _as_usage_error():
+            self._known.review_tests(self._is_deleted)
         if self._options.jobs == 1 and not how.fixed_ports:
             cpu_seconds = clock.cpu_seconds() - cpu_before
             self._lines += report.suggest_jobs("--chronik-explore-jobs", self._search_seconds, cpu_seconds)
@@ -126,7 +137,7 @@ class ExplorePlugin:
         if len(others) > _LISTED_WITHOUT_KAFKA_MAX:
             others = [format_count(len(others), "test")]
         lines = [*(f"{name}: not explored: {NO_REQUESTS}" for name in others), *self._lines]
-        lines += report.describe_unused(sorted(self._accepted), self._names)
+        lines += [*report.describe_unused(sorted(self._accepted), self._names), *self._known.lines]
         for cause, (first, *more) in self._tests_by_finding.items():
             lines.append(
                 f"finding {cause} in {first}" + (f" and {format_count(len(more), 'more test')}" if more else "")
@@ -135,6 +146,13 @@ class ExplorePlugin:
             terminalreporter.section("chronik explore")
         for line in lines:
             terminalreporter.line(line)
+
+    def _is_deleted(self, test: str) -> bool:
+        """Whether a test's file is missing, or was collected completely and lacks the test."""
+        file = test.partition("::")[0]
+        is_partial = any("::" in word for word in self._config.args) or self._config.getoption("lf", False)
+        is_collected = not is_partial and any(other.startswith(f"{file}::") for other in self._collected)
+        return test not in self._collected and (is_collected or not (self._config.rootpath / file).exists())
 
     def _run_ordinarily(
         self, session: pytest.Session, launcher: Launcher, at_end: contextlib.ExitStack
@@ -155,10 +173,13 @@ class ExplorePlugin:
     def _explore(self, item: pytest.Item, ordinary: Outcome, launcher: Launcher, *, is_quiet: bool) -> None:
         observer, runner = _Observer(item, is_quiet=is_quiet), ItemRunner(launcher, item, self._options.jobs)
         settings = read_settings(item, self._options)
-        search = Search(runner, observer, settings, ordinary)
+        search = Search(runner, observer, self._known.extend(item.nodeid, settings), ordinary)
+        earlier = [*self._cached_failures(item), *self._known.schedules_of(item.nodeid)]
         try:
             with contextlib.closing(observer):
-                result = search.run(self._cached_failures(item), is_recorded=details_of(ordinary).is_first)
+                result = search.run(earlier, is_recorded=details_of(ordinary).is_first)
+                with _as_usage_error():
+                    self._known.review(item.nodeid, search)
         except KeyboardInterrupt:
             self._note_interruption(item, search.result)
             raise
@@ -239,12 +260,21 @@ class ExplorePlugin:
                 ) from None
 
 
+@contextlib.contextmanager
+def _as_usage_error() -> Iterator[None]:
+    try:
+        yield
+    except InvalidValueError as error:
+        raise pytest.UsageError(str(error)) from None
+
+
 def _as_json(item: pytest.Item, result: Result, observer: _Observer, texts: list[str]) -> dict[str, object]:
     findings = [
         {
             "token": format_token(finding.schedule),
             "kind": finding.diagnosis.kind,
             "name": finding.diagnosis.cause,
+            "names": list(finding.names),
             "same": list(map(format_token, finding.similar)),
             "run": finding.run,
             "seconds": round(observer.failed_after[finding.schedule], 3),
