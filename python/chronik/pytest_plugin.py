@@ -50,6 +50,7 @@ _EXPLORE_OPTIONS = (
     "chronik_explore",
     "chronik_explore_runs",
     "chronik_explore_jobs",
+    "chronik_explore_time",
     "chronik_explore_report",
     "chronik_baseline",
     "chronik_baseline_update",
@@ -113,6 +114,9 @@ def pytest_addoption(parser: pytest.Parser, pluginmanager: pytest.PytestPluginMa
     group.addoption("--chronik-explore-runs", type=int, metavar="N", help=text)
     text = "the number of concurrent runs, if the runs share no port, file or database (default: 1)"
     group.addoption("--chronik-explore-jobs", type=int, metavar="N", help=text)
+    text = "the time for the search of all tests; the next exploration continues where this one stops"
+    group.addoption("--chronik-explore-time", type=int, metavar="SECONDS", help=text)
+    parser.addini("chronik_explore_time", help=text)
     text = "write a line of JSON for each test of an exploration"
     group.addoption("--chronik-explore-report", metavar="FILE", help=text)
     text = "a file of known findings, which do not fail an exploration"

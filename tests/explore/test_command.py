@@ -76,8 +76,10 @@ def test_a_kill_of_the_application_is_found_and_its_replay_command_works(chronik
 def test_the_token_of_a_baseline_is_tried_first_and_its_finding_is_accepted(chronik_run, tmp_path):
     entry = f"{shlex.join([sys.executable, 'check.py'])}  duplicates@kill  kill_after@Produce:bills/0#1"
     (tmp_path / "known").write_text(entry)
-    output = chronik_run(*with_application("--explore", "--explore-runs=1", "--baseline=known"), code=0)
+    options = ("--explore", "--explore-runs=1", "--baseline=known", "--explore-time=600")
+    output = chronik_run(*with_application(*options), code=0)
     assert "but duplicates@kill is accepted" in output
+    assert re.search(r"time budget: \d+ schedules left", output)
 
 
 @pytest.mark.parametrize(

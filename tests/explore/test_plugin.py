@@ -358,6 +358,28 @@ def test_deselected():
     assert run(pytester, tests, *options, "-o", "chronik_baseline=known.txt").ret == pytest.ExitCode.OK
 
 
+def test_explorations_with_a_time_budget_take_turns_and_continue(pytester):
+    tests = """
+import itertools, types
+from chronik._explore import search
+from chronik._plugin.explore import session
+
+# The budget has ended whenever the search reads the clock.
+search.clock = session.clock = types.SimpleNamespace(monotonic=itertools.count(0, 10).__next__, cpu_seconds=float)
+
+@pytest.mark.parametrize("name", "ab")
+def test_write(chronik_cluster, name):
+    publish(chronik_cluster)
+"""
+    options = ["--chronik-explore", "-v", "-o", "chronik_explore_time=1"]
+    pattern = r"exploring \S+\[(.)\]: faults\n +(\w+)@\S+ passed\n.*time budget: (.*?)\n"
+    assert [re.findall(pattern, run(pytester, tests, *options).stdout.str(), re.DOTALL) for _ in range(3)] == [
+        [("a", "lose_response", "3 schedules left, and 1 test without a turn")],
+        [("b", "lose_response", "3 schedules left, and 1 test without a turn")],
+        [("a", "too_few_replicas", "2 schedules left, and 1 test without a turn")],
+    ]
+
+
 def test_a_refused_write_is_a_finding_only_if_the_writer_ignores_it(pytester):
     tests = """
 @pytest.mark.chronik_explore(without=["lose_response", "too_few_replicas", "slow", "timeout_after_append"])
@@ -583,6 +605,8 @@ def test_second(shared):
         ("", ["--chronik-baseline=known"], "--chronik-baseline has no effect without --chronik-explore"),
         ("", ["--chronik-explore", "--chronik-baseline-update"], "needs a file; add --chronik-baseline PATH"),
         ("", ["--chronik-explore", "-o", "chronik_baseline=known"], "cannot read the baseline"),
+        ("", ["--chronik-explore", "--chronik-explore-time=0"], "--chronik-explore-time 0 is out of range"),
+        ("", ["--chronik-explore", "-o", "chronik_explore_time=5m"], "chronik_explore_time = 5m is invalid"),
         ("", ["--chronik-explore", "-n2"], "add -n 0"),
     ],
 )

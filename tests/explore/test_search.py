@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import itertools
+import math
 from collections import Counter
 
 import pytest
@@ -18,7 +19,7 @@ from chronik._explore.diagnosis import diagnose
 from chronik._explore.differences import Baseline
 from chronik._explore.known import KnownFindings
 from chronik._explore.roles import Trait
-from chronik._explore.search import Search, Settings
+from chronik._explore.search import Search, Settings, Share
 from chronik._explore.tokens import format_token, parse_token
 from chronik._explore.trace import Failure, Fired, Outcome, StableNames, Step, Trace
 from chronik._plugin.explore.failures import describe_crash
@@ -73,9 +74,11 @@ class Model:
     def end_run(self, schedule, verdict):
         pass
 
-    def explore(self, earlier=(), **settings):
+    def explore(self, earlier=(), share=None, **settings):
         ((_, ordinary),) = self.run_all([()], 1)
-        return Search(self, self, Settings(**settings), ordinary).run([parse_token("", token) for token in earlier])
+        return Search(self, self, Settings(**settings), ordinary).run(
+            [parse_token("", token) for token in earlier], share
+        )
 
 
 def tokens(findings):
@@ -133,6 +136,20 @@ def test_a_consumer_need_not_repeat_a_commit_that_a_rebalance_rejected(error, ve
 
     model = Model(lambda token: TIMEOUT._replace(awaits_commits=True) if token else None, edit=reject)
     assert list(model.explore(runs=1).verdicts.values()) == [verdict]
+
+
+def test_a_time_budget_ends_the_search_and_the_next_one_continues():
+    whole = Model().explore(share=Share(math.inf))
+    schedules = list(whole.verdicts)
+    is_outage = [fault.kind == "outage" for (fault,) in schedules]
+    assert (whole.left, is_outage[-1], is_outage) == (0, True, sorted(is_outage))
+    for count in (0, 1, len(schedules) - 1):
+        result = Model().explore(share=Share(0, schedules[:count]))
+        assert (list(result.verdicts), result.left) == ([schedules[count]], len(schedules) - count - 1)
+
+
+def test_a_failure_is_confirmed_after_the_time_budget_has_ended():
+    assert len(Model(lambda token: WRONG_TOTAL if token else None).explore(share=Share(0)).findings) == 1
 
 
 def test_the_points_after_a_seek_come_first():

@@ -12,7 +12,7 @@ from .._cluster.launch import ADDRESS_VARIABLE, REGISTRY_VARIABLE
 from .._cluster.options import NODES_MAX
 from .._common.suggestions import did_you_mean
 from .._compare.inventory import PARTS
-from .._explore.limits import JOBS_MAX, RUNS_DEFAULT, RUNS_MAX
+from .._explore.limits import BUDGET_SECONDS_MAX, JOBS_MAX, RUNS_DEFAULT, RUNS_MAX
 from .._formats import times
 from .._formats.records import FORMATS
 from .._kafka.client.brokers import Brokers
@@ -588,6 +588,8 @@ def _add_explore_options(add: Callable[..., object]) -> None:
     add("--explore-runs", type=int_in_range(1, RUNS_MAX), metavar="N", help=runs)
     jobs = "the number of concurrent runs, if they share no port, file or database (default: 1)"
     add("--explore-jobs", type=int_in_range(1, JOBS_MAX), metavar="N", help=jobs)
+    seconds = "start no further schedule after this time"
+    add("--explore-time", type=int_in_range(1, BUDGET_SECONDS_MAX), metavar="SECONDS", help=seconds)
     for name, metavar, text in (
         ("without", "FAULT", "leave out this kind of fault"),
         ("also", "FAULT", "add the kind marker, or report every failure under refuse"),

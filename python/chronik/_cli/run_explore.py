@@ -21,7 +21,7 @@ from .._common.counts import format_count
 from .._explore import limits, report
 from .._explore.conductor import Conductor
 from .._explore.known import KnownFindings
-from .._explore.search import Result, Search, Settings
+from .._explore.search import Result, Search, Settings, Share
 from .._explore.tokens import Schedule, check_kind, format_token, parse_token
 from .._explore.trace import Failure, Outcome, Trace
 from .._platform import processes
@@ -161,11 +161,14 @@ def explore_command(options: Namespace, setup: Setup) -> int:
         search = Search(runner, progress, known.extend(title, settings), ordinary)
         result = search.result
         with contextlib.closing(progress):
-            search.run(known.schedules_of(title))
+            share = Share(clock.monotonic() + options.explore_time) if options.explore_time else None
+            search.run(known.schedules_of(title), share)
             known.review(title, search)
         status = _show_result(result, title, wording)
         for line in (*report.describe_unused(settings.accept, result.names), *known.lines):
             print_lines(line)
+        if share is not None:
+            print_lines(report.describe_left(result.left))
         if jobs == 1 and not has_fixed_ports:
             for line in report.suggest_jobs("--explore-jobs", result.seconds, clock.cpu_seconds()):
                 print_lines(line)

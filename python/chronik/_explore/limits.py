@@ -5,6 +5,7 @@ from typing import Final
 RUNS_DEFAULT: Final = 100
 RUNS_MAX: Final = 10_000
 JOBS_MAX: Final = 64
+BUDGET_SECONDS_MAX: Final = 1_000_000
 FAULTS_PER_TOKEN_MAX: Final = 16
 
 # How long `lag` and `slow` last.

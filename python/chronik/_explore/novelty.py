@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from typing import Final, NamedTuple
 
 from .catalogue import KINDS
@@ -28,9 +28,9 @@ class _Symptom(NamedTuple):
 class Novelty:
     """Remembers what the runs of a test have shown."""
 
-    def __init__(self, names: StableNames) -> None:
-        """Nothing has been shown yet."""
-        self._names = names
+    def __init__(self, names: StableNames, deferred: Collection[str] = ()) -> None:
+        """Nothing has been shown yet. The ``deferred`` kinds come after all others that show something new."""
+        self._names, self._deferred = names, deferred
         self._shown: set[_Symptom] = set()
         self._runs: Counter[tuple[str, str]] = Counter()
 
@@ -58,9 +58,10 @@ class Novelty:
         """Lets another point show what a schedule has not."""
         self._shown.discard(_predict(schedule[-1]))
 
-    def _rank(self, fault: Fault, symptom: _Symptom) -> tuple[bool, int]:
+    def _rank(self, fault: Fault, symptom: _Symptom) -> tuple[bool, bool, int]:
         per_turn = _POINTS_PER_TURN if KINDS[fault.kind].varies_with_state else 1
-        return symptom in self._shown, self._runs[symptom.event, symptom.point.api] // per_turn
+        turn = self._runs[symptom.event, symptom.point.api] // per_turn
+        return symptom in self._shown, fault.kind in self._deferred, turn
 
 
 def _predict(fault: Fault) -> _Symptom:

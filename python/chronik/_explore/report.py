@@ -170,6 +170,14 @@ def describe_unused(accepted: Collection[str], names: Collection[str]) -> list[s
     ]
 
 
+def describe_left(schedules: int, tests: int = 0) -> str:
+    """Returns the line about what a time budget has left out."""
+    if not (schedules or tests):
+        return "time budget: the search is complete"
+    unexplored = f", and {format_count(tests, 'test')} without a turn" if tests else ""
+    return f"time budget: {format_count(schedules, 'schedule')} left{unexplored}"
+
+
 def suggest_jobs(option: str, seconds: float, cpu_seconds: float) -> list[str]:
     """Returns a line about what concurrent runs would save of this serial time, unless that is little."""
     saved = seconds - max(seconds / _SUGGESTED_JOBS, cpu_seconds / (os.cpu_count() or 1))

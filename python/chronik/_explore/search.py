@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import itertools
-from collections.abc import Iterable, Iterator, Sequence
+import math
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
-from typing import Final, Literal, Protocol, TypeAlias
+from typing import Final, Literal, NamedTuple, Protocol, TypeAlias
 
 from .._common import clock
 from .._common.counts import format_count
@@ -27,6 +28,8 @@ Verdict: TypeAlias = Literal[
 _NOT_TRIED: Final = ("not reached", "not noticed")
 # Bounds the runs of a test whose faults mostly do not count.
 _RUNS_PER_COUNTED_MAX: Final = 2
+# These take the longest and find the least, so a search with a time budget tries them last.
+_DEFERRED_KINDS: Final = ("outage",)
 _GAVE_UP: Final = "the test ended while the fault held a client back, before the application had finished its input"
 NO_REQUESTS: Final = "no Kafka client sent a request to a chronik cluster"
 
@@ -54,6 +57,18 @@ class Settings:
     duplicates: bool = False
     accept: Sequence[str] = ()
     stops_at_first: bool = False
+
+
+class Share(NamedTuple):
+    """A test's part of a time budget.
+
+    Attributes:
+        deadline: The time of ``clock.monotonic`` after which no further schedule starts. The first one always does.
+        done: The schedules that earlier explorations have tried.
+    """
+
+    deadline: float
+    done: Collection[Schedule] = ()
 
 
 class Runner(Protocol):
@@ -118,6 +133,7 @@ class Result:
         failures_without_fault: The summaries of the runs that failed before any fault, by signature.
         names: The names of all failures, whether or not they count.
         usual_crashes: The crashes of the recordings.
+        left: How many single faults a search with a time budget has still to try.
         not_tried: What the search left out.
         seconds: How long the schedules took, without the recordings and confirmations, which are always serial.
     """
@@ -131,6 +147,7 @@ class Result:
     failures_without_fault: dict[str, str] = field(default_factory=dict)
     names: set[str] = field(default_factory=set)
     usual_crashes: list[Failure] = field(default_factory=list)
+    left: int = 0
     not_tried: list[str] = field(default_factory=list)
     seconds: float = 0
 
@@ -150,6 +167,7 @@ class Search:
         self.result = Result(ordinary, obstacle_of(ordinary))
         self._runner, self._observer, self._settings = runner, observer, settings
         self._seconds = limits.FIRST_RUN_SECONDS_MAX
+        self._deadline = math.inf
         self._passed: dict[Schedule, Trace] = {}
         self._started: set[Schedule] = set()
         kinds = [kind for kind in KINDS.values() if not kind.is_optional or kind.name in settings.also]
@@ -157,7 +175,9 @@ class Search:
             [kind for kind in kinds if kind.name not in settings.without], settings.clients, settings.without
         )
 
-    def run(self, earlier_failures: Sequence[Schedule] = (), *, is_recorded: bool = True) -> Result:
+    def run(
+        self, earlier_failures: Sequence[Schedule] = (), share: Share | None = None, *, is_recorded: bool = True
+    ) -> Result:
         """Records the test, tries the schedules and confirms the failures.
 
         ``earlier_failures`` are tried first. ``is_recorded`` is whether the ordinary run began in a new process.
@@ -168,7 +188,7 @@ class Search:
             return result
         self._baseline = baseline = Baseline(*recordings)
         result.usual_crashes = list(baseline.crashes.values())
-        self._novelty, trace = Novelty(baseline.names), recordings[0].trace
+        self._novelty, trace = Novelty(baseline.names, _DEFERRED_KINDS if share else ()), recordings[0].trace
         singles = candidates.single_faults(trace, baseline.names, self._selection)
         if not singles:
             result.skipped = self._why_no_points(trace)
@@ -179,17 +199,22 @@ class Search:
             if schedule in singles or (settings.clients is None and all(map(self._selection.allows, schedule)))
         ]
         runs, pairs = settings.runs or limits.RUNS_DEFAULT, []
-        ordered = itertools.chain(earlier, self._novelty.order(singles, only_new=settings.runs is None))
-        # Pairs get at least a third of the runs.
+        deadline, done = share or Share(math.inf)
+        novel = self._novelty.order(singles, only_new=settings.runs is None)
+        ordered = (schedule for schedule in itertools.chain(earlier, novel) if schedule not in done)
+        # Pairs get at least a third of the runs and of the time.
+        self._deadline = deadline if settings.depth == 1 else (2 * deadline + clock.monotonic()) / 3
         self._try("faults", ordered, runs if settings.depth == 1 else runs - runs // 3)
+        self._deadline = deadline
         if settings.depth > 1:
             passed = [(schedule, self._passed[schedule]) for schedule in singles if schedule in self._passed]
             pairs = candidates.pairs(passed, baseline.names, self._selection)
             self._try("pairs", iter(pairs), runs)
         self._try_shortest_forms()
-        result.not_tried = self._describe_not_tried(trace, len({*singles, *pairs} - self._started))
+        result.left = len(set(ordered) - self._started) if share else 0
+        result.not_tried = self._describe_not_tried(trace, len({*singles, *pairs} - {*self._started, *done}))
         self._confirm()
-        if all(verdict in _NOT_TRIED for verdict in result.verdicts.values()):
+        if not (result.left or done) and all(verdict in _NOT_TRIED for verdict in result.verdicts.values()):
             result.skipped = f"no fault reached a client in {format_count(len(result.verdicts), 'run')}"
         return result
 
@@ -232,6 +257,8 @@ class Search:
         while len(self._started) < budget * _RUNS_PER_COUNTED_MAX:
             counted = sum(self.result.verdicts.get(schedule) not in _NOT_TRIED for schedule in self._started)
             if counted >= budget or (self._settings.stops_at_first and self.result.suspects):
+                return
+            if self._started and clock.monotonic() >= self._deadline:
                 return
             if (schedule := next((each for each in schedules if each not in self._started), None)) is None:
                 return

@@ -6,6 +6,7 @@
 - ``child``: runs tests in such a process, with the help of ``crashes``, ``interruption`` and ``coverage_data``;
 - ``exclusion``: keeps the clients of the exploring process away from a run's clusters;
 - ``presentation``: turns the result of a search into reports;
+- ``memory``: keeps failed and tried schedules in pytest's cache;
 - ``failures``: reduces an exception or a hang to a ``Failure``;
 - ``options``: validates the options and the marker ``chronik_explore``.
 """

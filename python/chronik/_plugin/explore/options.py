@@ -24,6 +24,7 @@ class Options(NamedTuple):
     depth: int | None
     runs: int | None
     jobs: int
+    seconds: int | None
     report: str | None
     replay: Schedule | None
 
@@ -31,7 +32,7 @@ class Options(NamedTuple):
 def read_options(config: pytest.Config) -> Options:
     """Returns the options, or raises ``pytest.UsageError``."""
     depth, token = config.getoption("chronik_explore"), config.getoption("chronik_replay")
-    for name in ("explore-runs", "explore-jobs", "explore-report", "baseline", "baseline-update"):
+    for name in ("explore-runs", "explore-jobs", "explore-time", "explore-report", "baseline", "baseline-update"):
         if depth is None and token is None and config.getoption(f"--chronik-{name}") is not None:
             raise pytest.UsageError(f"--chronik-{name} has no effect without --chronik-explore; add it")
     if (depth or token is not None) and config.getoption("chronik_bootstrap") is not None:
@@ -51,7 +52,9 @@ def read_options(config: pytest.Config) -> Options:
         raise pytest.UsageError(str(error)) from None
     runs = _count(config, "runs", limits.RUNS_MAX)
     jobs = _count(config, "jobs", limits.JOBS_MAX) or 1
-    return Options(depth, runs, jobs, config.getoption("chronik_explore_report"), replay)
+    return Options(
+        depth, runs, jobs, _read_seconds(config) if depth else None, config.getoption("chronik_explore_report"), replay
+    )
 
 
 def read_baseline(config: pytest.Config) -> KnownFindings:
@@ -109,3 +112,14 @@ def _count(config: pytest.Config, name: str, most: int) -> int | None:
     if value is not None and not 1 <= value <= most:
         raise pytest.UsageError(f"--chronik-explore-{name} {value} is out of range; expected 1 to {most:,}")
     return value
+
+
+def _read_seconds(config: pytest.Config) -> int | None:
+    flag, key = _count(config, "time", limits.BUDGET_SECONDS_MAX), str(config.getini("chronik_explore_time"))
+    if flag is not None or not key:
+        return flag
+    if not (key.isdecimal() and 1 <= int(key) <= limits.BUDGET_SECONDS_MAX):
+        raise pytest.UsageError(
+            f"chronik_explore_time = {key} is invalid; expected seconds from 1 to {limits.BUDGET_SECONDS_MAX:,}"
+        )
+    return int(key)

@@ -14,22 +14,22 @@ from ..._cluster.summaries import printable
 from ..._common import clock
 from ..._common.counts import format_count
 from ..._explore import report
-from ..._explore.search import NO_REQUESTS, Phase, Result, Search, Verdict, obstacle_of
-from ..._explore.tokens import Schedule, format_token, parse_token
+from ..._explore.search import NO_REQUESTS, Phase, Result, Search, Share, Verdict, obstacle_of
+from ..._explore.tokens import Schedule, format_token
 from ..._explore.trace import Outcome
-from ...errors import ChronikError, InvalidValueError
+from ...errors import InvalidValueError
 from .. import timelines
-from . import coverage_data, forking
+from . import coverage_data, forking, memory
 from .jobs import details_of
 from .options import Options, read_baseline, read_settings
 from .presentation import Presentation, title_of, wording_for
 from .replay import ReplayPlugin, schedule_of_marker
 from .runner import ItemRunner, Launcher
 
-_CACHE_KEY: Final = "chronik/explore"
 _CACHED_TOKENS_MAX: Final = 10
 # The summary only counts the tests without Kafka if there are more.
 _LISTED_WITHOUT_KAFKA_MAX: Final = 5
+_NO_TIME: Final = "the time budget ended before its turn"
 _NOTHING_EXPLORED: Final = "--chronik-explore has explored no test; the section 'chronik explore' has the reasons"
 
 
@@ -88,7 +88,7 @@ class ExplorePlugin:
         self._accepted: set[str] = set()
         self._names: set[str] = set()
         self._has_explored = False
-        self._search_seconds = 0.0
+        self._search_seconds, self._left = 0.0, 0
         self._collected: set[str] = set()
         with _as_usage_error():
             self._known = read_baseline(config)
@@ -104,6 +104,8 @@ class ExplorePlugin:
         option = self._config.option
         if option.collectonly or (session.testsfailed and not option.continue_on_collection_errors):
             return None
+        # pytest's cache does not exist yet when the plugin is registered.
+        self._failed, self._done = (memory.Memory(self._config, key) for key in (memory.FAILED, memory.DONE))
         for item in session.items:
             read_settings(item, self._options)
         self._write_report("", "w")
@@ -119,8 +121,8 @@ class ExplorePlugin:
                 self._lines.append(f"each run starts a new pytest, which is slower than a fork: {how.obstacle}")
             launcher = stack.enter_context(contextlib.closing(Launcher(session, self._replay, how, directory)))
             explorable, cpu_before = self._run_ordinarily(session, launcher, stack), clock.cpu_seconds()
-            for item, outcome in explorable:
-                self._explore(item, outcome, launcher, is_quiet=bool(how.fixed_ports and how.obstacle))
+            for item, outcome, share in self._take_turns(explorable):
+                self._explore(item, outcome, share, launcher, is_quiet=bool(how.fixed_ports and how.obstacle))
         with _as_usage_error():
             self._known.review_tests(self._is_deleted)
         if self._options.jobs == 1 and not how.fixed_ports:
@@ -170,14 +172,36 @@ class ExplorePlugin:
                     self._report(item, Result(outcome, obstacle), _Observer(item, is_quiet=False))
         return explorable
 
-    def _explore(self, item: pytest.Item, ordinary: Outcome, launcher: Launcher, *, is_quiet: bool) -> None:
+    def _take_turns(
+        self, explorable: list[tuple[pytest.Item, Outcome]]
+    ) -> Iterator[tuple[pytest.Item, Outcome, Share | None]]:
+        """Gives each test an equal share of the time that is left. A test that failed before always gets a turn."""
+        if self._options.seconds is None:
+            yield from ((item, outcome, None) for item, outcome in explorable)
+            return
+        turns, end, without_turn = memory.Turns(self._config), clock.monotonic() + self._options.seconds, 0
+        explorable.sort(key=lambda entry: turns.position(entry[0]))
+        for index, (item, outcome) in enumerate(explorable):
+            now, failed = clock.monotonic(), self._failed.get(item)
+            if now < end or failed or not self._has_explored:
+                turns.take(item)
+                deadline = now + (end - now) / (len(explorable) - index)
+                yield item, outcome, Share(deadline, set(self._done.get(item)).difference(failed))
+            else:
+                without_turn += 1
+                self._report(item, Result(outcome, _NO_TIME), _Observer(item, is_quiet=False))
+        self._lines.append(report.describe_left(self._left, without_turn))
+
+    def _explore(
+        self, item: pytest.Item, ordinary: Outcome, share: Share | None, launcher: Launcher, *, is_quiet: bool
+    ) -> None:
         observer, runner = _Observer(item, is_quiet=is_quiet), ItemRunner(launcher, item, self._options.jobs)
         settings = read_settings(item, self._options)
         search = Search(runner, observer, self._known.extend(item.nodeid, settings), ordinary)
-        earlier = [*self._cached_failures(item), *self._known.schedules_of(item.nodeid)]
+        earlier = [*self._failed.get(item), *self._known.schedules_of(item.nodeid)]
         try:
             with contextlib.closing(observer):
-                result = search.run(earlier, is_recorded=details_of(ordinary).is_first)
+                result = search.run(earlier, share, is_recorded=details_of(ordinary).is_first)
                 with _as_usage_error():
                     self._known.review(item.nodeid, search)
         except KeyboardInterrupt:
@@ -188,7 +212,13 @@ class ExplorePlugin:
         self._accepted.update(() if result.skipped else settings.accept)
         self._names |= result.names
         failed = [finding.schedule for finding in (*result.findings, *result.uncounted)]
-        self._cache_failures(item, [each for each in failed if result.verdicts.get(each, "failed") == "failed"])
+        failed = [each for each in failed if result.verdicts.get(each, "failed") == "failed"]
+        self._failed.set(item, failed[:_CACHED_TOKENS_MAX])
+        if share is not None and result.skipped is None:
+            self._left += result.left
+            done = [each for each, verdict in result.verdicts.items() if verdict != "failed"]
+            # A search that is complete starts again.
+            self._done.set(item, [*share.done, *done] if result.left else [])
         self._report(item, result, observer)
 
     def _report(self, item: pytest.Item, result: Result, observer: _Observer) -> None:
@@ -221,7 +251,7 @@ class ExplorePlugin:
             replay = wording_for(item).replay(format_token(suspect.schedule))
             self._lines.append(f"  {suspect.diagnosis.cause}, not confirmed yet: {replay}")
         if result.suspects:
-            self._cache_failures(item, [suspect.schedule for suspect in result.suspects])
+            self._failed.set(item, [suspect.schedule for suspect in result.suspects[:_CACHED_TOKENS_MAX]])
 
     def _warn(self, item: pytest.Item, result: Result) -> None:
         """Shows the warnings of the first run, which pytest has filtered there."""
@@ -229,25 +259,6 @@ class ExplorePlugin:
             message = warnings.WarningMessage(text, type(name, (Warning,), {}), file, number)
             arguments = {"warning_message": message, "when": "runtest", "nodeid": item.nodeid, "location": None}
             item.ihook.pytest_warning_recorded.call_historic(kwargs=arguments)
-
-    def _cached_failures(self, item: pytest.Item) -> list[Schedule]:
-        schedules = []
-        tokens = self._read_cache().get(item.nodeid)
-        for token in tokens if isinstance(tokens, list) else ():
-            with contextlib.suppress(ChronikError):
-                schedules.append(parse_token("pytest's cache", token))
-        return schedules
-
-    def _cache_failures(self, item: pytest.Item, schedules: list[Schedule]) -> None:
-        cache, tokens = getattr(self._config, "cache", None), self._read_cache()
-        if cache is not None and (tokens.pop(item.nodeid, None) or schedules):
-            found = {item.nodeid: list(map(format_token, schedules[:_CACHED_TOKENS_MAX]))} if schedules else {}
-            cache.set(_CACHE_KEY, tokens | found)
-
-    def _read_cache(self) -> dict[str, object]:
-        cache = getattr(self._config, "cache", None)
-        tokens = None if cache is None else cache.get(_CACHE_KEY, None)
-        return tokens if isinstance(tokens, dict) else {}
 
     def _write_report(self, text: str, mode: str) -> None:
         if self._report_file is not None:
@@ -288,5 +299,6 @@ def _as_json(item: pytest.Item, result: Result, observer: _Observer, texts: list
         "seconds": round(clock.monotonic() - observer.began, 3),
         "findings": findings,
         "warnings": texts,
+        "left": result.left,
         "not_tried": result.not_tried,
     }

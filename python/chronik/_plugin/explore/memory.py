@@ -1,0 +1,62 @@
+"""What pytest's cache keeps of each test for the next exploration."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterable
+from typing import Final
+
+import pytest
+
+from ..._explore.tokens import Schedule, format_token, parse_token
+from ...errors import ChronikError
+
+# The schedules that have failed, and those that a search with a time budget need not try again.
+FAILED: Final = "chronik/explore"
+DONE: Final = "chronik/explore-done"
+_TURNS: Final = "chronik/explore-turns"
+
+
+class Memory:
+    """The schedules of each test under one key. Without pytest's cache, they last only for this session."""
+
+    def __init__(self, config: pytest.Config, key: str) -> None:
+        """Reads the cache, and ignores what is malformed."""
+        self._cache, self._key = getattr(config, "cache", None), key
+        tokens = None if self._cache is None else self._cache.get(key, None)
+        self._tokens: dict[str, object] = tokens if isinstance(tokens, dict) else {}
+
+    def get(self, item: pytest.Item) -> list[Schedule]:
+        """Returns the schedules of a test."""
+        schedules, tokens = [], self._tokens.get(item.nodeid)
+        for token in tokens if isinstance(tokens, list) else ():
+            with contextlib.suppress(ChronikError):
+                schedules.append(parse_token("pytest's cache", token))
+        return schedules
+
+    def set(self, item: pytest.Item, schedules: Iterable[Schedule]) -> None:
+        """Replaces the schedules of a test."""
+        tokens, earlier = list(map(format_token, schedules)), self._tokens.pop(item.nodeid, None)
+        self._tokens |= {item.nodeid: tokens} if tokens else {}
+        if self._cache is not None and (tokens or earlier):
+            self._cache.set(self._key, self._tokens)
+
+
+class Turns:
+    """The order in which tests have had a share of a time budget."""
+
+    def __init__(self, config: pytest.Config) -> None:
+        """Reads the cache."""
+        self._cache = getattr(config, "cache", None)
+        tests = None if self._cache is None else self._cache.get(_TURNS, None)
+        self._tests = list(map(str, tests)) if isinstance(tests, list) else []
+
+    def position(self, item: pytest.Item) -> int:
+        """Returns a number that is lowest for the test that has waited longest."""
+        return self._tests.index(item.nodeid) if item.nodeid in self._tests else -1
+
+    def take(self, item: pytest.Item) -> None:
+        """Moves a test to the end."""
+        self._tests = [*(test for test in self._tests if test != item.nodeid), item.nodeid]
+        if self._cache is not None:
+            self._cache.set(_TURNS, self._tests)
