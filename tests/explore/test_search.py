@@ -28,6 +28,7 @@ MEMBER = Trait.MEMBER | Trait.RESPONSE
 WRONG_TOTAL = Failure("check", "AssertionError at line 9", "wrong total")
 CRASH = Failure("error", "KeyError at app.py:3", "KeyError", origin="KeyError@app.py:run")
 TIMEOUT = Failure("timeout", "TimeoutError at line 7", "timed out")
+WORDING = report.Wording(str, str, str)
 
 
 def billing_trace(*, topic="orders", fetched=4, committed=4, repeats=0):
@@ -199,6 +200,45 @@ def test_findings_are_grouped_confirmed_and_the_search_goes_on():
         ("other", 4, 3, 2),
     ]
     assert model.runs[-3:] == ["", "", ""]
+
+
+def test_one_assertion_is_one_finding_with_all_its_names():
+    def lose(token, outcome):
+        outcome.topics = bills("ac") if token.startswith("lag") else outcome.topics
+
+    failure = WRONG_TOTAL._replace(is_located=True)
+    model = Model(lambda token: failure if token.startswith(("evict", "lag")) else None, edit=lose)
+    (finding,) = model.explore().findings
+    names = ["loss@Fetch:orders", "duplicates@redelivery:orders"]
+    assert f"  Accept: {names}" in report.describe_finding(finding, "test", WORDING)
+    assert [list(each.names) for each in model.explore(accept=names[1:]).findings] == [names[:1]]
+
+
+@pytest.mark.parametrize(
+    ("index", "hints"),
+    [
+        (
+            0,
+            ["  The client 'feeder' only writes the input. If it belongs to the test: ['billing', 'reader', 'writer']"],
+        ),
+        (1, []),
+        (-2, []),
+        (
+            -1,
+            ["  The client 'reader' only reads the output. If it belongs to the test: ['billing', 'feeder', 'writer']"],
+        ),
+    ],
+)
+def test_a_fault_in_the_writer_of_the_input_or_the_reader_of_the_output_gets_a_hint(index, hints):
+    def add_clients(_, outcome):
+        trace = billing_trace()
+        trace.steps.insert(0, Step(10, "Produce", "orders", 0, "feeder", points=4))
+        trace.steps.append(Step(11, "Fetch", "bills", 0, "reader", points=3))
+        trace.fired = [fired._replace(step=trace.steps[index]) for fired in outcome.trace.fired]
+        outcome.trace = trace
+
+    (finding,) = Model(lambda token: WRONG_TOTAL if token else None, edit=add_clients).explore(runs=1).findings
+    assert [line for line in report.describe_finding(finding, "test", WORDING) if "belongs" in line] == hints
 
 
 def test_accepting_duplicates_leaves_other_findings():

@@ -223,6 +223,7 @@ def _wording(options: Namespace) -> report.Wording:
     return report.Wording(
         replay=lambda token: shlex.join(["chronik", "run", *words, "--replay", token, "--", *options.words]),
         accept=lambda names: shlex.join(word for name in names for word in ("--explore-accept", name)),
+        clients=lambda ids: shlex.join(word for id in ids for word in ("--explore-client", id)),
     )
 
 

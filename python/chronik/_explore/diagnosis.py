@@ -123,6 +123,27 @@ def has_abandoned_write(baseline: Baseline, outcome: Outcome, *, is_application:
     return bool(topics & outcome.topics_read) or (is_application and has_reader)
 
 
+def find_test_client(trace: Trace) -> tuple[str, str, list[str]] | None:
+    """Returns the client of the first fault, its role and the other clients, if it may belong to the test.
+
+    Such a client only writes the input, before any record is consumed, or only reads the output of other consumers.
+    """
+    client = trace.fired[0].step.client
+    steps = [step for step in trace.steps if step.api in ("Produce", "Fetch") and step.points]
+    consumed_at = next((index for index, step in enumerate(steps) if step.api == "Fetch"), len(steps))
+    inputs = {step.name for step in steps[:consumed_at]}
+    own = {(step.api, step.name) for step in steps if step.client == client}
+    others = {(step.api, step.name) for step in steps if step.client != client}
+    has_consumer = any(api == "Fetch" for api, _ in others)
+    if own and all(api == "Produce" and topic in inputs and ("Fetch", topic) in others for api, topic in own):
+        role = "writes the input"
+    elif own and has_consumer and all(api == "Fetch" and topic not in inputs for api, topic in own):
+        role = "reads the output"
+    else:
+        return None
+    return client, role, sorted({step.client for step in steps} - {client})
+
+
 def _name_cause(kind: str, baseline: Baseline, trace: Trace) -> str:
     """Names a failure by what the client saw, because many faults look the same to it."""
     steps = trace.steps_since_fault()

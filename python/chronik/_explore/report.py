@@ -11,7 +11,7 @@ from .._cluster.summaries import printable
 from .._common.counts import format_count
 from .._common.suggestions import did_you_mean
 from .catalogue import KINDS
-from .diagnosis import unused
+from .diagnosis import find_test_client, unused
 from .roles import COMMITS, ERRORS, TRAIT_TEXTS
 from .search import Finding, Phase, Result, Verdict
 from .tokens import ANY_PARTITION, Fault, Schedule, format_token
@@ -47,10 +47,12 @@ class Wording(NamedTuple):
     Attributes:
         replay: Returns the command that replays a token.
         accept: Returns the option that accepts a finding by its names.
+        clients: Returns the option that limits the faults to some clients.
     """
 
     replay: Callable[[str], str]
     accept: Callable[[list[str]], str]
+    clients: Callable[[list[str]], str]
 
 
 class ProgressLine:
@@ -89,7 +91,7 @@ def describe_finding(finding: Finding, title: str, wording: Wording) -> list[str
     faults = format_count(len(finding.schedule), "fault")
     them = "it" if len(finding.schedule) == 1 else "them"
     counts = f"run {finding.run}; failed {finding.failures} of {format_count(finding.attempts, 'time')}"
-    kind, evidence, _ = finding.diagnosis
+    kind, evidence, cause = finding.diagnosis
     lines = [
         *describe_faults(finding.outcome.trace),
         f"{'Crash' if kind == 'crash' else 'Failure'}: {describe_failure(finding)}",
@@ -99,6 +101,12 @@ def describe_finding(finding: Finding, title: str, wording: Wording) -> list[str
     if finding.similar:
         lines.append(f"Also under: {_join_some(map(format_token, finding.similar))}")
     lines += [f"Also fails with: {summary}" for summary in finding.other_failures[:_LISTED_MAX]]
+    lines += [
+        f"Also named: {name}, under {format_token(each)}" for name, each in finding.names.items() if name != cause
+    ]
+    if found := find_test_client(finding.outcome.trace):
+        client, role, others = found
+        lines.append(f"The client {client!r} only {role}. If it belongs to the test: {wording.clients(others)}")
     lines.append(f"Replay: {wording.replay(format_token(finding.schedule))}")
     lines.append(f"Accept: {wording.accept(list(finding.names))}")
     headline = f"FAILED {title} under {faults} ({counts}; passes without {them})"

@@ -337,7 +337,7 @@ class Search:
                 self._end_run(schedule, outcome)
 
     def _confirm(self) -> None:
-        """Confirms one schedule for each cause. The runs are serial, because load causes timeouts."""
+        """Confirms one schedule for each cause and assertion. The runs are serial, because load causes timeouts."""
         result = self.result
         if not result.suspects:
             return
@@ -346,7 +346,11 @@ class Search:
         for suspect in sorted(result.suspects, key=lambda suspect: (len(suspect.schedule), suspect.run)):
             groups.setdefault(suspect.diagnosis.cause, []).append(suspect)
         confirmed: list[Finding] = []
-        for group in groups.values():
+        for group in sorted(groups.values(), key=lambda group: _gravity(group[0])):
+            if same := next((finding for finding in confirmed if _shares_assertion(finding, group)), None):
+                same.names.setdefault(group[0].diagnosis.cause, group[0].schedule)
+                same.similar += [suspect.schedule for suspect in group]
+                continue
             tried = group[: limits.CONFIRMED_SCHEDULES_MAX]
             finding = next((suspect for suspect in tried if self._repeats(self._shrink(suspect))), None)
             chosen = finding or group[0]
@@ -363,7 +367,7 @@ class Search:
         controls = limits.INTERMITTENT_CONTROL_RUNS if is_intermittent else limits.CONTROL_RUNS
         for _ in range(controls if confirmed else 0):
             self._run_again(())
-        for finding in sorted(confirmed, key=lambda each: (diagnosis.KINDS.index(each.diagnosis.kind), each.run)):
+        for finding in sorted(confirmed, key=_gravity):
             if _signature(finding.outcome) in result.failures_without_fault:
                 self._discount(finding, "the test also fails in this way without faults, so it is flaky")
             else:
@@ -436,6 +440,20 @@ class Search:
         texts += ["share groups"] if trace.has_share_groups else []
         texts += ["pairs"] if self._settings.depth == 1 else []
         return texts + ([format_count(left_out, "more schedule")] if left_out else [])
+
+
+def _gravity(finding: Finding) -> tuple[int, int]:
+    return diagnosis.KINDS.index(finding.diagnosis.kind), finding.run
+
+
+def _shares_assertion(finding: Finding, others: Iterable[Finding]) -> bool:
+    """Whether all other failures are at the finding's line. An exit status does not identify a line."""
+    failure = finding.outcome.failure
+    return (
+        failure is not None
+        and failure.is_located
+        and all(_signature(each.outcome) == failure.signature for each in others)
+    )
 
 
 def _reproduces(outcome: Outcome, schedule: Schedule, suspect: Finding) -> bool:

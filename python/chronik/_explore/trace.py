@@ -185,6 +185,7 @@ class Failure(NamedTuple):
         operands: The two collections of the comparison that failed, with their items as text.
         origin: For an error, its type, its Kafka error code and the function that raised it.
         awaits_commits: Whether the test timed out waiting for the commits of a group.
+        is_located: Whether the signature names a line of the test.
         stacks: Where the threads and tasks of a run were when it hung.
     """
 
@@ -194,6 +195,7 @@ class Failure(NamedTuple):
     operands: tuple[list[str], list[str]] | None = None
     origin: str = ""
     awaits_commits: bool = False
+    is_located: bool = False
     stacks: str = ""
 
 

@@ -45,12 +45,12 @@ def describe_report(
     signature, summary = f"{name} at {location}", f"{summarize(text)} ({location})"
     if isinstance(error, TimeoutError) or _TIMED_OUT.search(text):
         awaits_commits = any(frame.f_globals is vars(group_waits) for frame, _ in traceback.walk_tb(excinfo.tb))
-        return Failure("timeout", signature, summary, awaits_commits=awaits_commits)
+        return Failure("timeout", signature, summary, awaits_commits=awaits_commits, is_located=True)
     frame, _ = _raised_at(error)
     # A test also checks its result by using it, as in `consumer.poll(5).value()`.
     is_in_body = frame.f_code.co_name == getattr(item, "originalname", None) and type(error).__module__ == "builtins"
     if is_in_body or isinstance(error, (AssertionError, pytest.fail.Exception, StopIteration)):
-        return Failure("check", signature, summary, operands)
+        return Failure("check", signature, summary, operands, is_located=True)
     return describe_crash(error)
 
 

@@ -85,8 +85,9 @@ class Presentation:
             if tests := self._earlier.get(cause := finding.diagnosis.cause):
                 replay = self.wording.replay(format_token(finding.schedule))
                 headline = f"The finding {cause} of {tests[0]} also fails this test."
+                accept = self.wording.accept(list(finding.names))
                 failure = printable(report.describe_failure(finding))
-                blocks.append(f"{headline}\n  Failure: {failure}\n  Replay: {replay}")
+                blocks.append(f"{headline}\n  Failure: {failure}\n  Replay: {replay}\n  Accept: {accept}")
         sections: list[Section] = []
         if new:
             text, sections = self._describe_run(new[0].outcome, "-finding-1")
@@ -178,6 +179,7 @@ def wording_for(item: pytest.Item) -> report.Wording:
             [*_program(), title_of(item), *_kept_options(item.config), "--chronik-replay", token]
         ),
         accept=lambda names: f"@pytest.mark.chronik_explore(accept={json.dumps(names)})",
+        clients=lambda ids: f"@pytest.mark.chronik_explore(clients={json.dumps(ids)})",
     )
 
 
