@@ -63,6 +63,13 @@ def run(pytester, tests, *arguments):
     return pytester.runpytest_subprocess("--tb=short", *arguments)
 
 
+def fail_earlier(folder, tokens):
+    """Makes the next exploration try these tokens of each test first."""
+    cache = folder / ".pytest_cache/v/chronik/explore"
+    cache.parent.mkdir(parents=True)
+    cache.write_text(json.dumps(tokens))
+
+
 def summary(result):
     """Returns the line of each test in the section `chronik explore`."""
     return dict(re.findall(r"^test_shop\.py::(\S+): (.*)", result.stdout.str(), re.MULTILINE))
@@ -296,9 +303,7 @@ def test_write(chronik_cluster, is_dropped, request, monkeypatch):
     assert chronik_cluster.records("orders")
 """
     outage = ["outage.NOT_ENOUGH_REPLICAS@Produce:orders/0#1"]
-    cache = pytester.path / ".pytest_cache/v/chronik/explore"
-    cache.parent.mkdir(parents=True)
-    cache.write_text(json.dumps({f"test_shop.py::test_write[{each}]": outage for each in (True, False)}))
+    fail_earlier(pytester.path, {f"test_shop.py::test_write[{each}]": outage for each in (True, False)})
     lines = summary(run(pytester, tests, "--chronik-explore", "--chronik-explore-runs=1"))
     assert "1 failed;" in lines["test_write[True]"]
     assert "outlasted the test's wait" in lines["test_write[False]"]
@@ -627,12 +632,23 @@ def explore(file: Path, folder: Path, *arguments: str) -> str:
 
 @slow("runs a consumer eleven times")
 def test_the_example_prints_what_the_manual_shows(tmp_path):
-    output = explore(ROOT / "examples/test_billing.py", tmp_path, "--chronik-explore-runs=1", "-k", "not fails")
+    output = explore(
+        ROOT / "examples/test_billing.py", tmp_path, "--chronik-explore-runs=1", "test_billing.py::test_total"
+    )
     for page in (ROOT / "README.md", DOCS / "testing/explore.md"):
         (shown,) = (block.text for block in code_blocks(page) if "under 1 fault" in block.text)
         lines = [line for line in shown.splitlines() if line and not line.startswith(("exploring", "  Also under"))]
         assert [line for line in lines if line.removeprefix("  Replay: ") not in output] == [], output
-    assert "test_total_after_the_fix: 1 schedule passed;" in output
+
+
+@slow("runs a consumer about 75 times")
+def test_the_whole_search_of_the_corrected_example_has_no_finding(tmp_path):
+    test = "test_billing.py::test_total_after_the_fix"
+    # This run waits until the test's timeout, so it starts first and overlaps with the others.
+    fail_earlier(tmp_path, {test: ["error.REBALANCE_IN_PROGRESS@OffsetCommit:billing#1"]})
+    output = explore(ROOT / "examples/test_billing.py", tmp_path, test, "--chronik-explore-jobs=16")
+    assert re.search(r"^=+ 1 passed", output, re.MULTILINE), output
+    assert int(re.search(r": (\d+) schedules passed", output)[1]) > 50, output
 
 
 @slow("explores an application in two versions")
