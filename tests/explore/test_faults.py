@@ -89,9 +89,11 @@ def test_the_errors_have_the_codes_of_kafka():
     assert [chronik._chronik.error_name(error.code) for error in ERRORS.values()] == list(ERRORS)
 
 
-def test_an_outage_rejects_every_retry_of_its_client(chronik_cluster, inject, monkeypatch):
-    monkeypatch.setattr(limits, "OUTAGE_SECONDS", 3600)
-    inject("outage.NOT_ENOUGH_REPLICAS@Produce:orders/0#1")
+@pytest.mark.parametrize("kind", ["outage", "long_outage"])
+def test_an_outage_rejects_every_retry_of_its_client(chronik_cluster, inject, monkeypatch, kind):
+    monkeypatch.setattr(limits, "OUTAGE_SECONDS", 0)
+    monkeypatch.setattr(limits, f"{kind.upper()}_SECONDS", 3600)
+    inject(f"{kind}.NOT_ENOUGH_REPLICAS@Produce:orders/0#1")
     with connect(chronik_cluster) as app, connect(chronik_cluster, "other") as other:
         assert [each.produce("orders", [b"a"]).error_code for each in (app, app, other, app)] == [19, 19, 0, 19]
 

@@ -142,7 +142,7 @@ def test_a_consumer_need_not_repeat_a_commit_that_a_rebalance_rejected(error, ve
 def test_a_time_budget_ends_the_search_and_the_next_one_continues():
     whole = Model().explore(share=Share(math.inf))
     schedules = list(whole.verdicts)
-    is_outage = [fault.kind == "outage" for (fault,) in schedules]
+    is_outage = [fault.kind.endswith("outage") for (fault,) in schedules]
     assert (whole.left, is_outage[-1], is_outage) == (0, True, sorted(is_outage))
     for count in (0, 1, len(schedules) - 1):
         result = Model().explore(share=Share(0, schedules[:count]))
@@ -171,7 +171,7 @@ def test_the_options_narrow_and_widen_the_search():
     model = Model()
     result = model.explore(without=["slow"], also=["refuse"], clients=["wri*"], runs=1)
     assert model.runs[2:] == ["lose_response@Produce:bills/0#2"]
-    assert result.not_tried[-4:] == ["slow", "marker", "pairs", "5 more schedules"]
+    assert result.not_tried[-4:] == ["slow", "marker", "pairs", "7 more schedules"]
     assert "its clients are 'billing', 'writer'" in Model().explore(clients=["nobody"]).skipped
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from .limits import BURST_REQUESTS, DELAY_SECONDS, OUTAGE_SECONDS
+from .limits import BURST_REQUESTS, DELAY_SECONDS, LONG_OUTAGE_SECONDS, OUTAGE_SECONDS
 from .roles import COMMITS, COORDINATOR_POINTS, JOINS, LEADER_APIS, POINT_APIS, Trait
 
 
@@ -41,7 +41,8 @@ _ROLLING_RESTART: Final = "A rolling restart causes this in Kafka."
 _MEMBER_VISITS: Final = "Another member that joins and leaves causes this in Kafka."
 _NODE_FAILS: Final = "Kafka continues with the other brokers."
 # The token of these kinds names an error, as in `error.NOT_COORDINATOR`.
-KINDS_WITH_ERROR: Final = ("error", "burst", "outage")
+KINDS_WITH_ERROR: Final = ("error", "burst", "outage", "long_outage")
+OUTAGES: Final = ("outage", "long_outage")
 
 # In the order of the search: the kinds that find the most come first.
 KINDS: Final = {
@@ -188,6 +189,13 @@ KINDS: Final = {
             "The node of the coordinator failed just before {event}, and stayed down.",
             _NODE_FAILS,
             part_of="move_coordinator",
+        ),
+        Kind(
+            "long_outage",
+            ("Produce",),
+            Trait.NONE,
+            f"The broker returned {{error}} for {LONG_OUTAGE_SECONDS:g} s, from {{event}} on.",
+            part_of="outage",
         ),
         Kind(
             "marker",

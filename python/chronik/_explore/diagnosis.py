@@ -7,6 +7,7 @@ from collections.abc import Collection
 from typing import Final, NamedTuple
 from urllib.parse import quote
 
+from .catalogue import OUTAGES
 from .differences import Baseline, Difference, compare
 from .trace import Failure, Outcome, Trace, namespace_of
 
@@ -84,7 +85,7 @@ def is_refusal(baseline: Baseline, outcome: Outcome) -> bool:
         return False
     is_unwritten = baseline.has_fewer_writes(outcome.trace)
     return any(
-        fault.kind == "refuse" or ((fault.kind, step.api) == ("outage", "Produce") and is_unwritten)
+        fault.kind == "refuse" or (fault.kind in OUTAGES and step.api == "Produce" and is_unwritten)
         for fault, step, *_ in outcome.trace.fired
     )
 

@@ -57,7 +57,7 @@ def _fail_server(fault: Fault, step: Step, message: Message, now: float) -> Effe
     """Moves or stops the leader or coordinator that serves a request, or makes it return an error."""
     is_fetch = step.api == "Fetch"
     hits_heartbeat = is_fetch and Trait.COORDINATED in fault.needs
-    seconds = limits.OUTAGE_SECONDS if fault.kind == "outage" else 0
+    seconds = {"outage": limits.OUTAGE_SECONDS, "long_outage": limits.LONG_OUTAGE_SECONDS}.get(fault.kind, 0)
     server = Server(namespace_of(step.api), step.name, step.partition)
     pause = Recovery(
         now + seconds + limits.REJOIN_SECONDS_MAX,
@@ -77,7 +77,7 @@ def _fail_server(fault: Fault, step: Step, message: Message, now: float) -> Effe
         return Effect(actions.Move(pause.server), pause if is_fetch else None, error=error)
     pause.error = fault.error
     # The point of a fetch is in its response, so the error goes to the next request.
-    return Effect(pause=pause if is_fetch or fault.kind in ("burst", "outage") else None, error=fault.error)
+    return Effect(pause=pause if is_fetch or seconds or fault.kind == "burst" else None, error=fault.error)
 
 
 def _evict(member: Member, groups: Groups, now: float) -> Effect:

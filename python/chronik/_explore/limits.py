@@ -14,6 +14,8 @@ DELAY_SECONDS: Final = 2.0
 BURST_REQUESTS: Final = 3
 # Longer than the retries of most applications, and than a timeout of 5 s.
 OUTAGE_SECONDS: Final = 7.0
+# Outlasts the common `flush(10)`, and ends before the 15 s that the manual requires of a test's own waits.
+LONG_OUTAGE_SECONDS: Final = 12.0
 # How long a rebalance keeps the partitions that it has taken away.
 AWAY_SECONDS: Final = 0.5
 # How long `kill_busy` waits for a commit. A write waits for longer than the default `auto.commit.interval.ms`.

@@ -11,7 +11,7 @@ from typing import Final, Literal, NamedTuple, Protocol, TypeAlias
 from .._common import clock
 from .._common.counts import format_count
 from . import candidates, diagnosis, limits
-from .catalogue import KINDS
+from .catalogue import KINDS, OUTAGES
 from .defects import find_defect
 from .diagnosis import Diagnosis
 from .differences import Baseline
@@ -28,8 +28,6 @@ Verdict: TypeAlias = Literal[
 _NOT_TRIED: Final = ("not reached", "not noticed")
 # Bounds the runs of a test whose faults mostly do not count.
 _RUNS_PER_COUNTED_MAX: Final = 2
-# These take the longest and find the least, so a search with a time budget tries them last.
-_DEFERRED_KINDS: Final = ("outage",)
 _GAVE_UP: Final = "the test ended while the fault held a client back, before the application had finished its input"
 NO_REQUESTS: Final = "no Kafka client sent a request to a chronik cluster"
 
@@ -188,7 +186,8 @@ class Search:
             return result
         self._baseline = baseline = Baseline(*recordings)
         result.usual_crashes = list(baseline.crashes.values())
-        self._novelty, trace = Novelty(baseline.names, _DEFERRED_KINDS if share else ()), recordings[0].trace
+        # Outages take the longest and find the least, so a search with a time budget tries them last.
+        self._novelty, trace = Novelty(baseline.names, OUTAGES if share else ()), recordings[0].trace
         singles = candidates.single_faults(trace, baseline.names, self._selection)
         if not singles:
             result.skipped = self._why_no_points(trace)

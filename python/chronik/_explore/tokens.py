@@ -86,6 +86,7 @@ def format_token(schedule: Schedule) -> str:
 def shortest_form(schedule: Schedule) -> Schedule:
     """Returns the schedule with one error instead of each outage, and a move instead of each node's failure."""
     shorter = {
+        "long_outage": "error",
         "outage": "error",
         "burst": "error",
         "stop_leader": "move_leader",
