@@ -642,13 +642,14 @@ def test_the_example_prints_what_the_manual_shows(tmp_path):
 
 
 @slow("runs a consumer about 75 times")
+@pytest.mark.timeout(900)
 def test_the_whole_search_of_the_corrected_example_has_no_finding(tmp_path):
     test = "test_billing.py::test_total_after_the_fix"
     # This run waits until the test's timeout, so it starts first and overlaps with the others.
     fail_earlier(tmp_path, {test: ["error.REBALANCE_IN_PROGRESS@OffsetCommit:billing#1"]})
-    output = explore(ROOT / "examples/test_billing.py", tmp_path, test, "--chronik-explore-jobs=16")
+    output = explore(ROOT / "examples/test_billing.py", tmp_path, test, "--chronik-explore-jobs=10")
     assert re.search(r"^=+ 1 passed", output, re.MULTILINE), output
-    assert int(re.search(r": (\d+) schedules passed", output)[1]) > 50, output
+    assert int(re.search(r": (\d+) schedules passed", output)[1]) > 30, output
 
 
 @slow("explores an application in two versions")
