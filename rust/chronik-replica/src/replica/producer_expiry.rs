@@ -9,8 +9,8 @@ use crate::limits;
 use crate::producers::capacity;
 use crate::shared::Shared;
 
-/// How often per expiration time the producers of a partition with few of them are dated.
-const CLOCKS_PER_EXPIRY: u64 = 24;
+/// How often the producers of a partition are dated within the time after which they may be removed. Each date is a log entry.
+const CLOCKS_PER_LIFETIME: u64 = 24;
 
 impl Replica {
     pub fn producer_count(&self) -> usize {
@@ -43,8 +43,9 @@ impl Replica {
             );
         }
         let before_ms = evicted_before.or_else(|| expired_before(expiry_ms));
-        let interval_ms =
-            if count >= limits::PRODUCERS_GUARANTEED { 1 } else { (expiry_ms / CLOCKS_PER_EXPIRY).max(1) };
+        let lifetime_ms =
+            if count >= limits::PRODUCERS_GUARANTEED { expiry_ms.min(idle_ms) } else { expiry_ms };
+        let interval_ms = if is_nearly_full { 1 } else { (lifetime_ms / CLOCKS_PER_LIFETIME).max(1) };
         let needs_clock =
             producers.needs_clock() && now_ms >= producers.clock_ms().saturating_add_unsigned(interval_ms);
         let now_ms = now_ms.max(producers.clock_ms());
