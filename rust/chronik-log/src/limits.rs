@@ -137,9 +137,6 @@ pub(crate) const MANIFEST_TERMS_MAX: usize = 1 << 20;
 /// Maximum size of a manifest, whether it is read from disk or received from a peer.
 pub(crate) const MANIFEST_BYTES_MAX: u64 = 32 << 20;
 
-/// A segment may always hold the size of a coordinator's state divided by this number.
-pub const STATE_BYTES_PER_SEGMENT_BYTE: u64 = 2;
-
 /// The largest label of a log. It holds the overrides of a topic.
 pub const LABEL_BYTES_MAX: u64 = 8 << 20;
 

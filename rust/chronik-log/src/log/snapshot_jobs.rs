@@ -5,10 +5,7 @@ use std::sync::Arc;
 use super::PartitionLog;
 use crate::Index;
 use crate::error::LogError;
-use crate::limits::{
-    SEGMENT_BYTES_MAX, SEGMENT_BYTES_PER_SNAPSHOT_BYTE, SMALL_SNAPSHOT_BYTES_MAX,
-    STATE_BYTES_PER_SEGMENT_BYTE,
-};
+use crate::limits::{SEGMENT_BYTES_MAX, SEGMENT_BYTES_PER_SNAPSHOT_BYTE, SMALL_SNAPSHOT_BYTES_MAX};
 use crate::segment::Segment;
 use crate::snapshot::{PendingSnapshot, Snapshot, SnapshotMetadata};
 use crate::snapshot_job::{SnapshotJob, SnapshotJobReport, SyncBeforeRemoval};
@@ -30,9 +27,10 @@ impl PartitionLog {
     }
 
     /// Lets segments grow with the state of the log's owner. Each segment ends with a snapshot of the whole state, so with a
-    /// fixed size, the cost of a write would grow with the state.
+    /// fixed size, the cost of a write would grow with the state. Rounding lets the replicas of a partition end their
+    /// segments at the same entries, although their states lag differently.
     pub fn set_state_bytes(&mut self, bytes: usize) {
-        self.segments.bytes_min = (bytes as u64 / STATE_BYTES_PER_SEGMENT_BYTE).min(SEGMENT_BYTES_MAX);
+        self.segments.bytes_min = (bytes as u64).min(SEGMENT_BYTES_MAX).next_power_of_two();
     }
 
     /// Queues a snapshot for [a job](Self::begin_snapshot_job) to write. Once it is stored, older snapshots
