@@ -14,6 +14,8 @@ pub const CLIENT_BYTES_MAX: usize = 2_048;
 pub const GROUP_METADATA_BYTES_MAX: usize = 32 * 1024 * 1024;
 /// Maximum total size of one member's protocol metadata or subscribed topic names, in bytes.
 pub const MEMBER_METADATA_BYTES_MAX: usize = 1024 * 1024;
+/// The size that the key or value of an offset record rarely exceeds, in bytes.
+pub const TYPICAL_RECORD_PART_BYTES: usize = 96;
 /// Maximum number of protocols in a JoinGroup request.
 pub const PROTOCOLS_PER_MEMBER_MAX: usize = 100;
 /// Maximum number of offsets in one group, including those of open transactions.

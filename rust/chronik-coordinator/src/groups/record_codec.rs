@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 use bytes::Bytes;
 use chronik_wire::codec::{DecodeError, Message, Reader, Writer};
 
+use super::limits;
 use crate::coordinator::CoordinatorRecord;
 
 /// Encodes a record, prefixing the key with the record type and the value with its version.
@@ -21,10 +22,10 @@ pub(super) fn encode_record<K: Message, V: Message>(
 }
 
 pub(super) fn encode_with_prefix<M: Message>(prefix: i16, message: &M, version: i16) -> Bytes {
-    let mut writer = Writer::new();
+    let mut writer = Writer::with_capacity(limits::TYPICAL_RECORD_PART_BYTES);
     writer.put_i16(prefix);
     message.encode(&mut writer, version).expect("names and metadata are bounded when they are accepted");
-    writer.finish().concat().into()
+    writer.finish_contiguous()
 }
 
 /// Decodes a message from the rest of a key or value, after the type or version prefix.

@@ -158,7 +158,7 @@ fn encode_with_prefix<M: Message>(kind_or_version: i16, message: &M) -> Bytes {
     let mut writer = Writer::new();
     writer.put_i16(kind_or_version);
     message.encode(&mut writer, VERSION).expect("groups and batches are bounded when they are accepted");
-    writer.finish().concat().into()
+    writer.finish_contiguous()
 }
 
 fn decode_value<M: Message>(bytes: &Bytes) -> Result<M, DecodeError> {

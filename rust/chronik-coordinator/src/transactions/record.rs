@@ -82,7 +82,7 @@ fn encode_versioned<M: Message>(message: &M, version: i16) -> Bytes {
     let mut writer = Writer::new();
     writer.put_i16(version);
     message.encode(&mut writer, version).expect("ids and partitions are bounded when they are accepted");
-    writer.finish().concat().into()
+    writer.finish_contiguous()
 }
 
 fn decode_versioned<M: Message>(

@@ -166,6 +166,11 @@ impl Writer {
         self.chunks
     }
 
+    /// Returns the output in one buffer, which is a copy only if there are shared chunks.
+    pub fn finish_contiguous(self) -> Bytes {
+        if self.chunks.is_empty() { self.tail.freeze() } else { self.finish().concat().into() }
+    }
+
     /// Fills in the frame length and returns the chunks. The writer must come from [`Writer::framed`].
     pub fn finish_frame(mut self) -> Result<Vec<Bytes>, EncodeError> {
         let length = i32_length(self.len().saturating_sub(LENGTH_PREFIX_BYTES))?;
