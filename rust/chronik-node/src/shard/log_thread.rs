@@ -51,6 +51,7 @@ impl LogThread {
                 if !worker.run(task) {
                     break;
                 }
+                chronik_wire::batch::release_codec_contexts();
             }
         };
         let thread = std::thread::Builder::new().name(format!("chronik-logs-{node}")).spawn(work)?;

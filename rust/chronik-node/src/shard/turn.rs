@@ -133,6 +133,7 @@ impl Shard {
         });
         if timers.retention_ms <= now_ms {
             running().for_each(|hosted| hosted.run_retention());
+            chronik_wire::batch::release_codec_contexts();
             timers.retention_ms =
                 next_deadline_ms(timers.retention_ms, self.config.profile.retention_check_ms, now_ms);
         }

@@ -19,6 +19,12 @@ thread_local! {
     static ZSTD: Cell<Option<CCtx<'static>>> = const { Cell::new(None) };
 }
 
+/// Frees the buffers and contexts that the calling thread keeps for its next batch, which can take 10 MB.
+pub fn release_codec_contexts() {
+    drop(ZSTD.take());
+    super::decoders::release_contexts();
+}
+
 impl Compression {
     /// Returns the codec with this id, as stored in the batch attributes.
     pub const fn from_id(id: i16) -> Result<Compression, BatchError> {

@@ -22,6 +22,10 @@ thread_local! {
     static ZSTD: Cell<Option<DCtx<'static>>> = const { Cell::new(None) };
 }
 
+pub(super) fn release_contexts() {
+    drop((BUFFER.take(), GZIP.take(), ZSTD.take()));
+}
+
 pub(super) trait BlockDecoder {
     /// Decompresses the next block, which may be empty, and returns its range in `buffer`. Returns `None` at the end. The
     /// buffer may be lengthened, and is unchanged between calls.

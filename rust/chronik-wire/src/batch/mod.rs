@@ -40,6 +40,7 @@ mod varint;
 mod view;
 
 pub use builder::{BatchBuilder, BuildError, ControlMarker};
+pub use compression::release_codec_contexts;
 pub use compression_type::Compression;
 pub use end_transaction::EndTransaction;
 pub use error::BatchError;
