@@ -43,6 +43,7 @@ PARTITION_PRODUCERS_MAX = 100_000
 POLL_SECONDS = 0.1
 COMPACTION_PASSES = "chronik_compaction_passes_total"
 LARGE_RECORD_BYTES = 10_000_000
+LARGE_RECORD_LOADS = ("returning-follower", "large-records")
 LARGE = {"max.message.bytes": str(10 * MIB), "segment.bytes": str(64 * MIB)}
 # The codec of each partition. With more partitions than shards, a node rewrites several batches concurrently.
 CODECS = (ZSTD, ZSTD, ZSTD, GZIP, LZ4, SNAPPY)

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import math
+import mmap
+import tempfile
 import threading
 import time
 from collections.abc import Iterable
@@ -12,12 +14,12 @@ from pathlib import Path
 
 from chronik.errors import ChronikError, ClusterTimeoutError
 from chronik.testing import wait_for
-from tests.support.servers import SERVER
+from tests.support.servers import NODES, SERVER
 from tests.support.web import Scrape
 
 from .application import Application
 from .client import GROUP, TIMEOUT_SECONDS, TRANSACTION, Client
-from .loads import LOADS, Load
+from .loads import LARGE_RECORD_BYTES, LARGE_RECORD_LOADS, LOADS, Load
 from .servers import LIMIT_MIB, MIB, LimitedServers, disk_mib, memory_mib
 
 GROWTH = 10
@@ -27,7 +29,7 @@ COST_RATIO_MAX = 1.5
 RESIDUE_MAX = {"heap MiB": 48, "charged MiB": 4, "disk MiB": 24, "backlog MiB": 4, "producer ids": 0}
 EXPIRY_SECONDS, RETURN_SECONDS = 60, 45
 # The metric of the longest turn covers about a minute, so a long load needs several scrapes.
-SCRAPE_SECONDS = 20
+SCRAPE_SECONDS, TURN_WINDOW_SECONDS = 20, 60
 # The application's CPU time varies by about this fraction, so a load's cost is not resolved below it.
 BACKGROUND_NOISE = 0.25
 
@@ -73,6 +75,20 @@ def run(
         return [*servers.crashes(), *dict.fromkeys(soak.failures)]
 
 
+def _large_record_ms(folder: Path) -> float:
+    """Returns the CPU time in which this machine copies a large record into new memory, and from there into a file."""
+    record, longest = bytes(LARGE_RECORD_BYTES), 0.0
+    with ExitStack() as stack:
+        for _ in range(10):
+            file = stack.enter_context(tempfile.TemporaryFile(dir=folder, buffering=0))
+            memory = stack.enter_context(mmap.mmap(-1, len(record)))
+            began = time.thread_time()
+            memory.write(record)
+            file.write(memory)
+            longest = max(longest, time.thread_time() - began)
+    return 1000 * longest
+
+
 class Soak:
     def __init__(self, servers: LimitedServers, expiry_seconds: int, *, timings: bool) -> None:
         self._servers, self._expiry_seconds, self._timings = servers, expiry_seconds, timings
@@ -81,6 +97,7 @@ class Soak:
         self._scrapes: list[Scrape] = []
         self._lost = self._background_cores = 0.0
         self._errors = self._stops = 0
+        self._turn_ms_max: float = TURN_MS_MAX
         self.failures: list[str] = []
 
     def fail(self, message: str) -> None:
@@ -95,6 +112,7 @@ class Soak:
                 headings = "load,count,seconds,rejected,CPU µs/op,ratio,peak MiB,turn ms,lost,errors"
                 print(ROW.format(*headings.split(",")))
                 for name in names:
+                    self._set_turn_limit(name, folder)
                     count = math.ceil(LOADS[name][1] * size)
                     self._apply(name, count * GROWTH, self._apply(name, count, None))
                 self._check_return(initial)
@@ -121,6 +139,24 @@ class Soak:
         if (limits := set(self._metric(scrapes, "chronik_memory_limit_bytes"))) != {LIMIT_MIB * MIB}:
             self.fail(f"the nodes report memory limits of {limits} bytes; expected {LIMIT_MIB} MiB")
 
+    def _set_turn_limit(self, name: str, folder: Path) -> None:
+        """One turn may store a record of each partition, so the limit for large records includes the time for that."""
+        if name in LARGE_RECORD_LOADS:
+            self._turn_ms_max = max(self._turn_ms_max, TURN_MS_MAX + len(NODES) * _large_record_ms(folder))
+        elif self._turn_ms_max > TURN_MS_MAX:
+            self._stage = "pause"
+            with suppress(ClusterTimeoutError):
+                wait_for(self._has_only_short_turns, TURN_WINDOW_SECONDS + RETURN_SECONDS)
+            self._turn_ms_max = TURN_MS_MAX
+            self._scrapes.clear()
+
+    def _has_only_short_turns(self) -> bool:
+        self._application.wait_for_rounds(10 if self._timings else 1)
+        return not self._timings or self._longest_turn_ms(self._servers.scrape()) <= TURN_MS_MAX
+
+    def _longest_turn_ms(self, scrapes: list[Scrape]) -> float:
+        return 1000 * max(self._metric(scrapes, "chronik_shard_longest_turn_seconds"))
+
     def _apply(self, name: str, count: int, smaller_cost: float | None) -> float | None:
         """Runs a load, and returns the CPU time of all servers per operation, or None if the load failed."""
         self._stage = name
@@ -146,7 +182,7 @@ class Soak:
         earlier, self._scrapes = self._scrapes, []
         earlier += self._servers.final_scrapes[self._stops :]
         self._stops = len(self._servers.final_scrapes)
-        turn_ms = 1000 * max(self._metric(earlier + latest, "chronik_shard_longest_turn_seconds"))
+        turn_ms = self._longest_turn_ms(earlier + latest)
         lost = self._lost_leaderships(latest) - self._lost
         errors = self._application.errors[self._errors :]
         self._lost, self._errors = self._lost + lost, self._errors + len(errors)
@@ -158,8 +194,8 @@ class Soak:
             self.fail(f"{lost:.0f} leaderships were lost")
         if errors:
             self.fail(f"the application saw {len(errors)} errors; the first: {errors[0]}")
-        if self._timings and turn_ms > TURN_MS_MAX:
-            self.fail(f"a turn in the last minute took {turn_ms:.1f} ms of CPU time; the limit is {TURN_MS_MAX} ms")
+        if self._timings and turn_ms > (limit := self._turn_ms_max):
+            self.fail(f"a turn in the last minute took {turn_ms:.1f} ms of CPU time; the limit is {limit:.0f} ms")
 
     def _lost_leaderships(self, latest: list[Scrape]) -> float:
         """Returns the total since the start of the run, without the elections that a load requested."""
@@ -168,9 +204,11 @@ class Soak:
 
     def _check_return(self, initial: dict[str, float]) -> None:
         self._stage = "expiry"
-        # Tombstones are smaller than the records that they delete, so they alone do not reach the default ratio.
+        # Tombstones are smaller than the records that they delete, so they alone neither close a segment nor reach the
+        # default ratio.
         with Client(self._servers.nodes) as client:
             client.configure_cluster("log.cleaner.min.cleanable.ratio", "0.001")
+            client.configure_cluster("log.roll.ms", "10000")
         usage: dict[str, float] = {}
 
         def excess() -> list[str]:
