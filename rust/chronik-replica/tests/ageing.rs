@@ -80,6 +80,19 @@ fn a_full_partition_leaves_memory_for_the_producers_of_another() {
 }
 
 #[test]
+fn frequent_checks_do_not_add_an_entry_for_each_batch_of_many_producers() {
+    let mut world = start(Level::LATEST, 1 << 20);
+    let last_index = |world: &mut World| world.host(1).replica(KEY).unwrap().log().last_index().0;
+    let (before, producers) = (last_index(&mut world), 2 * limits::PRODUCERS_GUARANTEED as i64);
+    for id in 0..producers {
+        world.produce(1, idempotent_batch(id, 0, 0, "x")).unwrap();
+        world.host(1).run_retention(MINUTE_MS + id);
+        world.run_ticks(1);
+    }
+    assert_eq!(last_index(&mut world) - before, producers as u64 + 1);
+}
+
+#[test]
 fn large_snapshots_stay_a_fraction_of_the_log_and_still_allow_its_deletion() {
     let mut world = start(Level::LATEST, 32 << 10);
     for id in 0..800 {
