@@ -10,6 +10,7 @@ import sys
 import pytest
 
 from tests.support.cli import CHRONIK, ENVIRONMENT
+from tests.support.platforms import IS_WINDOWS
 from tests.support.tiers import slow
 
 # Writes a bill, and then that it is done. A kill in between makes it write the bill again.
@@ -80,6 +81,16 @@ def test_the_token_of_a_baseline_is_tried_first_and_its_finding_is_accepted(chro
     output = chronik_run(*with_application(*options), code=0)
     assert "but duplicates@kill is accepted" in output
     assert re.search(r"time budget: \d+ schedules left", output)
+
+
+@slow("starts two interpreters for each of nine runs")
+@pytest.mark.skipif(IS_WINDOWS, reason="Windows has no signals")
+def test_a_command_that_a_signal_kills_is_not_accepted_as_duplicates(chronik_run, tmp_path):
+    (tmp_path / "check.py").write_text(CHECK.replace('"billed twice"', "os.kill(os.getpid(), 9)"))
+    without = ("--explore-without=lose_response", "--explore-without=lag")
+    options = ("--explore", *without, "--explore-runs=2", "--explore-accept=duplicates@kill")
+    output = chronik_run(*with_application(*options), code=1)
+    assert "Crash: the command was killed by signal 9" in output
 
 
 @pytest.mark.parametrize(

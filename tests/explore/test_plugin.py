@@ -280,6 +280,33 @@ def test_subtests_plugins_threads_and_tasks_fail_a_run(pytester, way):
     assert "point not reached" not in output
 
 
+@slow("has twenty runs")
+def test_an_accepted_failure_does_not_hide_a_later_one(pytester):
+    tests = """
+pytestmark[1] = pytest.mark.chronik_explore(**pytestmark[1].kwargs, accept=["duplicates@Produce:orders"])
+
+@pytest.fixture
+def values():
+    yield (values := [])
+    1 / (values == ["a"])
+
+def test_teardown(chronik_cluster, values):
+    values += publish(chronik_cluster)
+    assert values == ["a"]
+
+def test_subtests(chronik_cluster, subtests):
+    values = publish(chronik_cluster)
+    with subtests.test("known"):
+        assert values == ["a"]
+    if values != ["a"]:
+        # This is how an event loop reports a future that was not awaited.
+        raise type("Group", (Exception,), {"exceptions": (ValueError("lost"),)})
+"""
+    output = run(pytester, tests, "--chronik-explore", "--chronik-explore-runs=1").stdout.str()
+    accepted = re.findall(r'Accept: .*accept=\["(.*)"\]', output)
+    assert accepted == ["ZeroDivisionError@test_shop.py:values", "ValueError@future"]
+
+
 @slow("waits for a write that never arrives")
 def test_a_write_that_was_held_back_is_lost_only_if_it_does_not_arrive_after_the_test(pytester):
     tests = """

@@ -133,6 +133,8 @@ def _terminating(process: subprocess.Popen[bytes], group: processes.ProcessGroup
 def _describe_status(status: int | None, seconds: float) -> Failure | None:
     if status is None:
         return Failure("hang", "hang", f"the command hung, and was ended after {seconds:.0f} s")
+    if status < 0:
+        return Failure("error", f"status {status}", f"the command was killed by signal {-status}")
     return Failure("check", f"status {status}", f"the command exited with status {status}") if status else None
 
 

@@ -75,9 +75,8 @@ class KnownFindings:
             text = path.read_text(encoding="utf-8-sig")
         except (OSError, UnicodeError) as error:
             reason = getattr(error, "strerror", "it is not UTF-8")
-            raise InvalidValueError(
-                f"cannot read the baseline {path}: {reason}; {self._update_option} creates a missing file"
-            ) from None
+            remedy = "name a UTF-8 text file" if path.exists() else f"{self._update_option} creates a missing file"
+            raise InvalidValueError(f"cannot read the baseline {path}: {reason}; {remedy}") from None
         for number, line in enumerate(map(str.strip, text.split("\n")), start=1):
             if line and not line.startswith("#"):
                 # Only the test's name can contain spaces.

@@ -285,18 +285,28 @@ class Search:
         return "passed"
 
     def _note_failure(self, outcome: Outcome) -> None:
-        """Makes a crash the run's failure, because it explains the test's own. An accepted one comes last."""
-        crashes = self._baseline.new_crashes(outcome)
-        crashes.sort(key=lambda crash: diagnosis.is_accepted(crash.origin, self._settings.accept))
-        outcome.failure = failure = next(iter(crashes), outcome.failure)
-        if failure is not None and not outcome.trace.fired:
-            self.result.failures_without_fault.setdefault(failure.signature, failure.summary)
+        """Selects the first failure that is not accepted. Crashes replace the test's own, because they explain it."""
+        first = self._baseline.new_crashes(outcome) or ([outcome.failure] if outcome.failure else [])
+        failures = [*first, *outcome.later_failures]
+        if failures and not outcome.trace.fired:
+            self.result.failures_without_fault.setdefault(failures[0].signature, failures[0].summary)
+        for failure in failures:
+            outcome.failure = failure
+            if not outcome.trace.fired or not self._is_accepted(found := diagnosis.diagnose(self._baseline, outcome)):
+                return
+            self.result.names.add(found.cause)
+
+    def _is_accepted(self, found: Diagnosis) -> bool:
+        settings = self._settings
+        return diagnosis.is_accepted(found.cause, settings.accept) or (
+            found.kind == "duplicates" and settings.duplicates
+        )
 
     def _classify(self, failed: Finding) -> Verdict:
         baseline, settings, outcome, found = self._baseline, self._settings, failed.outcome, failed.diagnosis
         is_application = bool(settings.clients)
         self.result.names.add(found.cause)
-        if diagnosis.is_accepted(found.cause, settings.accept) or (found.kind == "duplicates" and settings.duplicates):
+        if self._is_accepted(found):
             failed.is_accepted = True
             self._discount(failed, f"{found.cause} is accepted")
             return "accepted"

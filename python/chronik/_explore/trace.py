@@ -210,6 +210,7 @@ class Outcome:
         topics: The partition and a digest of each committed record, for the topics that clients wrote to.
         topics_read: The topics that the test has read with the methods of its cluster.
         has_late_write: Whether a write that a fault was holding back arrived after the test had failed.
+        later_failures: The failures after the first, such as those of further subtests or of the teardown.
         crashes: The exceptions that ended threads or asyncio tasks.
         application_errors: One line for each application that exited with an error.
         obstacle: Why the test cannot be explored, such as a fault that it injects itself.
@@ -222,6 +223,7 @@ class Outcome:
     topics: dict[str, list[tuple[int, bytes]]] = field(default_factory=dict)
     topics_read: set[str] = field(default_factory=set)
     has_late_write: bool = False
+    later_failures: list[Failure] = field(default_factory=list)
     crashes: list[Failure] = field(default_factory=list)
     application_errors: list[str] = field(default_factory=list)
     obstacle: str | None = None

@@ -36,6 +36,7 @@ if TYPE_CHECKING:
     import pluggy
 
 _WARNINGS_MAX: Final = 100
+_FAILURES_MAX: Final = 100
 _POLL_SECONDS: Final = 0.1
 # The watchdog runs while a test may have mocked the file system.
 _access: Final = os.access
@@ -118,7 +119,7 @@ class _Run:
             runtime_of(cluster).first_fault = None
         self._began = clock.monotonic()
         self._outcome: Outcome | None = None
-        self._failure: Failure | None = None
+        self._failures: list[Failure] = []
         self._operands: failures.Operands = None
         # Taken, and never released, by the thread that ends the run.
         self._ending = threading.Lock()
@@ -156,17 +157,25 @@ class _Run:
         self, item: pytest.Item, call: pytest.CallInfo[None]
     ) -> Generator[None, pluggy.Result[pytest.TestReport]]:
         """Takes the outcome while the cluster still has the test's data. This wrapper encloses those of all plugins."""
-        report = (yield).get_result()
-        if report.failed and self._failure is None:
-            self._failure = failures.describe_report(item, report, call.excinfo, self._operands)
+        raised, report = call.excinfo, (yield).get_result()
+        if report.failed and len(self._failures) < _FAILURES_MAX:
+            self._failures.append(failures.describe_report(item, report, call.excinfo, self._operands))
+            self._operands = None
+            # pytest-check replaces the test's exception with one of its own.
+            if raised is not None and raised is not call.excinfo:
+                self._failures.append(failures.describe_report(item, report, raised, None))
+        first = next(iter(self._failures), None)
         if self._replay.is_in_phase:
             return
         if self._outcome is None and (call.when == "call" or not report.passed):
-            self._outcome = self._conductor.finish(self._failure)
-            if self._job.schedule and self._replay.watch.check() and self._failure is None:
+            self._outcome = self._conductor.finish(first)
+            if self._job.schedule and self._replay.watch.check() and first is None:
                 self._save_clusters()
         if self._outcome is not None:
-            self._outcome.failure = self._outcome.failure or self._failure
+            self._outcome.failure = self._outcome.failure or first
+            # The failures after a hang are caused by its interruption.
+            if not self._ending.locked():
+                self._outcome.later_failures = self._failures[1:]
             if hasattr(report, "wasxfail") or report.skipped:
                 self._outcome.obstacle = "it is expected to fail" if hasattr(report, "wasxfail") else "it is skipped"
 

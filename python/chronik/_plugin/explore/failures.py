@@ -46,10 +46,11 @@ def describe_report(
     if isinstance(error, TimeoutError) or _TIMED_OUT.search(text):
         awaits_commits = any(frame.f_globals is vars(group_waits) for frame, _ in traceback.walk_tb(excinfo.tb))
         return Failure("timeout", signature, summary, awaits_commits=awaits_commits, is_located=True)
-    frame, _ = _raised_at(error)
+    code = _raised_at(error)[0].f_code if error.__traceback__ else None
     # A test also checks its result by using it, as in `consumer.poll(5).value()`.
-    is_in_body = frame.f_code.co_name == getattr(item, "originalname", None) and type(error).__module__ == "builtins"
-    if is_in_body or isinstance(error, (AssertionError, pytest.fail.Exception, StopIteration)):
+    is_in_body = code is not None and code.co_name == getattr(item, "originalname", None)
+    is_builtin = type(error).__module__ == "builtins"
+    if (is_in_body and is_builtin) or isinstance(error, (AssertionError, pytest.fail.Exception, StopIteration)):
         return Failure("check", signature, summary, operands, is_located=True)
     return describe_crash(error)
 
@@ -57,9 +58,13 @@ def describe_report(
 def describe_crash(error: BaseException) -> Failure:
     """Identifies an exception by where it was raised, which is the same in all tests that it ends."""
     error = _unwrap(error)
-    name, (frame, line) = type(error).__name__, _raised_at(error)
+    name = type(error).__name__
     # confluent-kafka has one exception class for all errors.
     name += "".join(f".{code}" for code in _ERROR_CODE.findall(str(error))[:1])
+    if error.__traceback__ is None:
+        summary = f"{summarize(_text_of(error))} (in a future that was not awaited)"
+        return Failure("error", f"{name} in a future", summary, origin=f"{name}@future")
+    frame, line = _raised_at(error)
     file = os.path.basename(frame.f_code.co_filename)
     summary = f"{summarize(_text_of(error))} ({file}:{line})"
     origin = f"{name}@{file}:{frame.f_code.co_name}".replace(" ", "%20")
@@ -102,7 +107,7 @@ def _unwrap(error: BaseException) -> BaseException:
 
 def _raised_at(error: BaseException) -> tuple[FrameType, int]:
     """Returns the innermost frame outside the standard library, whose futures only pass exceptions on."""
-    frames = list(traceback.walk_tb(error.__traceback__)) or [next(traceback.walk_stack(None))]
+    frames = list(traceback.walk_tb(error.__traceback__))
     packages = (str(frame.f_globals.get("__name__")).partition(".")[0] for frame, _ in frames)
     own = [entry for entry, package in zip(frames, packages, strict=True) if package not in sys.stdlib_module_names]
     return (own or frames)[-1]
