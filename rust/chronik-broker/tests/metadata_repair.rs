@@ -21,12 +21,13 @@ fn segment(disk: &MemDisk) -> String {
 
 type Corruption = fn(&MemDisk);
 
-/// The first entry, the vote, the whole log, and that log together with the list of replicas.
-const CORRUPTIONS: [Corruption; 4] = [
+/// The first entry, the vote, the whole log, that log together with the list of replicas, and a blank state.
+const CORRUPTIONS: [Corruption; 5] = [
     |disk| assert!(disk.flip_bit(&directory(), &segment(disk), 60, 0)),
     |disk| assert!(disk.flip_bit(&directory(), "state", 20, 0)),
     |disk| disk.remove_dir(&directory()).expect("removed"),
     |disk| disk.remove_dir(&directory()).and_then(|()| disk.remove("node", "replicas")).expect("removed"),
+    |disk| drop(disk.create_or_replace(&directory(), "state").expect("emptied")),
 ];
 
 /// Starts a cluster whose topic has the record "a", and its only replica on node 1.

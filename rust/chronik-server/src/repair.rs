@@ -11,6 +11,7 @@ use chronik_admin::{format, limits};
 use chronik_broker::ACCEPT_DATA_LOSS;
 use chronik_broker::stopped_directory::{Cure, Fault, find_faults};
 use chronik_log::{Disk, ReadOnlyDisk};
+use chronik_node::Durability;
 use chronik_node::offline::StoppedDirectory;
 use clap::{Args, value_parser};
 
@@ -54,7 +55,7 @@ pub(crate) fn run(options: &RepairOptions, settings: &Settings) -> i32 {
     let is_used = path.join(ACCEPT_DATA_LOSS.0).try_exists().unwrap_or(true) || path.join("lock").exists();
     let stopped = if is_used { StoppedDirectory::open(path) } else { Ok(None) };
     let result = match stopped {
-        Ok(Some(_lock)) => repair_directory(options, path),
+        Ok(Some(_lock)) => repair_directory(options, path, settings.durability.value),
         Ok(None) => {
             let RepairOptions { dry_run, accept_loss, topic, partitions, timeout } = options.clone();
             let options = chronik_admin::RepairOptions { dry_run, accept_loss, topic, partitions };
@@ -69,12 +70,12 @@ pub(crate) fn run(options: &RepairOptions, settings: &Settings) -> i32 {
     EXIT_FAILED
 }
 
-fn repair_directory(options: &RepairOptions, path: &Path) -> Result<(), String> {
+fn repair_directory(options: &RepairOptions, path: &Path, durability: Durability) -> Result<(), String> {
     let shown = path.display();
     print(&format!("The node of {shown} is stopped, so only that directory is checked."))?;
     let mut noticed_at = Instant::now();
     let disk: Arc<dyn Disk> = Arc::new(ReadOnlyDisk::new(path));
-    let faults = find_faults(&disk, &mut |done, total| {
+    let faults = find_faults(&disk, durability == Durability::Fsync, &mut |done, total| {
         if noticed_at.elapsed() >= limits::NOTICE_INTERVAL {
             noticed_at = Instant::now();
             output::write_stderr_line(format_args!(

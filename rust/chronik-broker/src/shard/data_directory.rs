@@ -194,7 +194,7 @@ impl DataDirectory<'_> {
         {
             return Ok(());
         }
-        match (LostMetadata::find(self.disk, self.node)?, accepted) {
+        match (LostMetadata::find(self.disk, self.node, self.sync != SyncMode::Never)?, accepted) {
             (Some(lost), None | Some(AcceptedLoss::Irreplaceable)) if lost.source == Source::Peers => {
                 lost.prepare_copy_from_peers(self.node)?;
                 set_aside_unknown_topics(self.disk)

@@ -11,8 +11,7 @@
 use std::sync::Arc;
 
 use chronik_log::{
-    Disk, DiskHistory, FrozenLog, LogConfig, LogError, PartitionLog, Salvage, Term, is_marked_diverged,
-    read_identity, read_levels,
+    Disk, DiskHistory, LogError, PartitionLog, Salvage, Term, is_marked_diverged, read_identity, read_levels,
 };
 use chronik_metadata::{Controller, MetaImage, TopicLabel};
 use chronik_replica::OfflineReplica;
@@ -51,12 +50,16 @@ pub(crate) enum Source {
 
 impl LostMetadata {
     /// Verifies the metadata log of a disk that has had one, without changing it.
-    pub(crate) fn find(disk: &Arc<dyn Disk>, node: NodeId) -> Result<Option<LostMetadata>, LogError> {
+    pub(crate) fn find(
+        disk: &Arc<dyn Disk>,
+        node: NodeId,
+        fsync: bool,
+    ) -> Result<Option<LostMetadata>, LogError> {
         let dir = directory_name(PartitionKey::META, 0);
         if is_marked_diverged(&**disk, &dir)? {
             return Ok(None);
         }
-        let (cause, end) = match open_frozen(&**disk, &dir) {
+        let (cause, end) = match PartitionLog::open_frozen(&**disk, &dir, fsync) {
             Ok(log) => (log.verify_all().err(), Some(log.log_end())),
             Err(error) => (Some(error), None),
         };
@@ -163,12 +166,6 @@ fn choose_source(
     } else {
         Source::None
     })
-}
-
-/// Opens a log without changing its files.
-pub(super) fn open_frozen(disk: &dyn Disk, dir: &str) -> Result<PartitionLog, LogError> {
-    let config = Arc::new(LogConfig { fsync: false, ..LogConfig::default() });
-    PartitionLog::open_existing(Arc::new(FrozenLog::capture(disk, dir, &Arc::default())?), dir, config)
 }
 
 pub(super) fn unless_corrupt<T>(result: Result<T, LogError>) -> Result<Option<T>, LogError> {

@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use chronik_log::{
-    Disk, LogError, ReplicaRegistry, Salvage, directory_bytes, is_marked_diverged, journal, read_identity,
-    read_owner,
+    Disk, LogError, PartitionLog, ReplicaRegistry, Salvage, directory_bytes, is_marked_diverged, journal,
+    read_identity, read_owner,
 };
 use chronik_metadata::MetaImage;
 use chronik_sorted::SortedSet;
@@ -14,7 +14,7 @@ use chronik_wire::types::{NodeId, Offset, PartitionKey};
 use crate::limits::PLAN_NAMES_MAX;
 use crate::shard::data_directory::is_replicated_elsewhere;
 use crate::shard::directory_names::directory_name;
-use crate::shard::metadata_repair::{LostMetadata, Source, open_frozen, unless_corrupt};
+use crate::shard::metadata_repair::{LostMetadata, Source, unless_corrupt};
 use crate::shard::partitions::corrupt_replicas::REPLICAS_MIN;
 use crate::shard::stored::read_metadata;
 
@@ -61,12 +61,13 @@ impl Fault {
     }
 }
 
-/// Verifies every log of the disk. `on_progress` receives the verified bytes and the total.
+/// Verifies every log of the disk. `fsync` is whether its node syncs. `on_progress` receives the verified bytes and the total.
 ///
 /// # Errors
 /// The disk fails.
 pub fn find_faults(
     disk: &Arc<dyn Disk>,
+    fsync: bool,
     on_progress: &mut dyn FnMut(u64, u64),
 ) -> Result<Vec<Fault>, LogError> {
     let mut faults = Vec::new();
@@ -112,7 +113,7 @@ pub fn find_faults(
     if is_marked_diverged(&**disk, &dir)? {
         return beyond_repair("The metadata log differs from that of the majority.");
     }
-    match LostMetadata::find(disk, node)? {
+    match LostMetadata::find(disk, node, fsync)? {
         // `all` would salvage the log instead, and let it vote.
         Some(lost)
             if lost.source == Source::Peers && faults.iter().all(|fault| fault.cure < Cure::AcceptAll) =>
@@ -137,13 +138,13 @@ pub fn find_faults(
             );
             faults.push(Fault::of_node(Cure::AcceptLoss, plan));
         }
-        None if verified_end(&**disk, &dir)?.is_none() => {
+        None if verified_end(&**disk, &dir, fsync)?.is_none() => {
             let plan = "Replace the corrupt entries of the metadata log with its snapshot.";
             faults.push(Fault::of_node(Cure::Start, plan.to_owned()));
         }
         None => {}
     }
-    add_partition_faults(disk, &image, node, &mut faults, on_progress)?;
+    add_partition_faults(disk, &image, node, fsync, &mut faults, on_progress)?;
     Ok(faults)
 }
 
@@ -151,6 +152,7 @@ fn add_partition_faults(
     disk: &Arc<dyn Disk>,
     image: &MetaImage,
     node: NodeId,
+    fsync: bool,
     faults: &mut Vec<Fault>,
     on_progress: &mut dyn FnMut(u64, u64),
 ) -> Result<(), LogError> {
@@ -175,7 +177,7 @@ fn add_partition_faults(
     for (bytes, dir, partition, assignment) in replicas {
         on_progress(done, total);
         done += bytes;
-        let (cure, plan) = match verified_end(&**disk, &dir)? {
+        let (cure, plan) = match verified_end(&**disk, &dir, fsync)? {
             Some(end) if loses_journal => {
                 (Cure::AcceptAll, format!("Acknowledged records from offset {end} on may be lost."))
             }
@@ -209,8 +211,10 @@ fn add_partition_faults(
 }
 
 /// Returns the end offset of a log, or `None` if the log is missing or corrupt.
-fn verified_end(disk: &dyn Disk, dir: &str) -> Result<Option<Offset>, LogError> {
-    unless_corrupt(open_frozen(disk, dir).and_then(|log| log.verify_all().map(|()| log.log_end())))
+fn verified_end(disk: &dyn Disk, dir: &str, fsync: bool) -> Result<Option<Offset>, LogError> {
+    unless_corrupt(
+        PartitionLog::open_frozen(disk, dir, fsync).and_then(|log| log.verify_all().map(|()| log.log_end())),
+    )
 }
 
 /// Names what a single node keeps and loses if it rebuilds its metadata log as `image`.
@@ -246,7 +250,7 @@ fn describe_rebuild(lost: &LostMetadata, image: &MetaImage) -> String {
     lines.join("\n")
 }
 
-fn list_names<'a>(mut names: impl Iterator<Item = &'a str>) -> String {
+pub(crate) fn list_names<'a>(mut names: impl Iterator<Item = &'a str>) -> String {
     let listed = names.by_ref().take(PLAN_NAMES_MAX).collect::<Vec<_>>().join(", ");
     match names.count() {
         0 if listed.is_empty() => "none".to_owned(),

@@ -70,6 +70,7 @@ use crate::dir_listing::DirListing;
 use crate::disk::{Disk, DiskError, DiskFile};
 use crate::entry::{ENTRY_HEADER_BYTES, EntryHeader};
 use crate::error::LogError;
+use crate::frozen::FrozenLog;
 use crate::index_file::{self, SegmentSummary};
 use crate::last_segment::LastSegment;
 use crate::limits::SCAN_WINDOW_BYTES;
@@ -118,6 +119,14 @@ impl PartitionLog {
     ) -> Result<PartitionLog, LogError> {
         recover(disk, dir, config, OpenMode::Repairable)
     }
+
+    /// Like [`open_existing`](Self::open_existing), without changing the files. `fsync` is the setting of their node, because
+    /// a blank state file is corrupt only if that node syncs.
+    pub fn open_frozen(disk: &dyn Disk, dir: &str, fsync: bool) -> Result<PartitionLog, LogError> {
+        let frozen = Arc::new(FrozenLog::capture(disk, dir, &Arc::default())?);
+        let config = Arc::new(LogConfig { fsync: false, ..LogConfig::default() });
+        recover(frozen, dir, config, OpenMode::Frozen { fsync })
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -125,6 +134,7 @@ enum OpenMode {
     MayCreate,
     Existing,
     Repairable,
+    Frozen { fsync: bool },
 }
 
 const UNREADABLE: &str = "the device cannot read it";
@@ -184,7 +194,8 @@ fn recover(
     // that, the disk has returned zeros for it, and the replica would forget its vote.
     let has_synced_data =
         recovery.known_synced > Index::ZERO || names.segments.iter().any(|(generation, _)| *generation > 0);
-    if must_exist && recovery.config.fsync && state_file.is_blank() && has_synced_data {
+    let is_state_synced = recovery.config.fsync || mode == OpenMode::Frozen { fsync: true };
+    if must_exist && is_state_synced && state_file.is_blank() && has_synced_data {
         return Err(LogError::corrupt(
             state_path,
             0,
