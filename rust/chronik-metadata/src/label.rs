@@ -35,7 +35,8 @@ pub struct TopicLabel {
     /// The encoding of an assignment omits its election.
     election: Option<UncleanElection>,
     overrides: SortedMap<String, String>,
-    /// The retention settings that the topic gets from dynamic broker settings, which are lost with the log too.
+    /// The retention settings that the topic gets from dynamic broker settings or from the cluster's policy, which are
+    /// lost with the log too.
     inherited: SortedMap<String, String>,
 }
 coded_struct!(TopicLabel {
@@ -114,7 +115,8 @@ impl MetaImage {
     fn inherited_retention(&self, topic: &Topic, node: NodeId) -> SortedMap<String, String> {
         let inherited = |key: &&str| {
             let resolved = self.resolve_topic_config(topic, key, node, &SortedMap::new())?;
-            matches!(resolved.source, ConfigSource::DynamicBroker | ConfigSource::DynamicDefaultBroker)
+            // Without the node's own settings, a static value is one that the node has adopted.
+            (!matches!(resolved.source, ConfigSource::DynamicTopic | ConfigSource::Default))
                 .then_some(((*key).to_owned(), resolved.value?))
         };
         RETENTION_KEYS.iter().filter_map(inherited).collect()
@@ -177,7 +179,10 @@ impl MetaImage {
 
 #[cfg(test)]
 mod tests {
+    use chronik_wire::types::DirectoryId;
+
     use super::*;
+    use crate::policy::{ClusterPolicy, PolicyDeclaration};
 
     const NODE: NodeId = NodeId(1);
 
@@ -219,5 +224,18 @@ mod tests {
         };
         assert_eq!(overrides(&MetaImage::default()), [("retention.ms".to_owned(), "-1".to_owned())].into());
         assert!(overrides(&lost).is_empty());
+    }
+
+    #[test]
+    fn retention_that_a_restored_node_has_adopted_becomes_an_override() {
+        let mut lost = image_with(9, 7, &[]);
+        let settings = [("log.retention.ms".to_owned(), "-1".to_owned())].into();
+        let founder =
+            PolicyDeclaration { node: NodeId(2), directory: DirectoryId(1), is_founder: true, settings };
+        let mut policy = ClusterPolicy::default();
+        policy.declare(&founder, &[NodeId(2)].into()).unwrap();
+        lost.policy = policy.without_members().into();
+        let recovered = MetaImage::default().with_labelled_topics(labels_of(&lost), NODE);
+        assert_eq!(recovered.topic("orders").unwrap().configs["retention.ms"], "-1");
     }
 }
