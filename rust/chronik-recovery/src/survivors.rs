@@ -5,11 +5,12 @@
 
 use std::sync::Arc;
 
-use chronik_broker::stored::{partition_of_directory, read_labels, read_metadata};
+use chronik_broker::stored::{directory_of_partition, partition_of_directory, read_labels, read_metadata};
 use chronik_log::journal::ReplayedDisk;
 use chronik_log::{
-    Disk, DiskError, FrozenLog, Index, InitialMembers, LogError, MemDisk, MergedLog, PartitionLog, Term,
-    is_marked_diverged, is_unwritten, read_identity, read_owner, recovery_marker,
+    Disk, DiskError, DiskHistory, FrozenLog, Index, InitialMembers, LogError, MemDisk, MergedLog,
+    PartitionLog, SALVAGED_GENERATION_MIN, Term, is_marked_diverged, is_unwritten, read_identity, read_owner,
+    recovery_marker,
 };
 use chronik_metadata::limits::UNCLEAN_ELECTION_TERM_GAP;
 use chronik_metadata::{Member, MetaImage};
@@ -43,6 +44,8 @@ pub(crate) struct Survivor {
     directory: DirectoryId,
     initial_members: InitialMembers,
     metadata_files: Arc<FrozenLog>,
+    /// The metadata log as it was before a start cut it, if the node has not recovered from that yet.
+    uncut_metadata_files: Option<Arc<FrozenLog>>,
     /// The error describes the corruption of the metadata log.
     pub(crate) metadata: Result<Metadata, String>,
     /// The report of a recovery in place that was interrupted.
@@ -113,7 +116,7 @@ impl Survivors {
                 read_labels(&survivor.disk)?.into_iter().filter(|label| label.offset > best.image.offset),
             );
         }
-        // A log that was missing, or was cut at an earlier start, shows its loss only by such labels.
+        // A log that was missing shows its loss only by such labels.
         let lost_metadata = (lost_metadata.flatten())
             .or_else(|| labels.first().map(|_| format!("all offsets from {}", best.image.offset.0 + 1)));
         let (metadata_end, labelled) =
@@ -225,6 +228,7 @@ impl Survivor {
             }),
             Err(cause) => Err(cause),
         };
+        let uncut_metadata_files = capture_uncut_metadata(&disk)?;
         let (unfinished_report, replicas) = (recovery_marker::read(&disk)?, SortedMap::new());
         let mut survivor = Survivor {
             name,
@@ -233,6 +237,7 @@ impl Survivor {
             directory,
             initial_members,
             metadata_files,
+            uncut_metadata_files,
             metadata,
             unfinished_report,
             replicas,
@@ -275,12 +280,32 @@ impl Survivor {
     }
 }
 
-/// If a metadata log is corrupt, returns the result of all logs together, and the offsets that it lacks.
-fn merge_corrupt_metadata(all: &[Survivor]) -> Result<Option<(Metadata, Option<String>)>, LogError> {
-    if all.iter().all(|survivor| survivor.metadata.is_ok()) {
+/// Returns the latest metadata log that a start has set aside. After the node has recovered, the cluster may have
+/// continued with other entries, so the log is no longer used.
+fn capture_uncut_metadata(disk: &dyn Disk) -> Result<Option<Arc<FrozenLog>>, LogError> {
+    if !DiskHistory::load(disk).is_ok_and(|history| history.is_recovering) {
         return Ok(None);
     }
-    let files: Vec<_> = all.iter().map(|survivor| Arc::clone(&survivor.metadata_files)).collect();
+    let replicas = disk.list_dirs()?.into_iter().filter_map(|dir| partition_of_directory(&dir));
+    let latest = replicas
+        .filter(|(key, generation)| *key == PartitionKey::META && *generation >= SALVAGED_GENERATION_MIN)
+        .max();
+    let capture = |(key, generation)| {
+        FrozenLog::capture(disk, &directory_of_partition(key, generation), &Arc::default())
+    };
+    Ok(latest.map(capture).transpose()?.map(Arc::new))
+}
+
+/// If a metadata log is corrupt or was cut, returns the result of all logs together, and the offsets that it lacks.
+fn merge_corrupt_metadata(all: &[Survivor]) -> Result<Option<(Metadata, Option<String>)>, LogError> {
+    if all.iter().all(|survivor| survivor.metadata.is_ok() && survivor.uncut_metadata_files.is_none()) {
+        return Ok(None);
+    }
+    let files: Vec<_> = all
+        .iter()
+        .flat_map(|survivor| survivor.uncut_metadata_files.iter().chain([&survivor.metadata_files]))
+        .cloned()
+        .collect();
     let (merged, memory) = (MergedLog::plan(&files)?, Arc::new(MemDisk::new()) as Arc<dyn Disk>);
     merged.write(&*memory, &metadata_directory())?;
     let metadata =

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use chronik_admin::format::{self, Align};
 use chronik_broker::stored::{partition_of_directory, read_label, read_metadata};
 use chronik_log::{Disk, ReadOnlyDisk, SetAsideReason, directory_bytes, read_owner, set_aside_reason};
+use chronik_wire::messages::describe_log_dirs::METADATA_TOPIC;
 use chronik_wire::types::PartitionKey;
 use clap::Args;
 
@@ -92,7 +93,7 @@ fn find(data_dir: &Path) -> Result<Vec<SetAsideDirectory>, Box<dyn Error>> {
         {
             let (known, label) = (image.topic_by_id(key.topic), read_label(&*disk, &name)?);
             let topic = known.map(|topic| &*topic.name).or(label.as_ref().map(|label| &*label.name));
-            let topic = topic.unwrap_or("(unknown)");
+            let topic = topic.unwrap_or(if key == PartitionKey::META { METADATA_TOPIC } else { "(unknown)" });
             let (partition, bytes) = (format!("{topic}-{}", key.partition), directory_bytes(&*disk, &name)?);
             found.push(SetAsideDirectory { name, partition, reason, bytes });
         }
