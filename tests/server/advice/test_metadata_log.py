@@ -13,7 +13,7 @@ from tests.support.remedies import follow, start_restored
 from tests.support.tiers import slow, with_slow
 
 RESTARTS_NODES = "restarts server processes and runs many commands"
-FAULTS = ["segment", "state", "snapshot", "missing"]
+FAULTS = ["segment", "state", "blank state", "snapshot", "missing"]
 
 
 def seed(prepare, size, fault, **topics):
@@ -24,10 +24,9 @@ def seed(prepare, size, fault, **topics):
         site.stop()
         start_restored(site, site.run("restore", *site.take_disks()))
         site.verify()
-    if size == 1:
-        # The topic of a replica is stored in its directory shortly after the creation.
-        replicas = [path.parent for path in site[1].data.glob("*/state") if path.parent.name != METADATA_DIRECTORY]
-        wait_for(lambda: all((path / "topic").exists() for path in replicas), TIMEOUT, "the files `topic`")
+    # The topic of a replica is stored in its directory shortly after the creation.
+    replicas = [path.parent for path in site.folder.glob("data*/*/state") if path.parent.name != METADATA_DIRECTORY]
+    wait_for(lambda: all((path / "topic").exists() for path in replicas), TIMEOUT, "the files `topic`")
     return site
 
 
@@ -38,6 +37,8 @@ def break_metadata_log(data, fault):
         corrupt_bytes(directory, TOPIC.encode(), "*.log")
     elif fault == "missing":
         shutil.rmtree(directory)
+    elif fault == "blank state":
+        (directory / "state").write_bytes(b"")
     else:
         files = list(directory.glob(f"{fault}*"))
         assert files, f"{directory} has no {fault} file"
@@ -77,9 +78,32 @@ def test_votes_stay_suspended_until_the_loss_is_accepted_if_no_node_has_an_intac
     site.verify()
 
 
+@slow(RESTARTS_NODES)
+@pytest.mark.parametrize("names", [["first", "second", "third"], ["first"] * 3], ids=["different", "same"])
+def test_topics_that_every_log_has_lost_are_restored_instead_of_given_up(prepare, names):
+    site = seed(prepare, 3, "segment", first=[1, 2, 3], second=[1, 2, 3], third=[1, 2, 3], last=[1, 2, 3])
+    site.stop()
+    for server, name in zip(site.nodes.values(), names, strict=True):
+        corrupt_bytes(server.data / METADATA_DIRECTORY, name.encode(), "*.log")
+        server.spawn()
+    for server in site.nodes.values():
+        server.wait_for_log("is listening")
+    site.wait_for_problems("no_controller", among_others=True)
+    plan = site.run("repair --accept-loss", code=1)
+    assert "done" not in plan
+    remedy = next(line for line in plan.splitlines() if line.startswith("blocked"))
+    assert "last, " in remedy or "last." in remedy
+    follow(site, remedy, "stop all nodes")
+    # The starts have cut the logs, but the files that they have set aside complete each other.
+    is_lossless = len(set(names)) > 1
+    site.may_lack_acl = not is_lossless
+    start_restored(site, site.run_quoted(remedy, *site.take_disks(), *([] if is_lossless else ["--accept-loss"])))
+    site.verify()
+
+
 def expect_metadata_loss(site, plan, fault):
     """The ACL is stored only in the metadata log, and survives only the loss of its state file."""
-    if fault != "state":
+    if "state" not in fault:
         assert "ACL" in plan
         site.may_lack_acl = True
         for topic in site.records:

@@ -6,11 +6,13 @@
 //!
 //! Tests: tests/server/test_repair.py.
 
+use std::sync::Arc;
+
 use chronik_log::LogError;
 use chronik_metadata::unclean_election::{ElectionPlan, SurveyStatus};
 use chronik_metadata::{Action, ItemError, MetaImage};
 use chronik_replica::Host;
-use chronik_sorted::SortedMap;
+use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::describe_log_dirs::METADATA_TOPIC;
 use chronik_wire::messages::elect_leaders::{ElectLeadersRequest, RepairAction, RepairResult};
@@ -23,9 +25,10 @@ use crate::api::parts::BrokerParts;
 use crate::api::request::Context;
 use crate::limits;
 use crate::shard::context::ShardContext;
-use crate::shard::errors;
 use crate::shard::partitions::salvage;
-use crate::shard::stopped_directory::describe_salvage;
+use crate::shard::stopped_directory::{describe_salvage, list_names};
+use crate::shard::stored::read_labels;
+use crate::shard::{blocking, errors};
 use crate::state::runtime::timeout_at;
 
 type Outcome = Result<RepairResult, ItemError>;
@@ -131,13 +134,17 @@ fn describe_election(plan: &ElectionPlan, consent: Consent) -> RepairResult {
 async fn resume_vote(broker: &BrokerParts, key: PartitionKey, topic: &str, consent: Consent) -> Outcome {
     let node = broker.node.config.node;
     let committed = high_watermark_of_running_replicas(broker, key).await;
+    if key == PartitionKey::META && broker.node.membership.is_recovering_from_rollback() {
+        check_no_label_is_newer(broker, committed).await?;
+    }
     let resume = move |host: &mut Host| {
         let replica =
             host.replica(key).filter(|replica| replica.is_suspended() && replica.leader().is_none())?;
         let (lost, advice) = match key {
             PartitionKey::META => (
                 "Changes to topics, configuration, users and ACLs",
-                " To keep the topics that were created there, stop all nodes and use `chronik-server restore` instead.",
+                " That can shorten a retention. To keep the topics and their settings, stop all nodes and use \
+                 `chronik-server restore` instead.",
             ),
             _ => ("Acknowledged records", ""),
         };
@@ -159,6 +166,34 @@ async fn resume_vote(broker: &BrokerParts, key: PartitionKey, topic: &str, conse
         tracing::warn!(node = node.0, topic, partition = key.partition.0, "accepting data loss: {message}");
     }
     Ok(RepairResult { message, ..Default::default() })
+}
+
+/// Fails if the directories of this node show that the metadata log has lost changes to their topics. A cluster that
+/// continued without those could delete records under an outdated retention.
+async fn check_no_label_is_newer(broker: &BrokerParts, committed: Offset) -> Result<(), ItemError> {
+    let inspect = |host: &mut Host| {
+        let replica = host.replica(PartitionKey::META).filter(|replica| replica.is_suspended())?;
+        Some((Arc::clone(host.disk()), replica.log().log_end()))
+    };
+    let Ok(Some((disk, log_end))) = broker.hosts.run_on_host(PartitionKey::META, inspect).await else {
+        return Ok(());
+    };
+    let blocked = |message| ItemError { code: ErrorCode::KAFKA_STORAGE_ERROR, message };
+    let (node, end) = (broker.node.config.node, log_end.max(committed));
+    let labels = blocking::run(&*broker.runtime, move || read_labels(&*disk)).await;
+    let labels = labels
+        .ok_or_else(|| blocked(format!("Node {node} is stopping.")))?
+        .map_err(|error| blocked(format!("Node {node} cannot read its directories: {error}.")))?;
+    let topics: SortedSet<&str> =
+        labels.iter().filter(|label| label.offset >= end).map(|label| &*label.name).collect();
+    if topics.is_empty() {
+        return Ok(());
+    }
+    Err(blocked(format!(
+        "The log on node {node} lacks the offsets from {end} on, which may have created or changed these topics: {}. \
+         To recover them from their directories, stop all nodes and use `chronik-server restore`.",
+        list_names(topics.into_iter())
+    )))
 }
 
 /// Returns the highest offset that a running voter knows to be committed. The votes are resumed for a bare majority, which
