@@ -46,6 +46,7 @@ def step(*patterns: str) -> Callable[[Callable[..., Any]], Callable[..., Any]]:
     "check its address and the network",
     "synchronize the clock of its machine",
     "stop that process",
+    "close some",
     r"raise the (process )?limit \(ulimit -[uf]\)",
     # No later release exists, so the test has changed the version number, and now changes it back.
     "(start|use) the release that wrote (the data|it)",

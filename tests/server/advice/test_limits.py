@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import itertools
 import os
+import socket
+from contextlib import ExitStack
 
 import pytest
 
 from chronik.testing import Connection, encode_batch, wait_for
 from tests.support.advice import TIMEOUT, TOPIC
 from tests.support.group_requests import join
+from tests.support.listeners import HOST
 from tests.support.remedies import follow
 from tests.support.tiers import slow
 from tests.support.volumes import MIB
@@ -111,4 +114,15 @@ def test_waiting_dead_letters_are_written_when_their_queue_accepts_them(prepare)
         share_request("ShareAcknowledge", 1, {"first_offset": 0, "last_offset": 0, "acknowledge_types": [REJECT]})
         follow(site, site.remedy("limit_reached"), f"set {enable}=true on it", topic="dlq.jobs")
         wait_for(lambda: site.read("dlq.jobs", 1) == site.records[TOPIC][:1], TIMEOUT, "the dead letter")
+    site.verify()
+
+
+@waits_for_expiry
+@pytest.mark.covers("limit_reached")
+def test_connections_that_wait_are_admitted_when_others_close(prepare):
+    site = prepare(3, {"max.connections": 8}).seed()
+    with ExitStack() as connections:
+        for _ in range(9):
+            connections.enter_context(socket.create_connection((HOST, site[3].ports["kafka"])))
+        follow(site, site.remedy("limit_reached"), "close some", fix=connections.close)
     site.verify()

@@ -49,8 +49,10 @@ pub(crate) async fn run_accept_loop(
     loop {
         match listener.accept().await {
             Ok((stream, address)) => {
-                let permit = limiter.admit(node, address.ip(), || connection_settings(&shard, node)).await;
-                let permit = permit.map_err(|error| error.to_string());
+                let settings = || connection_settings(&shard, node);
+                let permit =
+                    limiter.admit(node, address.ip(), settings, |max| report_wait(&shard, node, max));
+                let permit = permit.await.map_err(|error| error.to_string());
                 let admitted = permit
                     .and_then(|permit| dispatch_connection(&shard, node, stream, address, &kind, permit));
                 if let Err(reason) = admitted
@@ -70,6 +72,14 @@ pub(crate) async fn run_accept_loop(
                 tokio::time::sleep(limits::ACCEPT_PAUSE).await;
             }
         }
+    }
+}
+
+fn report_wait(shard: &Shard, node: NodeId, max: usize) {
+    if let Some(hosted) = shard.hosted_node(node) {
+        let message =
+            format!("new connections wait because {max} are open; close some, or raise max.connections");
+        hosted.state.config.reached_limits.record("connections", message);
     }
 }
 

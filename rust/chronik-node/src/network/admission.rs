@@ -130,19 +130,21 @@ impl ConnectionLimiter {
     }
 
     /// Returns a permit for a connection from `address`. While the node is at `max.connections`, waits until
-    /// a connection closes or the setting is raised.
+    /// a connection closes or the setting is raised, and repeatedly calls `on_wait` with the setting.
     pub(crate) async fn admit(
         self: &Arc<Self>,
         node: NodeId,
         address: IpAddr,
         settings: impl Fn() -> ConnectionSettings,
+        on_wait: impl Fn(usize),
     ) -> Result<ConnectionPermit, ConnectionLimitError> {
         loop {
-            let freed = self.freed.notified();
-            if let Some(permit) = self.try_admit(node, address, &settings()) {
+            let (freed, settings) = (self.freed.notified(), settings());
+            if let Some(permit) = self.try_admit(node, address, &settings) {
                 self.update_log_file_limit();
                 return permit;
             }
+            on_wait(settings.max_connections);
             let _ = tokio::time::timeout(limits::ADMISSION_RECHECK_INTERVAL, freed).await;
         }
     }
@@ -247,15 +249,15 @@ mod tests {
     async fn full_node_admits_client_after_disconnect_or_limit_increase() {
         let limiter = ConnectionLimiter::with_limits(usize::MAX, None);
         let permit = limiter.try_admit(NODE_1, CLIENT_IP, &settings(1, 9)).unwrap().unwrap();
-        let full = limiter.admit(NODE_1, CLIENT_IP, || settings(1, 9));
+        let full = limiter.admit(NODE_1, CLIENT_IP, || settings(1, 9), drop);
         let waited = tokio::time::timeout(10 * limits::ADMISSION_RECHECK_INTERVAL, full).await;
         assert!(waited.is_err());
-        drop(limiter.admit(NODE_1, CLIENT_IP, || settings(2, 9)).await.unwrap());
+        drop(limiter.admit(NODE_1, CLIENT_IP, || settings(2, 9), drop).await.unwrap());
         let freed = async { drop(permit) };
         let wait = || {
             tokio::time::timeout(
                 10 * limits::ADMISSION_RECHECK_INTERVAL,
-                limiter.admit(NODE_1, CLIENT_IP, || settings(1, 9)),
+                limiter.admit(NODE_1, CLIENT_IP, || settings(1, 9), drop),
             )
         };
         let (first, second, ()) = tokio::join!(wait(), wait(), freed);
