@@ -72,15 +72,18 @@ pub(super) async fn read_whole(context: &RequestContext<'_>, request: &Request) 
         Status::BAD_REQUEST.with_message("the query parameter offset is missing; add offset=N")
     })?;
     let reader = LogReader::new(context, &topic, partition)?;
+    let name = format!("record at offset {offset} of partition {partition} of topic {topic}");
     let mut found = None;
     if reader.offset_range().await?.contains(&offset) {
         let mut on_record = async |record: &Record, is_marker| {
             found = Some((record.clone(), is_marker));
             ControlFlow::Break(())
         };
-        reader.read(offset..offset + 1, &mut on_record).await?;
+        if let Some(cause) = reader.read(offset..offset + 1, &mut on_record).await?.note {
+            let message = format!("cannot read the {name}: {cause}; export it with `chronik consume --json`");
+            return Err(Status::BAD_REQUEST.with_message(message));
+        }
     }
-    let name = format!("record at offset {offset} of partition {partition} of topic {topic}");
     let (record, is_marker) = found.ok_or_else(|| {
         Status::NOT_FOUND.with_message(format!("there is no {name}; it may have been deleted or compacted"))
     })?;
