@@ -100,6 +100,9 @@ def test_lost_metadata_and_lost_partitions_are_reported(disks, tmp_path):
     corrupt_record(recent, b"later")
     assert "the metadata log loses offsets" in command(new, "restore", recent, code=1)
     assert "to `chronik-server restore` instead" in command(recent, "recover", "--from", third, code=1)
+    # Earlier releases did not store the topic in its directory.
+    for label in recent.glob("*/topic"):
+        label.unlink()
     assert "its topic is unknown" in command(new, "restore", recent, "--accept-loss", "--node-id=1")
     assert orders(new) == RECORDS
 

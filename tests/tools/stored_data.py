@@ -33,7 +33,7 @@ from chronik import cli
 from chronik.testing import Connection, FetchResult, ListOffsetsResult, ProduceResult, encode_batch, wait_for
 from tests.support import backups, journals
 from tests.support.paths import ROOT
-from tests.support.servers import NODES, single_server
+from tests.support.servers import NODES, Server, single_server
 from tests.tools.chaos.servers import ProxiedServers
 from tests.tools.stored_level_7 import trim_journal, write_single_server, write_voter
 from tests.tools.stored_schemas import call, read_schemas, write_schemas
@@ -109,7 +109,14 @@ def run_servers(
 ) -> Iterator[RunningCluster]:
     """Runs three `chronik-server` processes on the data under `folder`. With `kill`, they end by SIGKILL."""
     running = ProxiedServers(folder, config)
+
+    def has_new_addresses(node: Server) -> bool:
+        brokers = metadata.brokers if (metadata := node.metadata()) else ()
+        return {broker.node_id: f"{broker.host}:{broker.port}" for broker in brokers} == running.addresses
+
     try:
+        # Until a node has registered, its stored address is advertised, and librdkafka keeps that for a coordinator.
+        wait_for(lambda: all(map(has_new_addresses, running.nodes.values())), TIMEOUT_SECONDS, "the new addresses")
         pinned = list(running.pinned_addresses.values())
         yield RunningCluster(
             running.bootstrap_servers, pinned, lambda: "\n".join(node.log() for node in running.nodes.values())

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import platform
 import re
+import signal
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
@@ -18,6 +19,7 @@ from chronik.testing import Connection, wait_for
 from tests.support.listeners import HOST
 from tests.support.servers import free_node_ports, server_cluster
 from tests.tools.soak.client import GROUP, SET, TIMEOUT_MS, TIMEOUT_SECONDS
+from tests.tools.soak.run import BUSY_MACHINE
 from tests.tools.soak.servers import MIB, take_peak_mib
 
 LIMIT_MIB = 256
@@ -26,7 +28,7 @@ BINARY_AND_STACKS_MIB = 24
 BUDGET_MIB = LIMIT_MIB - BINARY_AND_STACKS_MIB
 # An unbounded allocation aborts the server at this size, before it can exhaust the machine's memory.
 RUNAWAY_MIB = 3072
-SETTINGS = {
+SETTINGS = BUSY_MACHINE | {
     "log.cleaner.backoff.ms": 100,
     "group.initial.rebalance.delay.ms": 0,
     "offsets.topic.num.partitions": 4,
@@ -87,11 +89,12 @@ class MeasuredCluster(ExitStack):
         """Shuts a node down gracefully, and compares the heap peak of its process with the budget."""
         node = self.nodes[id]
         status = node.terminate()
-        if status != 0:
+        peaks = re.findall(r"heap peak: (\d+)", node.log().rpartition(node.ready_text)[2])
+        # After its report, the library no longer removes its header from the blocks that other threads free.
+        if status != 0 and not (status == -signal.SIGABRT and peaks):
             causes = node.log_lines("memory allocation of") + node.log_lines("panicked")
             self._failures.append(f"{activity}: node {id} exited with status {status}: {causes[-1:]}")
             return
-        peaks = re.findall(r"heap peak: (\d+)", node.log())
         assert peaks, f"libmemusage.so did not report a heap peak in {node.log_file}"
         peak = int(peaks[-1]) / MIB
         result = f"{activity}: node {id} had a heap peak of {peak:.0f} MiB"
