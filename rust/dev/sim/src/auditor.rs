@@ -90,7 +90,7 @@ pub(crate) struct Auditor {
 impl Auditor {
     /// Checks a shard before its turn: no removed replica has reappeared, and each replica that is new in this
     /// incarnation still has the votes and acknowledged entries of earlier incarnations.
-    pub(crate) fn check_before_turn(&mut self, shard: ShardId, host: &Host) {
+    pub(crate) fn check_before_turn(&mut self, shard: ShardId, host: &Host, is_disk_corrupt: bool) {
         let ShardId { node, incarnation, index } = shard;
         if self
             .last_seen
@@ -109,7 +109,8 @@ impl Auditor {
                 ));
             }
             if !self.deleted.contains(&replica.key())
-                && let Some(violation) = self.durability.check_before_turn(node, incarnation, replica)
+                && let Some(violation) =
+                    self.durability.check_before_turn(node, incarnation, replica, is_disk_corrupt)
             {
                 self.report_violation(violation);
             }

@@ -3,7 +3,7 @@
 //! if a second fault follows.
 //!
 //! A node may lose entries that a new leader replaced, replicas that were deleted, reassigned or replaced by
-//! a new member, and everything on a disk that was wiped or restored.
+//! a new member, everything on a disk that was wiped or restored, and a corrupt metadata log if it suspends its votes.
 
 use chronik_replica::{DurableResponse, Index, MemberId, Replica, ReplicaMessage, Term};
 use chronik_sorted::{SortedMap, SortedSet};
@@ -64,14 +64,16 @@ impl DurabilityChecker {
         node: NodeId,
         incarnation: u64,
         replica: &Replica,
+        is_disk_corrupt: bool,
     ) -> Option<String> {
         let key = replica.key();
         let expected = self.expected.entry((key, node)).or_default();
         if std::mem::replace(&mut expected.incarnation, incarnation) == incarnation {
             return None;
         }
-        if expected.member.is_some_and(|before| before != replica.member_id()) {
-            // The replica was corrupt, and the group replaced it with a new member on the same disk.
+        // A corrupt replica is replaced with a new member on the same disk. The metadata replica is cut instead.
+        let may_be_cut = key == PartitionKey::META && is_disk_corrupt && replica.is_suspended();
+        if may_be_cut || expected.member.is_some_and(|before| before != replica.member_id()) {
             *expected = DurableState { incarnation, ..DurableState::default() };
             return None;
         }

@@ -141,10 +141,11 @@ impl Servers {
     /// never sent.
     pub(super) fn run_turn(&mut self, shard_id: ShardId) -> Option<TurnOutput> {
         let id = shard_id.node;
-        let node = self.by_id.get(&id)?.node().filter(|node| node.incarnation == shard_id.incarnation)?;
+        let server = self.by_id.get(&id)?;
+        let node = server.node().filter(|node| node.incarnation == shard_id.incarnation)?;
         let shard = &node.shards[shard_id.index];
         shard.turn_scheduled.set(false);
-        self.auditor.check_before_turn(shard_id, &shard.host.borrow());
+        self.auditor.check_before_turn(shard_id, &shard.host.borrow(), server.disk.is_corrupt());
         shard.run_inbox();
         let output = shard.run_turn(node.clock.now_ms(self.env.now_us()));
         if self.stop_if_power_cut(id) {
