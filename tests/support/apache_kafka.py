@@ -28,6 +28,16 @@ TIMEOUT_SECONDS = 900.0
 CLUSTER_ID = "MkU3OEVBNTcwNTJENDM2Qk"
 CLUSTER_LISTENERS = ("CLIENTS", "BROKERS", "CONTROLLER")
 HEAP = "1G"
+# The options of Kafka's own start script, `bin/kafka-run-class.sh`.
+JVM_OPTIONS = (
+    "-server",
+    "-XX:+UseG1GC",
+    "-XX:MaxGCPauseMillis=20",
+    "-XX:InitiatingHeapOccupancyPercent=35",
+    "-XX:+ExplicitGCInvokesConcurrent",
+    "-XX:MaxInlineLevel=15",
+    "-Djava.awt.headless=true",
+)
 LOG_LEVELS = (
     "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
     "-Dorg.slf4j.simpleLogger.log.kafka.server.KafkaRaftServer=info",  # logs READY_TEXT
@@ -55,7 +65,7 @@ def java(*arguments: str, heap: str = HEAP, jars: Path = JARS) -> list[str]:
     """Returns the command that runs a Java class with Apache Kafka on the class path. Downloads Kafka if necessary."""
     if not jars.is_dir():
         _download_jars(jars)
-    return ["java", f"-Xmx{heap}", "-XX:+UseSerialGC", *LOG_LEVELS, "-cp", f"{jars}/*", *arguments]
+    return ["java", f"-Xmx{heap}", *JVM_OPTIONS, *LOG_LEVELS, "-cp", f"{jars}/*", *arguments]
 
 
 def single_kafka(data: Path, settings: Mapping[str, object] | None = None) -> Server:
