@@ -3,9 +3,13 @@
 from __future__ import annotations
 
 import logging
+import os
 import re
 import subprocess
 import sys
+import threading
+import time
+from pathlib import Path
 
 import pytest
 
@@ -13,7 +17,7 @@ from chronik.testing import Connection, decode_records, encode_batch
 from tests.support.disks import NO_DISK_FAULTS, can_delay_disks
 from tests.support.paths import ROOT
 from tests.support.servers import SERVER, Servers, single_server
-from tests.tools.bench import raw_load
+from tests.tools.bench import jit, machine, raw_load
 from tests.tools.bench.brokers import create_topic
 from tests.tools.bench.headlines import BACKLOG_CHART, CHART, LATENCY_CHART, README, derived_files
 from tests.tools.bench.measurements import TABLES, offered_load, python_api, workloads
@@ -86,6 +90,29 @@ def test_a_stall_of_the_open_loop_counts_for_every_record_that_it_delays():
     clock = iter([0, 10, 10]).__next__
     latencies = offered_load.open_loop(lambda _, scheduled: in_flight.append(scheduled), receive, 1, 4, clock)
     assert latencies == [10, 9, 8, 7]
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="needs /proc")
+def test_a_round_is_repeated_while_a_compiler_thread_runs_and_its_time_is_not_the_brokers(monkeypatch):
+    monkeypatch.setattr(jit, "COMPILER_CORES_MAX", 1e-6)
+    monkeypatch.setattr(jit, "_seen", {})
+    pid, rounds = os.getpid(), []
+
+    def compile_code():
+        Path("/proc/thread-self/comm").write_text("C2 CompilerThread0")
+        before = jit.compiler_cpu_seconds(pid)
+        while jit.compiler_cpu_seconds(pid) < before + 0.05:
+            pass
+        Path("/proc/thread-self/comm").write_text("ended")
+
+    def measure():
+        rounds.append(threading.Thread(target=compile_code if len(rounds) < 2 else None))
+        rounds[-1].start()
+        rounds[-1].join()
+        return len(rounds)
+
+    assert jit.without_compilation([pid], measure) == 3
+    assert machine.cpu_seconds(pid) <= time.process_time() - 0.1
 
 
 def test_the_small_lz4_batch_declares_blocks_of_4_mib():

@@ -159,6 +159,9 @@ class Servers(dict[int, Server]):
     def bootstrap_servers(self) -> str:
         return ",".join(self.addresses.values())
 
+    def process_ids(self) -> list[int]:
+        return [server.process.pid for server in self.values()]
+
     def start(self) -> None:
         for server in self.values():
             server.spawn()

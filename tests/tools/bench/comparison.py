@@ -7,26 +7,23 @@ import shutil
 import tempfile
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
 
 from chronik.testing import Connection, encode_batch
 from tests.support.apache_kafka import kafka_cluster
 from tests.support.servers import SERVER, Servers, server_cluster
 
-from . import raw_load
+from . import jit, raw_load
 from .brokers import IMMEDIATE_DELETION, create_journals, create_topic, has_kafka
 from .clients import TIMEOUT_SECONDS, connected_producer
 from .machine import wait_for_idle_disk
 from .run import Run
-from .tables import CHRONIK, KAFKA, RELATIVE, Samples, ratios
+from .tables import CHRONIK, KAFKA, RELATIVE, Sample, Samples, ratios
 
 WITHOUT_FSYNC = "chronik, fsync off"
 DURABILITIES = {CHRONIK: "fsync", WITHOUT_FSYNC: "os"}
-# Kafka is warm once this many runs in a row have not exceeded its best earlier rate by this factor.
-STABLE_RUNS, STABLE_FACTOR = 3, 1.05
-WARM_UP_RUNS_MAX, WARM_UP_SECONDS, WARM_UP_PARTITIONS = 100, 5, 12
-# The rate also has plateaus before the JVM has optimized the code, which it does only after thousands of calls.
-WARM_UP_BATCHES_MIN = 30_000
+WARM_UP_SECONDS, WARM_UP_PARTITIONS = 5, 12
 
 # Clusters by the heading of their column.
 Clusters = dict[str, Servers]
@@ -49,7 +46,7 @@ class Comparison:
         yield from ratios(samples, CHRONIK, KAFKA, RELATIVE)
 
     def process_ids(self) -> list[int]:
-        return [server.process.pid for servers in self._clusters.values() for server in servers.values()]
+        return [pid for servers in self._clusters.values() for pid in servers.process_ids()]
 
     def close(self, *, move_files_to: Path | None = None) -> None:
         """Stops the clusters, and removes or moves their files. The next measurement starts new clusters."""
@@ -94,12 +91,16 @@ def delete_topic(run: Run, clusters: Clusters, topic: str) -> None:
     wait_for_idle_disk(run)
 
 
-def take_turns(run: Run, clusters: Clusters, measure: Callable[[str, Servers], Samples], discarded: int = 1) -> Samples:
-    """Measures each cluster in each round. Kafka first gets `discarded` rounds, to compile the code for this load."""
-    for _ in range(discarded if KAFKA in clusters else 0):
-        list(measure(KAFKA, clusters[KAFKA]))
+def take_turns(run: Run, clusters: Clusters, measure: Callable[[str, Servers], Samples]) -> Samples:
+    """Measures each cluster in each round. Kafka first warms up for this load, and repeats a round if it compiles."""
+
+    def one_round(name: str) -> list[Sample]:
+        return list(measure(name, clusters[name]))
+
+    if KAFKA in clusters:
+        jit.warm_up(run, clusters[KAFKA].process_ids(), partial(one_round, KAFKA))
     for name, servers in turns(run, clusters):
-        yield from measure(name, servers)
+        yield from jit.without_compilation(servers.process_ids(), partial(one_round, name))
 
 
 def turns(run: Run, clusters: Clusters) -> Iterator[tuple[str, Servers]]:
@@ -111,13 +112,8 @@ def turns(run: Run, clusters: Clusters) -> Iterator[tuple[str, Servers]]:
 
 
 def _warm_up(run: Run, kafka: Servers) -> None:
-    """Repeats a load until its rate has stopped rising, because a JVM compiles its code while it runs."""
+    """Sends many small requests. A JVM optimizes code only after thousands of calls, which a slow load never makes."""
     prepare_topic({KAFKA: kafka}, "warm-up", WARM_UP_PARTITIONS)
-    batch, rates, remaining = encode_batch([bytes(100)] * 10), [], run.scaled(WARM_UP_BATCHES_MIN)
-    for _ in range(WARM_UP_RUNS_MAX):
-        work = raw_load.produce(kafka, "warm-up", batch, seconds=WARM_UP_SECONDS * run.scale)
-        rates.append(work.per_second)
-        remaining -= work.amount
-        if remaining <= 0 and max(rates[-STABLE_RUNS:]) <= STABLE_FACTOR * max(rates[:-STABLE_RUNS], default=0):
-            return
-    raise RuntimeError(f"Apache Kafka did not warm up: {rates} batches/s; use a machine without other load")
+    batch = encode_batch([bytes(100)] * 10)
+    load = partial(raw_load.produce, kafka, "warm-up", batch, seconds=WARM_UP_SECONDS * run.scale)
+    jit.warm_up(run, kafka.process_ids(), load)

@@ -5,16 +5,39 @@ from __future__ import annotations
 import os
 import re
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
+from typing import NamedTuple
 
 from tests.support.servers import Servers
 
+from .jit import compiler_cpu_seconds
 from .run import Run
 
 IDLE_SECONDS, BUSY_SECONDS_MAX, SLOW_SYNC_SECONDS = 5.0, 120.0, 0.02
 BLKIO_CGROUP = Path("/sys/fs/cgroup/blkio")
+
+
+class Work(NamedTuple):
+    """An amount, such as bytes or batches, with the time and the CPU time that it took."""
+
+    amount: int
+    seconds: float
+    broker_cpu_seconds: float
+    client_cpu_seconds: float
+
+    @property
+    def per_second(self) -> float:
+        return self.amount / self.seconds
+
+    @property
+    def cpu_per_unit(self) -> float:
+        return self.broker_cpu_seconds / self.amount
+
+    @property
+    def client_cpu_per_unit(self) -> float:
+        return self.client_cpu_seconds / self.amount
 
 
 def describe() -> str:
@@ -23,13 +46,31 @@ def describe() -> str:
 
 
 def cpu_seconds(pid: int) -> float:
-    """Returns the user and system time of a process. `/proc` counts in 10 ms, which is too coarse for an idle one."""
-    # Python lacks clock_getcpuclockid(3). This is the id that it returns on Linux.
-    return time.clock_gettime(~pid << 3 | 2)
+    """Returns the user and system time of a process, without the time of a JVM's compiler threads."""
+    # `/proc/PID/stat` counts in 10 ms, which is too coarse for an idle process. Python lacks clock_getcpuclockid(3),
+    # and this is the id that it returns on Linux.
+    return time.clock_gettime(~pid << 3 | 2) - compiler_cpu_seconds(pid)
 
 
 def total_cpu_seconds(servers: Servers) -> float:
     return sum(cpu_seconds(server.process.pid) for server in servers.values())
+
+
+def start_stopwatch(servers: Servers) -> Callable[[int], Work]:
+    """Returns a function that takes the amount of work done since this call."""
+    brokers, client, began = total_cpu_seconds(servers), _client_cpu_seconds(), time.monotonic()
+
+    def stop(amount: int) -> Work:
+        seconds, client_seconds = time.monotonic() - began, _client_cpu_seconds() - client
+        return Work(amount, seconds, total_cpu_seconds(servers) - brokers, client_seconds)
+
+    return stop
+
+
+def _client_cpu_seconds() -> float:
+    """Returns the CPU time of this process and of its children that have exited."""
+    own = os.times()
+    return time.process_time() + own.children_user + own.children_system
 
 
 def foreign_cpu_seconds(running_children: Iterable[int]) -> float:

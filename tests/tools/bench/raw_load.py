@@ -11,14 +11,13 @@ import struct
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
-from typing import NamedTuple
 
 from chronik import _chronik
 from chronik.testing import Connection
 from tests.support.servers import Servers
 
 from .clients import TIMEOUT_SECONDS
-from .machine import total_cpu_seconds
+from .machine import Work, start_stopwatch
 
 # The defaults of the Java client.
 IN_FLIGHT, PARTITION_BYTES_MAX = 5, 1 << 20
@@ -33,20 +32,6 @@ BATCH, LOG_OVERHEAD = struct.Struct(">qi11xi"), 12
 OVERHEAD_BYTES_MAX = 1 << 16
 
 
-class Work(NamedTuple):
-    amount: int
-    seconds: float
-    broker_cpu_seconds: float
-
-    @property
-    def per_second(self) -> float:
-        return self.amount / self.seconds
-
-    @property
-    def cpu_per_unit(self) -> float:
-        return self.broker_cpu_seconds / self.amount
-
-
 def produce(
     servers: Servers,
     topic: str,
@@ -56,11 +41,12 @@ def produce(
     count: float = math.inf,
     acks: int = -1,
     per_leader: bool = False,
+    in_flight: int = IN_FLIGHT,
 ) -> Work:
     """Writes a batch repeatedly, on one connection per partition, and counts the batches.
 
     With `per_leader`, each leader has one connection instead, and a request has a batch for each of its partitions.
-    The load ends after `seconds`, or when each partition has `count` batches, but not before it has `IN_FLIGHT`.
+    The load ends after `seconds`, or when each partition has `count` batches, but not before it has `in_flight`.
     """
     buffer = memoryview(bytearray(OVERHEAD_BYTES_MAX))
     led = _partitions_by_leader(servers, topic).items()
@@ -73,10 +59,10 @@ def produce(
             key, body = _chronik.encode_request("Produce", PRODUCE_VERSION, fields)
             selector.register(connection.socket, selectors.EVENT_READ, connection)
             writers[connection] = key, PRODUCE_VERSION, body
-        began, cpu_before = time.monotonic(), total_cpu_seconds(servers)
-        for connection, request in list(writers.items()) * IN_FLIGHT:
+        stop, began = start_stopwatch(servers), time.monotonic()
+        for connection, request in list(writers.items()) * in_flight:
             connection.send(*request)
-        sent, pending = dict.fromkeys(writers, IN_FLIGHT), IN_FLIGHT * len(writers)
+        sent, pending = dict.fromkeys(writers, in_flight), in_flight * len(writers)
         while pending:
             if not (ready := selector.select(TIMEOUT_SECONDS)):
                 raise TimeoutError(f"no write to {topic} was acknowledged within {TIMEOUT_SECONDS} s")
@@ -87,7 +73,7 @@ def produce(
                     sent[connection] += 1
                 else:
                     pending -= 1
-        return Work(acknowledged, time.monotonic() - began, total_cpu_seconds(servers) - cpu_before)
+        return stop(acknowledged)
 
 
 def serial_rate(connection: Connection, topic: str, batch: bytes, count: int) -> float:
@@ -112,7 +98,7 @@ def read(servers: Servers, topic: str, seconds: float) -> Work:
     Like a consumer, it keeps one fetch in flight to each leader.
     """
     led = _partitions_by_leader(servers, topic)
-    began, cpu_before = time.monotonic(), total_cpu_seconds(servers)
+    stop, began = start_stopwatch(servers), time.monotonic()
 
     def read_at(address: str, partitions: list[int]) -> int:
         buffer = memoryview(bytearray(len(partitions) * PARTITION_BYTES_MAX + OVERHEAD_BYTES_MAX))
@@ -124,7 +110,7 @@ def read(servers: Servers, topic: str, seconds: float) -> Work:
 
     with ThreadPoolExecutor(len(servers)) as readers:
         size = sum(readers.map(read_at, led, led.values()))
-    return Work(size, time.monotonic() - began, total_cpu_seconds(servers) - cpu_before)
+    return stop(size)
 
 
 def _read_to_end(connection: Connection, topic: str, partitions: list[int], buffer: memoryview) -> int:

@@ -2,7 +2,7 @@
 
 A producer writes 50 records of 100 bytes per second to one of 1,000 partitions, one at a time. The consumer has the
 rack of a follower of that partition. A slow consumer gets several records per fetch, which lowers the cost per record.
-Three Kafka nodes with `RackAwareReplicaSelector` take turns with chronik, after a warm-up of 3,000 records. The rounds
+Three Kafka nodes with `RackAwareReplicaSelector` take turns with chronik, after a warm-up without pauses. The rounds
 with 10 partitions and those without a consumer precede the others instead of alternating with them.
 """
 
@@ -16,6 +16,7 @@ from chronik.testing import Connection, wait_for
 from tests.support.apache_kafka import kafka_cluster
 from tests.support.servers import Servers
 
+from .. import jit
 from ..brokers import create_topic, follower_of, has_kafka
 from ..clients import TIMEOUT_SECONDS, connected_producer, write_at_rate
 from ..consumers import LIBRDKAFKA, SETTLE_SECONDS, consumer_programs, running_consumer
@@ -27,7 +28,6 @@ TOPIC = "hot"
 FEW_PARTITIONS, MANY_PARTITIONS = 10, 1_000
 VALUE = b"x" * 100
 RECORDS, RECORDS_PER_SECOND = 100, 50
-WARM_UP_RECORDS = 3_000
 FOLLOWER_FETCHING = {"replica.selector.class": "org.apache.kafka.common.replica.RackAwareReplicaSelector"}
 MESSAGES_MAX, KILOBYTES_MAX, WIDTH_RATIO_MAX, KAFKA_RATIO_MAX, LEADER_RATIO_MAX = 20, 3, 2, 1, 1.25
 
@@ -71,9 +71,9 @@ def measure(run: Run) -> Samples:
         if has_kafka(run):
             servers = stack.enter_context(kafka_cluster(run.folder / "kafka", lambda _: FOLLOWER_FETCHING))
             kafka = HotTopic(servers, partitions)
-            # A JVM compiles its code while it runs.
             with kafka.consumed_at_follower(programs[LIBRDKAFKA], partitions):
-                kafka.write(run.scaled(WARM_UP_RECORDS), per_second=float("inf"))
+                load = partial(kafka.write, run.scaled(RECORDS), per_second=float("inf"))
+                jit.warm_up(run, servers.process_ids(), load)
         cluster = stack.enter_context(observed_cluster(run.folder / "chronik"))
         topic = HotTopic(cluster.servers, partitions)
         run.sleep(SETTLE_SECONDS)

@@ -10,16 +10,17 @@ import re
 import subprocess
 import time
 from contextlib import ExitStack
+from functools import partial
 
 from tests.support.apache_kafka import java
 from tests.support.servers import SERVER, Servers
 
 from ..brokers import has_kafka
 from ..clients import TIMEOUT_SECONDS, connected_producer, single_record_p50, write
-from ..comparison import DURABILITIES, Clusters, delete_topic, prepare_topic, turns, with_defaults, with_durability
-from ..machine import resident_bytes, total_cpu_seconds
+from ..comparison import DURABILITIES, Clusters, delete_topic, prepare_topic, take_turns, with_defaults, with_durability
+from ..machine import Work, resident_bytes, start_stopwatch
 from ..run import Run
-from ..tables import KAFKA, Sample, Samples, ratios
+from ..tables import Sample, Samples, ratios
 
 FEW_PARTITIONS, MANY_PARTITIONS = 6, 100
 RECORD_BYTES = 1024
@@ -53,48 +54,55 @@ def compare_builds(run: Run) -> Samples:
 
 
 def confluent_loads(run: Run, clusters: Clusters) -> Samples:
-    prepare_topic(clusters, "single", 1)
-    for name, servers in turns(run, clusters):
+    def single_records(name: str, servers: Servers) -> Samples:
         latency = single_record_p50(servers.bootstrap_servers, "single", run.scaled(SINGLE_RECORDS))
         yield Sample("One record at a time, p50", name, latency, "s")
-    count = run.scaled(STREAM_RECORDS)
-    megabytes = count * RECORD_BYTES / 1e6
+
+    def stream(partitions: int, name: str, servers: Servers) -> Samples:
+        topic, count = f"stream-{partitions}", run.scaled(STREAM_RECORDS)
+        producer = connected_producer(servers.bootstrap_servers, topic, STREAM_SETTINGS, partitions)
+        stop = start_stopwatch(servers)
+        write(producer, topic, os.urandom(RECORD_BYTES), count, partitions)
+        yield from byte_rates(f"{partitions} partitions", name, stop(count * RECORD_BYTES))
+
+    prepare_topic(clusters, "single", 1)
+    yield from take_turns(run, clusters, single_records)
     for partitions in sorted({FEW_PARTITIONS, run.scaled(MANY_PARTITIONS)}):
-        topic = f"stream-{partitions}"
-        prepare_topic(clusters, topic, partitions)
-        for name, servers in turns(run, clusters):
-            producer = connected_producer(servers.bootstrap_servers, topic, STREAM_SETTINGS, partitions)
-            began, cpu_before = time.perf_counter(), total_cpu_seconds(servers)
-            write(producer, topic, os.urandom(RECORD_BYTES), count, partitions)
-            seconds, cpu = time.perf_counter() - began, total_cpu_seconds(servers) - cpu_before
-            yield Sample(f"Throughput, {partitions} partitions", name, megabytes / seconds, "MB/s")
-            yield Sample(f"Broker CPU time per GB, {partitions} partitions", name, cpu / megabytes * 1e3, "s")
+        prepare_topic(clusters, f"stream-{partitions}", partitions)
+        yield from take_turns(run, clusters, partial(stream, partitions))
     time.sleep(IDLE_SECONDS * run.scale)
     for name, servers in clusters.items():
         memory = sum(resident_bytes(server.process.pid) for server in servers.values())
-        yield Sample("Memory of the three brokers after all loads", name, memory / 2**20, "MiB")
+        yield Sample("Memory of the three brokers after these loads", name, memory / 2**20, "MiB")
 
 
 def java_loads(run: Run, clusters: Clusters) -> Samples:
+    def measure(size: int, name: str, servers: Servers) -> Samples:
+        stop = start_stopwatch(servers)
+        megabytes_per_second = _producer_performance(run, servers, size)
+        work, load = stop(run.scaled(JAVA_RECORDS[size]) * size), f"`ProducerPerformance`, records of {size:,} bytes"
+        yield Sample(f"Throughput of {load}", name, megabytes_per_second, "MB/s")
+        yield Sample(f"Client CPU time per GB of {load}", name, work.client_cpu_per_unit * 1e9, "s")
+
     if not has_kafka(run):
         return
     clusters = with_defaults(clusters)
     prepare_topic(clusters, "java", FEW_PARTITIONS)
-    if KAFKA in clusters:
-        # Compiles Kafka's code for idempotent producers.
-        _producer_performance(run, clusters[KAFKA], RECORD_BYTES)
     for size in JAVA_RECORDS:
-        for name, servers in turns(run, clusters):
-            row = f"Throughput of `ProducerPerformance`, records of {size:,} bytes"
-            yield Sample(row, name, _producer_performance(run, servers, size), "MB/s")
+        yield from take_turns(run, clusters, partial(measure, size))
     delete_topic(run, clusters, "java")
 
 
 def all_loads(run: Run, clusters: Clusters) -> Samples:
-    # The Java client goes first, because it warms Kafka up further. Its rows come last, because they lack a column.
-    java_samples = list(java_loads(run, clusters))
     yield from confluent_loads(run, clusters)
-    yield from java_samples
+    yield from java_loads(run, clusters)
+
+
+def byte_rates(load: str, column: str, work: Work) -> Samples:
+    """Reports work that is counted in bytes. The client's CPU time shows whether it limits the throughput."""
+    yield Sample(f"Throughput, {load}", column, work.per_second / 1e6, "MB/s")
+    yield Sample(f"Broker CPU time per GB, {load}", column, work.cpu_per_unit * 1e9, "s")
+    yield Sample(f"Client CPU time per GB, {load}", column, work.client_cpu_per_unit * 1e9, "s")
 
 
 def _producer_performance(run: Run, servers: Servers, record_bytes: int) -> float:

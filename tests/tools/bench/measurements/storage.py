@@ -28,6 +28,7 @@ from chronik.testing import Connection, wait_for
 from tests.support.servers import Server
 from tests.tools.chaos.run import quantile
 
+from .. import jit
 from ..brokers import Column, create_topic, on_one_node
 from ..clients import TIMEOUT_SECONDS, fill, new_producer, write, write_latencies
 from ..machine import evict_from_page_cache, resident_bytes, slow_reads, wait_for_idle_disk
@@ -99,10 +100,12 @@ def cold_reads(run: Run, server: Server) -> Column:
     create_topic(server, "large")
     fill(server.address, "large", COLD_GIGABYTES * run.scale)
     with _prober(run, server) as start_probe, slow_reads(run, server.process.pid, SLOW_BYTES_PER_SECOND):
+        pids = [server.process.pid]
+        jit.warm_up(run, pids, lambda: start_probe(READING_SECONDS).result())
         for _ in range(run.rounds):
             evict_from_page_cache(server.data)
             wait_for_idle_disk(run)
-            quiet = start_probe(READING_SECONDS).result()
+            quiet = jit.without_compilation(pids, lambda: start_probe(READING_SECONDS).result())
             probe = start_probe(READING_SECONDS)
             with ThreadPoolExecutor(READERS) as readers:
                 rate = sum(readers.map(partial(_read_during, probe, server.address), range(READERS)))

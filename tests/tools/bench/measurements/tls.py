@@ -1,50 +1,39 @@
 """Measures the cost of TLS for a broker: throughput compared with plaintext, and full handshakes.
 
 confluent-kafka writes 210 MB to one partition of one node in batches of 1 MB, and reads them back. Neither broker
-syncs. Two warm-up rounds are discarded. Handshakes are sequential, use TLS 1.3 with X25519 and no resumption, and
-include the TCP connection and one ApiVersions request. A client that prefers P-384 costs more. Kafka runs on OpenJDK
-17, and JIT compilation counts as its CPU time, so a long-running broker may do better.
+syncs. Handshakes are sequential, use TLS 1.3 with X25519 and no resumption, and include the TCP connection and one
+ApiVersions request. A client that prefers P-384 costs more. Both brokers get the warm-up that a JVM needs.
 """
 
 from __future__ import annotations
 
+import itertools
 import socket
 import ssl
 import struct
 import subprocess
 import time
-from collections.abc import Callable
 from contextlib import closing
+from functools import partial
 from pathlib import Path
-from typing import NamedTuple
 
 from confluent_kafka import Consumer, TopicPartition
 
 from tests.support.listeners import HOST, PROTOCOL_MAP_KEY
-from tests.support.servers import Server
+from tests.support.servers import Server, Servers
 
+from .. import jit
 from ..brokers import Column, create_topic, on_one_node
 from ..clients import LARGE_VALUE, TIMEOUT_SECONDS, connected_producer, read_one, write
-from ..machine import cpu_seconds
+from ..machine import Work, start_stopwatch
 from ..run import Run
 from ..tables import Samples
 
 # For each listener: the label of its key type, followed by the arguments of `openssl req -newkey`.
 KEYS = {"EC": ("P-256", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"), "RSA": ("RSA 2048", "rsa:2048")}
 RECORDS = 3_500
-# The first rounds and handshakes are a warm-up for the JVM's JIT compiler and are not counted.
-WARM_UP_ROUNDS = 2
-WARM_UP_SECONDS, HANDSHAKE_SECONDS = 10.0, 1.0
-WARM_UP_HANDSHAKES = 5_000
+HANDSHAKE_SECONDS = 1.0
 API_VERSIONS_REQUEST = struct.pack(">ihhih", 10, 18, 0, 1, 0)
-
-
-class Cost(NamedTuple):
-    """The wall-clock time of one round, and the CPU time of the broker and of the client, all in seconds."""
-
-    seconds: float
-    broker: float
-    client: float
 
 
 def measure(run: Run) -> Samples:
@@ -68,20 +57,23 @@ def _listener_settings(folder: Path) -> dict[str, str]:
 
 
 def _measure_node(run: Run, server: Server) -> Column:
-    for number in range(-WARM_UP_ROUNDS, run.rounds):
-        samples = list(_throughput_round(run, server, number))
-        if number >= 0:
-            yield from samples
-    for name, (key, *_) in KEYS.items():
-        context = ssl.create_default_context(cafile=run.folder / f"{name}.crt")
-        context.minimum_version = ssl.TLSVersion.TLSv1_3
-        # Fix the curve: OpenSSL builds prefer different ones, and P-384 more than doubles the cost.
-        context.set_ecdh_curve("X25519")
-        _handshakes(server.ports[name], context, WARM_UP_SECONDS * run.scale, WARM_UP_HANDSHAKES)
+    numbers, pids = itertools.count(), [server.process.pid]
+    loads = [lambda: list(_throughput_round(run, server, next(numbers)))]
+    loads += [partial(_handshake_round, run, server, listener) for listener in KEYS]
+    for load in loads:
+        jit.warm_up(run, pids, load)
         for _ in range(run.rounds):
-            cost = _start_stopwatch(server.process.pid)
-            count = _handshakes(server.ports[name], context, HANDSHAKE_SECONDS)
-            yield f"Full handshakes per second of broker CPU time, {key} key", count / cost().broker, ""
+            yield from jit.without_compilation(pids, load)
+
+
+def _handshake_round(run: Run, server: Server, listener: str) -> list[tuple[str, float, str]]:
+    context = ssl.create_default_context(cafile=run.folder / f"{listener}.crt")
+    context.minimum_version = ssl.TLSVersion.TLSv1_3
+    # Fix the curve: OpenSSL builds prefer different ones, and P-384 more than doubles the cost.
+    context.set_ecdh_curve("X25519")
+    stop = start_stopwatch(Servers({1: server}))
+    work = stop(_handshakes(server.ports[listener], context, HANDSHAKE_SECONDS))
+    return [(f"Full handshakes per second of broker CPU time, {KEYS[listener][0]} key", 1 / work.cpu_per_unit, "")]
 
 
 def _throughput_round(run: Run, server: Server, number: int) -> Column:
@@ -92,50 +84,42 @@ def _throughput_round(run: Run, server: Server, number: int) -> Column:
     for kind in clients:
         create_topic(server, f"{kind}{number}")
     count = run.scaled(RECORDS)
-    gigabytes = count * len(LARGE_VALUE) / 1e9
     for operation, participle, transfer in (("Write", "written", _write), ("Read", "read", _read)):
         for kind, client in clients.items():
-            cost = transfer(server.process.pid, client, f"{kind}{number}", count)
-            yield f"{operation} throughput, {kind}", gigabytes * 1e3 / cost.seconds, "MB/s"
-            yield f"Broker CPU time per GB {participle}, {kind}", cost.broker / gigabytes, "s"
-            yield f"Client CPU time per GB {participle}, {kind}", cost.client / gigabytes, "s"
+            work = transfer(server, client, f"{kind}{number}", count)
+            yield f"{operation} throughput, {kind}", work.per_second / 1e6, "MB/s"
+            yield f"Broker CPU time per GB {participle}, {kind}", work.cpu_per_unit * 1e9, "s"
+            yield f"Client CPU time per GB {participle}, {kind}", work.client_cpu_per_unit * 1e9, "s"
 
 
-def _start_stopwatch(pid: int) -> Callable[[], Cost]:
-    began = Cost(time.monotonic(), cpu_seconds(pid), time.process_time())
-    return lambda: Cost(
-        time.monotonic() - began.seconds, cpu_seconds(pid) - began.broker, time.process_time() - began.client
-    )
-
-
-def _write(pid: int, client: dict[str, str], topic: str, count: int) -> Cost:
+def _write(server: Server, client: dict[str, str], topic: str, count: int) -> Work:
     batches = {"batch.size": 1_000_000, "linger.ms": 50, "queue.buffering.max.messages": 500}
     producer = connected_producer(client["bootstrap.servers"], topic, client | batches)
-    cost = _start_stopwatch(pid)
+    stop = start_stopwatch(Servers({1: server}))
     write(producer, topic, LARGE_VALUE, count)
-    return cost()
+    return stop(count * len(LARGE_VALUE))
 
 
-def _read(pid: int, client: dict[str, str], topic: str, count: int) -> Cost:
+def _read(server: Server, client: dict[str, str], topic: str, count: int) -> Work:
     # By default the client pauses for a second whenever its queue is full.
     options = {"group.id": "readers", "enable.auto.commit": False, "fetch.queue.backoff.ms": 1, "fetch.wait.max.ms": 10}
     with closing(Consumer(client | options)) as consumer:
         consumer.list_topics(topic, timeout=TIMEOUT_SECONDS)
         consumer.assign([TopicPartition(topic, 0, 0)])
         read_one(consumer)  # The producer's empty first record keeps the connection set-up out of the time.
-        cost = _start_stopwatch(pid)
+        stop = start_stopwatch(Servers({1: server}))
         for _ in range(count):
             read_one(consumer)
-        return cost()
+        return stop(count * len(LARGE_VALUE))
 
 
-def _handshakes(port: int, context: ssl.SSLContext, seconds: float, count_max: float = float("inf")) -> int:
+def _handshakes(port: int, context: ssl.SSLContext, seconds: float) -> int:
     """Performs full handshakes one after another, and returns their number.
 
     Each connection waits for an ApiVersions response, which proves that the broker has completed its side.
     """
     count, deadline = 0, time.monotonic() + seconds
-    while count < count_max and time.monotonic() < deadline:
+    while time.monotonic() < deadline:
         with socket.create_connection((HOST, port), TIMEOUT_SECONDS) as connection:
             connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             with context.wrap_socket(connection, server_hostname=HOST) as encrypted:

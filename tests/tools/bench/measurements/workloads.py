@@ -1,6 +1,8 @@
 """Loads that favor Apache Kafka's design: it does not sync, and sends fetched data from the page cache unverified.
 
 - The single records have 1 KiB, and come from confluent-kafka.
+- For the batches of 16 kB and 0.9 MB, each of 6 partitions has a connection with one or two pre-encoded requests in
+  flight, with `acks=all` and without idempotence.
 - For the LZ4 batches and the keyed records, each leader has one connection with five pre-encoded requests in flight,
   with `acks=all` and without idempotence. A request has one batch for each partition of that leader.
 - An LZ4 batch has about 600 bytes, and its frame declares blocks of 4 MiB, as kafka-go's do. The topic has 96
@@ -16,6 +18,7 @@ from __future__ import annotations
 import os
 import time
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from statistics import median
 
 import lz4.frame
@@ -26,13 +29,15 @@ from tests.tools.parity import batches
 
 from .. import raw_load
 from ..clients import TIMEOUT_SECONDS, connected_producer, write_at_rate
-from ..comparison import Clusters, prepare_topic, take_turns, with_defaults
+from ..comparison import Clusters, delete_topic, prepare_topic, take_turns, with_defaults
 from ..run import Run
 from ..tables import Sample, Samples
-from .producers import RECORD_BYTES, SINGLE_RECORDS
+from .producers import FEW_PARTITIONS, RECORD_BYTES, SINGLE_RECORDS, byte_rates
 
 PARTITIONS, LZ4_PARTITIONS, KEYED_PARTITIONS = 12, 96, 1_000
-ROUND_SECONDS, DISCARDED_ROUNDS = 2, 3
+ROUND_SECONDS = 2
+# The records of a batch, and the requests that each connection keeps in flight.
+BATCHES = {"6 batches of 16 kB in flight": (16, 1), "batches of 0.9 MB": (900, 2)}
 BACKLOG_BATCHES_PER_PARTITION, WRITES_PER_SECOND = 1_500, 100
 
 
@@ -43,7 +48,20 @@ def leader_acks(run: Run, clusters: Clusters) -> Samples:
         yield Sample("One record at a time with `acks=1`, p50", name, median(seconds), "s")
 
     prepare_topic(clusters, "acks", 1)
-    yield from take_turns(run, clusters, measure, DISCARDED_ROUNDS)
+    yield from take_turns(run, clusters, measure)
+
+
+def raw_writes(run: Run, clusters: Clusters) -> Samples:
+    def measure(load: str, name: str, servers: Servers) -> Samples:
+        records, in_flight = BATCHES[load]
+        batch = encode_batch([os.urandom(1_000) for _ in range(records)])
+        work = raw_load.produce(servers, "raw", batch, seconds=ROUND_SECONDS * run.scale, in_flight=in_flight)
+        yield from byte_rates(load, name, work._replace(amount=work.amount * len(batch)))
+
+    prepare_topic(clusters, "raw", FEW_PARTITIONS)
+    for load in BATCHES:
+        yield from take_turns(run, clusters, partial(measure, load))
+    delete_topic(run, clusters, "raw")
 
 
 def small_lz4_batches(run: Run, clusters: Clusters) -> Samples:
@@ -51,10 +69,11 @@ def small_lz4_batches(run: Run, clusters: Clusters) -> Samples:
         work = raw_load.produce(servers, "lz4", go_lz4_batch(), seconds=ROUND_SECONDS * run.scale, per_leader=True)
         yield Sample("Small LZ4 batches", name, work.per_second, "/s")
         yield Sample("Broker CPU time per LZ4 batch", name, work.cpu_per_unit, "s")
+        yield Sample("Client CPU time per LZ4 batch", name, work.client_cpu_per_unit, "s")
 
     clusters = with_defaults(clusters)
     prepare_topic(clusters, "lz4", run.scaled(LZ4_PARTITIONS))
-    yield from take_turns(run, clusters, measure, DISCARDED_ROUNDS)
+    yield from take_turns(run, clusters, measure)
 
 
 def go_lz4_batch() -> bytes:
@@ -71,6 +90,7 @@ def cached_backlog(run: Run, clusters: Clusters) -> Samples:
         work = raw_load.read(servers, "backlog", ROUND_SECONDS * run.scale)
         yield Sample("Reading a cached backlog", name, work.per_second / 1e6, "MB/s")
         yield Sample("Broker CPU time per GB read", name, work.cpu_per_unit * 1e9, "s")
+        yield Sample("Client CPU time per GB read", name, work.client_cpu_per_unit * 1e9, "s")
         # A second read, so that the CPU time of the first excludes the writes.
         producer, seconds = connected_producer(servers.bootstrap_servers, "meanwhile", {"linger.ms": 0}), []
         with ThreadPoolExecutor(1) as executor:
@@ -89,7 +109,7 @@ def cached_backlog(run: Run, clusters: Clusters) -> Samples:
         )
         # `acks=1` fills Kafka sooner. A last record with `acks=all` waits for the followers.
         connected_producer(servers.bootstrap_servers, "backlog", {}, PARTITIONS)
-    yield from take_turns(run, clusters, measure, DISCARDED_ROUNDS)
+    yield from take_turns(run, clusters, measure)
 
 
 def keyed_records(run: Run, clusters: Clusters) -> Samples:
@@ -100,10 +120,11 @@ def keyed_records(run: Run, clusters: Clusters) -> Samples:
         work = raw_load.produce(servers, "keyed", batch, seconds=ROUND_SECONDS * run.scale, per_leader=True)
         yield Sample(f"Keyed records over {partitions:,} partitions", name, work.per_second, "/s")
         yield Sample("Broker CPU time per keyed record", name, work.cpu_per_unit, "s")
+        yield Sample("Client CPU time per keyed record", name, work.client_cpu_per_unit, "s")
 
     clusters = with_defaults(clusters)
     prepare_topic(clusters, "keyed", partitions)
-    yield from take_turns(run, clusters, measure, DISCARDED_ROUNDS)
+    yield from take_turns(run, clusters, measure)
 
 
-LOADS = (leader_acks, cached_backlog, small_lz4_batches, keyed_records)
+LOADS = (raw_writes, leader_acks, cached_backlog, small_lz4_batches, keyed_records)
