@@ -286,7 +286,7 @@ def test_a_failure_that_breaks_all_later_runs_is_a_finding():
     model = Model(lambda token: TIMEOUT if token else None, edit=break_setup)
     result = model.explore(runs=1)
     assert [(finding.failures, finding.attempts) for finding in result.findings] == [(1, 1)]
-    assert "with KeyError;" in report.describe_failures_without_fault(result)[0]
+    assert "with KeyError;" in report.describe_uncounted(result, WORDING, lambda *_: [])[0]
 
 
 def test_the_search_can_stop_at_the_first_failure_that_repeats():

@@ -17,7 +17,6 @@ from typing import Final, NamedTuple
 from .._cluster import timeline
 from .._cluster.summaries import output_lines
 from .._common import clock
-from .._common.counts import format_count
 from .._explore import limits, report
 from .._explore.conductor import Conductor
 from .._explore.known import KnownFindings
@@ -178,11 +177,8 @@ def explore_command(options: Namespace, setup: Setup) -> int:
     except _NotStartedError as error:
         return int(error.args[0])
     except KeyboardInterrupt:
-        print_notice(f"chronik: interrupted after {format_count(len(result.verdicts), 'schedule')}")
-        for suspect in result.suspects:
-            print_notice(
-                f"  {suspect.diagnosis.cause}, not confirmed yet: {wording.replay(format_token(suspect.schedule))}"
-            )
+        for line in report.describe_interruption("chronik", result, wording):
+            print_notice(line)
         raise
     finally:
         _remove_unreported(directory, result)
@@ -242,10 +238,7 @@ def _show_result(result: Result, title: str, wording: report.Wording) -> int:
         print_lines(
             f"Under {format_token(result.findings[0].schedule)}:", *_details_of(result.findings[0].outcome).lines, ""
         )
-    for finding in result.uncounted:
-        link = "" if finding.is_accepted else f"; timeline: {_details_of(finding.outcome).timeline.as_uri()}"
-        print_lines(f"not counted: {report.describe_uncounted(finding, wording)}{link}")
-    for text in report.describe_failures_without_fault(result):
+    for text in report.describe_uncounted(result, wording, lambda _, outcome: [_details_of(outcome).timeline]):
         print_lines(f"not counted: {text}")
     print_lines(report.summarize(result))
     return int(bool(result.findings))

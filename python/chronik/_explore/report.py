@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Sequence
+from pathlib import Path
 from typing import Final, NamedTuple
 
 from .._cluster.summaries import printable
@@ -15,7 +16,7 @@ from .diagnosis import find_test_client, unused
 from .roles import COMMITS, ERRORS, TRAIT_TEXTS
 from .search import Finding, Phase, Result, Verdict
 from .tokens import ANY_PARTITION, Fault, Schedule, format_token
-from .trace import Fired, Step, Trace, namespace_of
+from .trace import Fired, Outcome, Step, Trace, namespace_of
 
 _LISTED_MAX: Final = 4
 _REQUEST_NAMES: Final = {
@@ -90,7 +91,7 @@ def describe_finding(finding: Finding, title: str, wording: Wording) -> list[str
     """Returns a headline and the indented lines that explain a confirmed finding."""
     faults = format_count(len(finding.schedule), "fault")
     them = "it" if len(finding.schedule) == 1 else "them"
-    counts = f"run {finding.run}; failed {finding.failures} of {format_count(finding.attempts, 'time')}"
+    counts = f"run {finding.run}; {_count_failures(finding)}"
     kind, evidence, cause = finding.diagnosis
     lines = [
         *describe_faults(finding.outcome.trace),
@@ -152,22 +153,31 @@ def summarize(result: Result) -> str:
     return ", ".join(parts) + (f"; not tried: {', '.join(result.not_tried)}" if result.not_tried else "")
 
 
-def describe_uncounted(finding: Finding, wording: Wording) -> str:
-    """Returns the line about a failure that is not a finding."""
-    token = format_token(finding.schedule)
-    counts = f"failed {finding.failures} of {format_count(finding.attempts, 'time')}"
-    others = f"; also under {_join_some(map(format_token, finding.similar))}" if finding.similar else ""
-    text = f"{token} {counts} ({describe_failure(finding)}), but {finding.reason}{others}"
-    return printable(f"{text}; replay: {wording.replay(token)}")
-
-
-def describe_failures_without_fault(result: Result) -> list[str]:
-    """Returns a line for each way in which runs have failed before any fault."""
+def describe_uncounted(result: Result, wording: Wording, timelines: Callable[[int, Outcome], list[Path]]) -> list[str]:
+    """Returns a line for each failure that is not a finding. ``timelines`` takes its number and its run."""
     remedy = "the test is flaky, or its runs share a port or state that was not cleaned up"
     summaries = list(result.failures_without_fault.values())[:_LISTED_MAX]
     texts = [f"a run failed without a fault, with {summary}; {remedy}" for summary in summaries]
     texts += [f"{crash.summary}, but it also does without faults" for crash in result.usual_crashes]
+    for number, finding in enumerate(result.uncounted, start=1):
+        token = format_token(finding.schedule)
+        others = f"; also under {_join_some(map(format_token, finding.similar))}" if finding.similar else ""
+        paths = [] if finding.is_accepted else timelines(number, finding.outcome)
+        links = "".join(f"; timeline: {path.as_uri()}" for path in paths)
+        text = f"{token} {_count_failures(finding)} ({describe_failure(finding)}), but {finding.reason}{others}"
+        texts.append(f"{text}; replay: {wording.replay(token)}{links}")
     return list(map(printable, texts))
+
+
+def describe_interruption(title: str, result: Result, wording: Wording) -> list[str]:
+    """Returns how far an interrupted search has got, and a line for each failure that it has not confirmed."""
+    return [
+        f"{title}: interrupted after {format_count(len(result.verdicts), 'schedule')}",
+        *(
+            f"  {suspect.diagnosis.cause}, not confirmed yet: {wording.replay(format_token(suspect.schedule))}"
+            for suspect in result.suspects
+        ),
+    ]
 
 
 def describe_unused(accepted: Collection[str], names: Collection[str]) -> list[str]:
@@ -197,6 +207,10 @@ def describe_failure(finding: Finding) -> str:
     """Returns one line about how the run ended."""
     assert finding.outcome.failure is not None
     return finding.outcome.failure.summary
+
+
+def _count_failures(finding: Finding) -> str:
+    return f"failed {finding.failures} of {format_count(finding.attempts, 'time')}"
 
 
 def _describe_cause(fault: Fault) -> str:

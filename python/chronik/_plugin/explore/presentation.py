@@ -66,12 +66,9 @@ class Presentation:
 
     def describe_uncounted(self) -> list[str]:
         """Returns a line for each failure that is not a finding, with its reason."""
-        texts = report.describe_failures_without_fault(self._result)
-        for number, finding in enumerate(self._result.uncounted, start=1):
-            paths = [] if finding.is_accepted else self._keep_timelines(finding.outcome, f"-warning-{number}")
-            links = "".join(f"; timeline: {path.as_uri()}" for path in paths)
-            texts.append(report.describe_uncounted(finding, self.wording) + links)
-        return texts
+        return report.describe_uncounted(
+            self._result, self.wording, lambda number, outcome: self._keep_timelines(outcome, f"-warning-{number}")
+        )
 
     def _failed_call(self, passed: pytest.TestReport) -> pytest.TestReport:
         """Explains every finding. Only the first has its full details, and a replay shows those of the others."""

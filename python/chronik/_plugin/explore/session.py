@@ -246,10 +246,7 @@ class ExplorePlugin:
             raise item.session.Interrupted(item.session.shouldstop)
 
     def _note_interruption(self, item: pytest.Item, result: Result) -> None:
-        self._lines.append(f"{item.nodeid}: interrupted after {format_count(len(result.verdicts), 'schedule')}")
-        for suspect in result.suspects:
-            replay = wording_for(item).replay(format_token(suspect.schedule))
-            self._lines.append(f"  {suspect.diagnosis.cause}, not confirmed yet: {replay}")
+        self._lines += report.describe_interruption(item.nodeid, result, wording_for(item))
         if result.suspects:
             self._failed.set(item, [suspect.schedule for suspect in result.suspects[:_CACHED_TOKENS_MAX]])
 
