@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import itertools
 import logging
 
 import aiokafka
@@ -159,6 +160,22 @@ def test_a_busy_application_is_killed_when_it_commits_during_its_write():
     assert [action.change for action in injector.on_message(write, 0.0)] == [None]
     commit = Message(2, (1, 2), "OffsetCommit", "app", is_served=True, application=0, subject="billing")
     assert injector.on_message(commit, 1.0)[:2] == [Kill(0), Release(1, "NOT_LEADER_OR_FOLLOWER")]
+
+
+def test_a_record_is_delivered_just_before_the_next_automatic_commit_and_the_kill_follows_that_commit():
+    orders, numbers = ("orders", 0), itertools.count(1)
+    groups = Groups([Member("billing", "member", "app", frozenset([orders]), application=0)])
+    injector = Injector(Progress(parse_token("test", "kill_autocommit@Fetch:orders/0#2")), groups, lambda _: 2)
+
+    def send(now, api, **fields):
+        return injector.on_message(Message(next(numbers), (1, 1), api, "app", application=0, **fields), now)
+
+    assert send(0.0, "Fetch", is_served=True, partitions={orders: [0, 1]})[-1] == Release(1, fetch_ends={orders: 1})
+    assert send(3.0, "OffsetCommit", is_served=True, subject="billing") == [Release(2)]
+    assert send(3.1, "Fetch", is_served=False, offsets={orders: 1}) == []
+    assert (injector.on_time(7.9), injector.on_time(7.99)) == ([], [Release(3)])
+    assert send(7.99, "Fetch", is_served=True, partitions={orders: [1]}) == [Release(4)]
+    assert send(8.0, "OffsetCommit", is_served=True, subject="billing") == [Kill(0), Release(5)]
 
 
 @pytest.mark.parametrize(("ended_at", "is_held_back"), [(1.0, True), (15.0, False)])

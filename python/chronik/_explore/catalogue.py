@@ -159,6 +159,14 @@ KINDS: Final = {
             _MEMBER_VISITS,
             part_of="rebalance",
         ),
+        Kind(
+            "kill_autocommit",
+            ("Fetch",),
+            Trait.APPLICATION | Trait.MEMBER,
+            "The broker delayed {event} until an automatic commit was due, and the application was then killed.",
+            "A record can arrive, and a host can fail, at any moment.",
+            part_of="kill_before",
+        ),
         Kind("error", POINT_APIS, Trait.NONE, "The broker returned {error} once, at {event}."),
         Kind(
             "burst",

@@ -8,7 +8,7 @@ from . import actions, limits
 from .actions import Change, Server
 from .groups import Groups, Member
 from .messages import Message
-from .pauses import Busy, Pause, Rebalancing, Recovery, Rejoining, Takeover
+from .pauses import AutoCommit, Busy, Pause, Rebalancing, Recovery, Rejoining, Takeover
 from .roles import HEARTBEATS, Trait
 from .tokens import Fault
 from .trace import Partition, Step, namespace_of
@@ -123,8 +123,9 @@ def _kill(fault: Fault, step: Step, application: int, now: float) -> Effect:
         return Effect(kill, drops_response=True)
     if fault.kind == "kill_before":
         return unserved._replace(change=kill)
-    seconds = limits.BUSY_FETCH_SECONDS if step.api == "Fetch" else limits.BUSY_WRITE_SECONDS
-    pause = Busy(
+    is_brief = (fault.kind, step.api) == ("kill_busy", "Fetch")
+    seconds = limits.BUSY_FETCH_SECONDS if is_brief else limits.BUSY_SECONDS
+    pause = (Busy if fault.kind == "kill_busy" else AutoCommit)(
         now + seconds, partitions=_fetched(step), clients=frozenset([step.client]), then=[kill], application=application
     )
     return Effect(pause=pause) if step.api == "Fetch" else unserved._replace(pause=pause, holds_request=True)

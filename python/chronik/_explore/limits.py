@@ -18,9 +18,12 @@ OUTAGE_SECONDS: Final = 7.0
 LONG_OUTAGE_SECONDS: Final = 12.0
 # How long a rebalance keeps the partitions that it has taken away.
 AWAY_SECONDS: Final = 0.5
-# How long `kill_busy` waits for a commit. A write waits for longer than the default `auto.commit.interval.ms`.
-BUSY_WRITE_SECONDS: Final = 6.0
+# How long a kill waits for a commit. The first is longer than the default `auto.commit.interval.ms`.
+BUSY_SECONDS: Final = 6.0
 BUSY_FETCH_SECONDS: Final = 0.1
+# The default `auto.commit.interval.ms` of all clients, and how long before such a commit `kill_autocommit` delivers.
+AUTO_COMMIT_SECONDS: Final = 5.0
+AUTO_COMMIT_LEAD_SECONDS: Final = 0.05
 # A client counts as waiting for this long after a request that a fault has denied. The default maximum backoff is 1 s.
 BACKOFF_SECONDS: Final = 1.5
 # The same after a change that a client notices only at its next heartbeat or metadata refresh.

@@ -6,6 +6,7 @@ therefore withheld until it has recovered.
 
 from __future__ import annotations
 
+import math
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -191,8 +192,41 @@ class Busy(Pause):
 
     def on_served(self, message: Message, revoked: frozenset[Partition], now: float) -> None:
         """Ends the pause at the commit."""
-        if message.application == self.application and message.api in COMMITS and message.id > self.after_request:
+        if self._is_commit(message):
             self.until = now
+
+    def _is_commit(self, message: Message) -> bool:
+        return message.application == self.application and message.api in COMMITS and message.id > self.after_request
+
+
+@dataclass(kw_only=True)
+class AutoCommit(Busy):
+    """Withholds records until just before an automatic commit, so that the commit falls inside their handler.
+
+    The commit of the earlier records shows the phase of the client's timer. ``then`` begins with the kill.
+    """
+
+    _delivers_at: float = math.inf
+
+    def holds(self, message: Message) -> bool:
+        """Holds the fetches after the first commit, so that the delivery does not depend on the client's backoff."""
+        is_waiting = bool(self.partitions) and self._delivers_at < math.inf
+        return is_waiting and message.api == "Fetch" and message.application == self.application
+
+    def on_served(self, message: Message, revoked: frozenset[Partition], now: float) -> None:
+        """Plans the delivery at the first commit, and ends the pause at the first commit after the delivery."""
+        if not self.partitions:
+            super().on_served(message, revoked, now)
+        elif self._is_commit(message) and self._delivers_at == math.inf:
+            self._delivers_at = now + limits.AUTO_COMMIT_SECONDS - limits.AUTO_COMMIT_LEAD_SECONDS
+            self.until = now + limits.BUSY_SECONDS
+
+    def on_time(self, now: float) -> list[Action]:
+        """Releases the fetches."""
+        if now < self._delivers_at:
+            return []
+        self.partitions, self.then, fetches = frozenset(), self.then[:1], self.then[1:]
+        return fetches
 
 
 @dataclass(kw_only=True)
