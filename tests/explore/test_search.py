@@ -278,6 +278,18 @@ def test_an_unrelated_failure_does_not_hide_a_finding():
     assert tokens(model.explore().findings) == ["lag@Fetch:orders/0#1"]
 
 
+@pytest.mark.parametrize("repeats", [True, False])
+def test_a_failure_before_the_second_fault_of_a_pair_belongs_to_the_first(repeats):
+    first = "lag@Fetch:orders/0#3"
+
+    def drop_second(_, outcome):
+        del outcome.trace.fired[1:]
+
+    model = Model(lambda token: WRONG_TOTAL if "+" in token or (token and repeats) else None, edit=drop_second)
+    result = model.explore([f"{first}+evict@OffsetCommit:g#2"], runs=1)
+    assert (tokens(result.findings), tokens(result.uncounted)) == (([first], []) if repeats else ([], [first]))
+
+
 def test_a_failure_that_breaks_all_later_runs_is_a_finding():
     def break_setup(_, outcome):
         if len(model.runs) > 3:

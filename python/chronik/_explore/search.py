@@ -273,11 +273,13 @@ class Search:
     def _evaluate(self, schedule: Schedule, outcome: Outcome) -> Verdict:
         trace = outcome.trace
         self._note_failure(outcome)
-        if trace.unreached(schedule) or (outcome.failure is None and outcome.obstacle is not None):
-            return "not reached"
-        if outcome.failure is not None:
+        unreached = trace.unreached(schedule)
+        # The first fault of a pair can end a run before the second.
+        if outcome.failure is not None and (reached := tuple(each for each in schedule if each not in unreached)):
             found = diagnosis.diagnose(self._baseline, outcome)
-            return self._classify(Finding(schedule, outcome, found, len(self.result.verdicts) + 1))
+            return self._classify(Finding(reached, outcome, found, len(self.result.verdicts) + 1))
+        if unreached or outcome.obstacle is not None:
+            return "not reached"
         if not trace.is_noticed:
             return "not noticed"
         self._passed[schedule] = trace
