@@ -371,6 +371,19 @@ def test_a_test_that_later_fails_without_faults_has_no_findings():
     assert (result.findings, "flaky" in result.uncounted[-1].reason) == ([], True)
 
 
+def test_a_known_defect_in_a_run_without_faults_does_not_hide_a_finding():
+    def lose_join(token, outcome):
+        if not token and outcome.failure:
+            apis = ("SyncGroup", "JoinGroup")
+            outcome.trace.steps = [Step(0, api, "g", None, "billing", "kafka-python 3.0.5") for api in apis]
+
+    model = Model(lambda token: WRONG_TOTAL if len(model.runs) > 2 else None, edit=lose_join)
+    result = model.explore(runs=1)
+    assert len(result.findings) == 1
+    (line,) = report.describe_uncounted(result, WORDING, lambda *_: [])
+    assert line.startswith("a run failed without a fault, with wrong total; this is a known defect: kafka-python 3.0")
+
+
 def test_a_test_that_fails_its_second_recording_is_not_explored():
     model = Model(lambda token: WRONG_TOTAL if len(model.runs) == 2 else None)
     assert "its second run without faults failed (wrong total)" in model.explore().skipped

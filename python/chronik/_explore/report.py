@@ -155,9 +155,8 @@ def summarize(result: Result) -> str:
 
 def describe_uncounted(result: Result, wording: Wording, timelines: Callable[[int, Outcome], list[Path]]) -> list[str]:
     """Returns a line for each failure that is not a finding. ``timelines`` takes its number and its run."""
-    remedy = "the test is flaky, or its runs share a port or state that was not cleaned up"
     summaries = list(result.failures_without_fault.values())[:_LISTED_MAX]
-    texts = [f"a run failed without a fault, with {summary}; {remedy}" for summary in summaries]
+    texts = [f"a run failed without a fault, with {summary}" for summary in summaries]
     texts += [f"{crash.summary}, but it also does without faults" for crash in result.usual_crashes]
     for number, finding in enumerate(result.uncounted, start=1):
         token = format_token(finding.schedule)

@@ -29,6 +29,8 @@ _NOT_TRIED: Final = ("not reached", "not noticed")
 # Bounds the runs of a test whose faults mostly do not count.
 _RUNS_PER_COUNTED_MAX: Final = 2
 _GAVE_UP: Final = "the test ended while the fault held a client back, before the application had finished its input"
+_FLAKY: Final = "the test is flaky, or its runs share a port or state that was not cleaned up"
+_DEFECT: Final = "this is a known defect: "
 NO_REQUESTS: Final = "no Kafka client sent a request to a chronik cluster"
 
 
@@ -128,7 +130,7 @@ class Result:
         suspects: The failures that have not been confirmed or rejected yet.
         findings: The confirmed failures, the gravest first.
         uncounted: The failures that are not findings.
-        failures_without_fault: The summaries of the runs that failed before any fault, by signature.
+        failures_without_fault: How and why runs failed before any fault, by signature or known defect.
         names: The names of all failures, whether or not they count.
         usual_crashes: The crashes of the recordings.
         left: How many single faults a search with a time budget has still to try.
@@ -289,20 +291,24 @@ class Search:
     def _note_failure(self, outcome: Outcome) -> None:
         """Selects the first failure that is not accepted. Crashes replace the test's own, because they explain it."""
         first = self._baseline.new_crashes(outcome) or ([outcome.failure] if outcome.failure else [])
-        failures = [*first, *outcome.later_failures]
-        if failures and not outcome.trace.fired:
-            self.result.failures_without_fault.setdefault(failures[0].signature, failures[0].summary)
-        for failure in failures:
+        for failure in [*first, *outcome.later_failures]:
             outcome.failure = failure
-            if not outcome.trace.fired or not self._is_accepted(found := diagnosis.diagnose(self._baseline, outcome)):
+            if not outcome.trace.fired:
+                self._note_failure_without_fault(outcome, failure)
+                return
+            if not self._is_accepted(found := diagnosis.diagnose(self._baseline, outcome)):
                 return
             self.result.names.add(found.cause)
 
+    def _note_failure_without_fault(self, outcome: Outcome, failure: Failure) -> None:
+        # A defect of the client does not show that the test is flaky, so it must not match a finding's signature.
+        defect = find_defect(outcome, "crash" if failure.kind == "error" else "other")
+        key, reason = (defect.text, _DEFECT + defect.text) if defect else (failure.signature, _FLAKY)
+        self.result.failures_without_fault.setdefault(key, f"{failure.summary}; {reason}")
+
     def _is_accepted(self, found: Diagnosis) -> bool:
-        settings = self._settings
-        return diagnosis.is_accepted(found.cause, settings.accept) or (
-            found.kind == "duplicates" and settings.duplicates
-        )
+        is_permitted_repeat = found.kind == "duplicates" and self._settings.duplicates
+        return is_permitted_repeat or diagnosis.is_accepted(found.cause, self._settings.accept)
 
     def _classify(self, failed: Finding) -> Verdict:
         baseline, settings, outcome, found = self._baseline, self._settings, failed.outcome, failed.diagnosis
@@ -323,7 +329,7 @@ class Search:
             self._discount(failed, "the application had finished its input, and the test lacked only a rejected commit")
             return "refused"
         if defect := find_defect(outcome, found.kind):
-            self._discount(failed, f"this is a known defect: {defect.text}")
+            self._discount(failed, _DEFECT + defect.text)
             return "client defect"
         self.result.suspects.append(failed)
         return "failed"
