@@ -12,11 +12,9 @@ from pathlib import Path
 import pytest
 
 from tests.clients.builds import BUILD_DIR, ToolMissingError, streams
-from tests.support.environments import FROZEN_IMPORTS, NESTED_PYTEST, ensure_environment, link_chronik
+from tests.support.environments import FROZEN_IMPORTS, NESTED_PYTEST, framework_environment, link_chronik
 from tests.support.markdown import Block, framework_blocks
-from tests.support.paths import ROOT
 
-REQUIREMENTS = ROOT / "tests" / "frameworks.txt"
 EXAMPLES = [block for block in framework_blocks() if block.language == "python"]
 CHRONIK_FRAME = re.compile(r"chronik/[\w/]+\.py:\d+: in ")
 
@@ -36,8 +34,7 @@ def test_framework_example_passes(block: Block, tmp_path: Path):
             pytest.skip(str(missing))
         for name in ("billing.jar", "lib"):
             (tmp_path / name).symlink_to(BUILD_DIR / "streams" / name)
-    requirements = [line for line in REQUIREMENTS.read_text().splitlines() if not line.startswith("#")]
-    python = ensure_environment(requirements, "frameworks")
+    python = framework_environment()
     (tmp_path / "test_block.py").write_text(block.text)
     packages = link_chronik(tmp_path / "package")
     result = run_example(python, tmp_path / "test_block.py", packages)

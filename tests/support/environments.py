@@ -41,6 +41,12 @@ def ensure_environment(requirements: list[str], name: str) -> Path:
     return folder / "bin" / "python"
 
 
+def framework_environment() -> Path:
+    """Returns the interpreter of the environment that has the frameworks of the manual."""
+    lines = (ROOT / "tests" / "frameworks.txt").read_text().splitlines()
+    return ensure_environment([line for line in lines if not line.startswith("#")], "frameworks")
+
+
 def _install(folder: Path, requirements: list[str]) -> None:
     (packages,) = folder.glob("lib/python*/site-packages")
     # The tests import few of the installed modules, and Python compiles those on first use.
