@@ -24,6 +24,11 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         action="store_true",
         help="repeat the scenarios of all clients in tests/clients through pinned addresses, not only a selection",
     )
+    parser.addoption(
+        "--all-examples",
+        action="store_true",
+        help="run the whole search of all corrected examples of the manual in tests/explore, not only a selection",
+    )
 
 
 @pytest.fixture

@@ -8,14 +8,15 @@ import shlex
 import subprocess
 import sys
 from pathlib import Path
+from typing import NamedTuple
 from xml.etree import ElementTree
 
 import pytest
 from coverage import CoverageData
 
 from chronik.testing import wait_for
-from tests.support.environments import NESTED_PYTEST, QUICK_START
-from tests.support.markdown import code_blocks
+from tests.support.environments import NESTED_PYTEST, QUICK_START, framework_environment, link_chronik
+from tests.support.markdown import anchor, code_blocks, framework_blocks
 from tests.support.paths import DOCS, ROOT
 from tests.support.platforms import OWN_CONSOLE, interrupt, is_alive, needs_fork
 from tests.support.ports import free_ports
@@ -649,8 +650,8 @@ def test_bad_options_are_usage_errors(pytester, marker, arguments, message):
     assert message in result.stderr.str()
 
 
-def explore(file: Path, folder: Path, *arguments: str) -> str:
-    command = [sys.executable, *NESTED_PYTEST, "--chronik-explore", *arguments]
+def explore(file: Path, folder: Path, *arguments: str, python: str | Path = sys.executable) -> str:
+    command = [python, *NESTED_PYTEST, "--chronik-explore", *arguments]
     for source in (file, *(file.with_name(name) for name in ("support.py", "conftest.py"))):
         if source.exists():
             (folder / source.name).write_text(source.read_text())
@@ -668,15 +669,52 @@ def test_the_example_prints_what_the_manual_shows(tmp_path):
         assert [line for line in lines if line.removeprefix("  Replay: ") not in output] == [], output
 
 
-@slow("runs a consumer about 75 times")
+class Corrected(NamedTuple):
+    """A test of the manual that has no finding. It is in a file of `examples`, or in the block under a heading."""
+
+    source: str
+    test: str
+    schedules_min: int
+
+
+CORRECTED = [
+    Corrected("test_billing.py", "test_total_after_the_fix", 30),
+    Corrected("records.md#check-a-consumer-group", "test_lag_counts_the_uncommitted_records", 10),
+    Corrected("recipes.md#json-headers-and-dead-letters", "test_a_poison_pill_is_a_dead_letter", 30),
+]
+# These take more than two minutes of CPU time together, so they need `--all-examples`.
+MORE_CORRECTED = [
+    Corrected("recipes.md#json-headers-and-dead-letters", "test_an_order_is_billed_with_its_trace_id", 30),
+    Corrected("integrations.md#quix-streams", "test_an_order_gets_a_bill", 30),
+    Corrected("integrations.md#fastapi", "test_an_empty_order_is_a_dead_letter", 30),
+    Corrected("integrations.md#fastapi", "test_an_order_gets_a_bill", 30),
+    Corrected("integrations.md#django", "test_an_order_is_published[apples]", 10),
+]
+
+
+def pytest_generate_tests(metafunc):
+    if "corrected" in metafunc.fixturenames:
+        examples = CORRECTED + (MORE_CORRECTED if metafunc.config.getoption("all_examples") else [])
+        metafunc.parametrize("corrected", examples, ids=lambda example: f"{example.source}-{example.test}")
+
+
+@slow("runs a client up to 100 times")
 @pytest.mark.timeout(900)
-def test_the_whole_search_of_the_corrected_example_has_no_finding(tmp_path):
-    test = "test_billing.py::test_total_after_the_fix"
-    # This run waits until the test's timeout, so it starts first and overlaps with the others.
-    fail_earlier(tmp_path, {test: ["error.REBALANCE_IN_PROGRESS@OffsetCommit:billing#1"]})
-    output = explore(ROOT / "examples/test_billing.py", tmp_path, test, "--chronik-explore-jobs=10")
+def test_the_whole_search_of_a_corrected_example_has_no_finding(tmp_path, monkeypatch, corrected):
+    page, _, heading = corrected.source.partition("#")
+    file, python = ROOT / "examples" / page, sys.executable
+    if heading:
+        (block,) = (each for each in code_blocks(DOCS / "testing" / page) if anchor(each.heading) == heading)
+        (file := tmp_path / "test_block.py").write_text(block.text)
+        if block in framework_blocks():
+            python = framework_environment()
+            monkeypatch.setenv("PYTHONPATH", str(link_chronik(tmp_path / "package")))
+    else:
+        # This run waits until the test's timeout, so it starts first and overlaps with the others.
+        fail_earlier(tmp_path, {f"{page}::{corrected.test}": ["error.REBALANCE_IN_PROGRESS@OffsetCommit:billing#1"]})
+    output = explore(file, tmp_path, f"{file.name}::{corrected.test}", "--chronik-explore-jobs=10", python=python)
     assert re.search(r"^=+ 1 passed", output, re.MULTILINE), output
-    assert int(re.search(r": (\d+) schedules passed", output)[1]) > 30, output
+    assert int(re.search(r": (\d+) schedules passed", output)[1]) > corrected.schedules_min, output
 
 
 @slow("explores an application in two versions")
