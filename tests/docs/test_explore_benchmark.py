@@ -61,6 +61,22 @@ def test_the_earliest_token_that_passes_after_the_fix_counts(tmp_path, monkeypat
     assert explore.tell_apart(Mock(folder=tmp_path), read_bugs()[0], "before", "after") == expected
 
 
+def test_the_search_with_a_time_budget_has_its_own_row_and_files(tmp_path, monkeypatch):
+    stems = set()
+
+    def search(stem, _test, _environment, *options):
+        stems.add(stem)
+        return [] if options == ("--chronik-explore-time=30",) else [Finding("token", 40)]
+
+    monkeypatch.setattr(explore, "install", Mock())
+    monkeypatch.setattr(explore, "search", search)
+    monkeypatch.setattr(explore, "replay_passes", Mock(return_value=True))
+    run = Mock(folder=tmp_path, rounds=1, explore_only=[read_bugs()[0].name], scaled=int)
+    rows = summarize(explore.measure(run))
+    assert [rows[row][explore.RESULT] for row in (explore.ALL, explore.IN_BUDGET)] == ["1 of 1", "0 of 1"]
+    assert len(stems) == 2
+
+
 @pytest.mark.parametrize(("entries", "reason"), [([], "0 tests"), ([{"skipped": "fails", "findings": []}], ": fails")])
 def test_a_test_that_was_not_explored_has_no_result(tmp_path, entries, reason):
     with pytest.raises(NotExploredError, match=reason):

@@ -19,7 +19,9 @@ from ..tables import Sample, Samples
 APPLICATIONS = Path(__file__).parent.parent / "applications"
 # The parts of the table in addition to the bugs, by their names for `--explore-only`.
 CORRECTED, CPU_TIME, FIRST_REPORT = "corrected", "cpu-time", "first-report"
-ALL = "Published bugs told apart"
+BUDGET_SECONDS = 30
+ALL = "Published bugs found"
+IN_BUDGET = f"Published bugs found with `--chronik-explore-time {BUDGET_SECONDS}`"
 RESULT, RUN = "Result", "Run of the finding"
 TOLD_APART_PERCENT_MIN, FIRST_REPORT_SECONDS_MAX = 75, 15
 # A fifth of the 1.9 s that a new pytest for each run takes on a Xeon at 2 GHz.
@@ -46,9 +48,12 @@ def measure(run: Run) -> Samples:
     for _ in range(run.rounds):
         with ThreadPoolExecutor(PYTEST_PROCESSES_MAX) as pool:
             findings = pool.map(partial(tell_apart, run), bugs, before, after)
+            in_budget = pool.map(partial(tell_apart, run, seconds=BUDGET_SECONDS), bugs, before, after)
             false_findings = pool.map(partial(_count_false_findings, run), files)
         if bugs:
-            yield from summarize_bugs({bug.name: finding for bug, finding in zip(bugs, findings, strict=True)})
+            names = [bug.name for bug in bugs]
+            yield from summarize_bugs(dict(zip(names, findings, strict=True)))
+            yield from summarize_count(IN_BUDGET, list(in_budget))
         if files:
             yield Sample(f"Findings in {len(files)} corrected applications", RESULT, sum(false_findings), limit=0)
         # These are timed, so they run alone.
@@ -60,29 +65,37 @@ def measure(run: Run) -> Samples:
 
 
 def summarize_bugs(findings: dict[str, Finding | None]) -> Samples:
-    total, told_apart = len(findings), sum(finding is not None for finding in findings.values())
-    yield Sample(ALL, RESULT, told_apart, f"of {total}", minimum=total * TOLD_APART_PERCENT_MIN / 100)
+    yield from summarize_count(ALL, list(findings.values()))
     for name, finding in findings.items():
         yield Sample(f"`{name}`", RESULT, 1 if finding else 0)
         if finding:
             yield Sample(f"`{name}`", RUN, finding.run)
-            yield Sample(ALL, RUN, finding.run)
 
 
-def tell_apart(run: Run, bug: Bug, before: Path, after: Path) -> Finding | None:
-    """Returns the earliest finding with the packages in `before` whose replay passes with those in `after`."""
+def summarize_count(row: str, findings: list[Finding | None]) -> Samples:
+    total, runs = len(findings), [finding.run for finding in findings if finding]
+    yield Sample(row, RESULT, len(runs), f"of {total}", minimum=total * TOLD_APART_PERCENT_MIN / 100)
+    yield from (Sample(row, RUN, run) for run in runs)
+
+
+def tell_apart(run: Run, bug: Bug, before: Path, after: Path, seconds: int | None = None) -> Finding | None:
+    """Returns the earliest finding with the packages in `before` whose replay passes with those in `after`.
+
+    `seconds` is the time budget of the search.
+    """
+    name, options = (f"{bug.name}-{seconds}s", [f"--chronik-explore-time={seconds}"]) if seconds else (bug.name, [])
     try:
-        findings = search(run.folder / bug.name, bug.file, {"PYTHONPATH": str(before)})
+        findings = search(run.folder / name, bug.file, {"PYTHONPATH": str(before)}, *options)
     except NotExploredError as error:
-        run.skip(f"the search of {bug.name}", str(error))
+        run.skip(f"the search of {name}", str(error))
         return None
     for number, finding in enumerate(findings):
-        stem = run.folder / f"{bug.name}-replay-{number}"
+        stem = run.folder / f"{name}-replay-{number}"
         if replay_passes(stem, bug.file, {"PYTHONPATH": str(after)}, finding.token):
-            print(f"{bug.name}: told apart by '{finding.token}' (run {finding.run})", file=sys.stderr)
+            print(f"{name}: told apart by '{finding.token}' (run {finding.run})", file=sys.stderr)
             return finding
-        print(f"{bug.name}: '{finding.token}' does not pass on {bug.after} either", file=sys.stderr)
-    print(f"{bug.name}: missed; its trigger is: {bug.trigger}", file=sys.stderr)
+        print(f"{name}: '{finding.token}' does not pass on {bug.after} either", file=sys.stderr)
+    print(f"{name}: missed; its trigger is: {bug.trigger}", file=sys.stderr)
     return None
 
 
