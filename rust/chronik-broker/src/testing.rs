@@ -26,6 +26,8 @@ const FIRST_PORT: u16 = 10_000;
 pub struct SteppedTime {
     /// The simulated duration of `run_blocking` work in milliseconds; with 0 it runs at the first poll.
     pub blocking_ms: Cell<u64>,
+    /// The number of `run_blocking` calls so far.
+    pub blocking_calls: Cell<u64>,
     /// By how much the wall clock of each node is wrong.
     pub wall_offsets_ms: RefCell<SortedMap<NodeId, i64>>,
     now_ms: Cell<u64>,
@@ -164,6 +166,7 @@ impl Runtime for SteppedRuntime {
     }
 
     fn run_blocking(&self, work: Box<dyn FnOnce() + Send>) -> LocalFuture<()> {
+        self.time.blocking_calls.update(|count| count + 1);
         let waited = self.sleep_until(self.now_ms() + self.time.blocking_ms.get());
         Box::pin(async move {
             waited.await;

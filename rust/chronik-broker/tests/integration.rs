@@ -13,6 +13,7 @@ mod backups;
 mod balancing;
 mod configs;
 mod convergence;
+mod costs;
 mod cut_links;
 mod delegation_tokens;
 mod distant_reads;

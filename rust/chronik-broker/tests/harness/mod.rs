@@ -8,6 +8,7 @@
 
 pub mod client;
 mod requests;
+mod shard;
 
 pub(crate) use requests::each_request;
 
@@ -25,7 +26,7 @@ use bytes::Bytes;
 use chronik_broker::testing::{SteppedTask, SteppedTime, broker_config};
 use chronik_broker::{
     Broker, BrokerConfig, BrokerCounters, CloseReason, Connection, Hosts, Interceptions, NodeState,
-    PeerMessage,
+    PeerMessage, ShardSender,
 };
 use chronik_log::MemDisk;
 use chronik_replica::{GateMode, Host, HostConfig, ReplicaCounters, ReplicaError};
@@ -35,6 +36,8 @@ use chronik_wire::header::{decode_response, request_frame};
 use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, PartitionIndex, PartitionKey};
 
+use self::shard::{ShardTasks, TestShard};
+
 const TICK_MS: u64 = 10;
 const STEP_MS: u64 = 5;
 const HEARTBEAT_MS: u64 = 50;
@@ -42,7 +45,7 @@ const EMBEDDED_HEARTBEAT_MS: u64 = 40;
 /// The simulated time after which a wait fails the test.
 const WAIT_TIMEOUT_MS: u64 = 60_000;
 
-/// A running node, with access to its broker, replicas, counters and disk.
+/// A running node, with access to its counters and disk, and to the broker and replicas of its first shard.
 pub struct TestNode {
     pub id: NodeId,
     pub broker: Rc<Broker>,
@@ -50,6 +53,7 @@ pub struct TestNode {
     pub replica_counters: Arc<ReplicaCounters>,
     pub counters: Arc<BrokerCounters>,
     pub disk: MemDisk,
+    shards: Vec<TestShard>,
     inbox: VecDeque<(NodeId, PeerMessage)>,
 }
 
@@ -72,6 +76,10 @@ pub struct Options {
     pub embedded_timeouts: bool,
     /// Uses durability `os`.
     pub never_syncs: bool,
+    /// Syncs in jobs that follow a turn, as a server does.
+    pub defers_syncs: bool,
+    /// The number of shards of a node in addition to its first. The last one serves all clients.
+    pub other_shards: usize,
 }
 
 /// A cluster of nodes 1 to n, in racks `rack-1` to `rack-n`.
@@ -97,6 +105,8 @@ pub struct TestCluster {
     in_transit: VecDeque<(u64, NodeId, NodeId, PeerMessage)>,
     /// The number and the total size of the messages that replicas and the read gate have sent.
     pub replica_traffic: (usize, usize),
+    /// The number of messages that nodes have sent to each other.
+    pub peer_messages: u64,
     /// Nodes that are down, with their disks.
     down: SortedMap<NodeId, MemDisk>,
     options: Options,
@@ -137,15 +147,14 @@ impl TestCluster {
             slow_link: None,
             in_transit: VecDeque::new(),
             replica_traffic: (0, 0),
+            peer_messages: 0,
             down: absent.iter().map(|id| (*id, MemDisk::new())).collect(),
             options: options.clone(),
             restart_count: 0,
             ticked_at_ms: 0,
             last_heartbeat_ms: 0,
         };
-        for node in cluster.nodes.values() {
-            node.broker.start();
-        }
+        cluster.nodes.values().for_each(TestNode::start);
         cluster
     }
 
@@ -260,7 +269,8 @@ impl TestCluster {
     ) -> impl Future<Output = Result<Option<R::Response>, CloseReason>> + use<R> {
         let chunks = request_frame(version, 7, Some("test"), request).expect("request encodes");
         let frame = Bytes::from(chunks.concat()).slice(4..);
-        let (broker, connection) = (Rc::clone(&self.node(node).broker), connection.clone());
+        let shard = self.node(node).shards.last().expect("a node has a shard");
+        let (broker, connection) = (Rc::clone(&shard.broker), connection.clone());
         async move {
             let encoded = broker.handle(&connection, frame).await?;
             Ok(encoded.map(|chunks| {
@@ -276,6 +286,28 @@ impl TestCluster {
     pub fn call<R: Request>(&mut self, node: NodeId, version: i16, request: &R) -> R::Response {
         let pending = self.start_request(node, false, version, request);
         self.run(pending).expect("the connection stays open").expect("a response")
+    }
+
+    /// Like [`TestCluster::call`], but the clock stands still. Also runs the work that follows the response.
+    pub fn call_without_time<R: Request>(&mut self, node: NodeId, version: i16, request: &R) -> R::Response {
+        let mut pending = pin!(self.start_request(node, false, version, request));
+        let mut was_busy = true;
+        loop {
+            let poll = pending.as_mut().poll(&mut Context::from_waker(Waker::noop()));
+            let is_busy = self.run_pass();
+            if let Poll::Ready(response) = poll {
+                while self.run_pass() {}
+                return response.expect("the connection stays open").expect("a response");
+            }
+            assert!(was_busy || is_busy, "the request waits for a timer");
+            was_busy = is_busy;
+        }
+    }
+
+    /// Returns how often the running nodes have passed work to another shard, a disk thread or a blocking thread.
+    pub fn handoffs(&self) -> u64 {
+        let shards = self.nodes.values().flat_map(|node| &node.shards);
+        shards.map(|shard| shard.handoffs.get()).sum::<u64>() + self.time.blocking_calls.get()
     }
 
     /// Returns the leader of a partition according to node 1.
@@ -422,7 +454,7 @@ impl TestCluster {
         // Real incarnations are random, so keep these far apart from each other too.
         let incarnation = self.restart_count << 32;
         let started = start_node(node, &ids, &self.time, &self.options, incarnation, disk);
-        started.broker.start();
+        started.start();
         self.nodes.insert(node, started);
     }
 
@@ -512,7 +544,9 @@ impl TestCluster {
         if now_ms >= self.ticked_at_ms + TICK_MS {
             self.ticked_at_ms = now_ms;
             for node in self.unfrozen_nodes() {
-                self.nodes[&node].host.borrow_mut().on_tick(now_ms);
+                for shard in &self.nodes[&node].shards {
+                    shard.broker.hosts().own_host().borrow_mut().on_tick(now_ms);
+                }
             }
         }
         let heartbeat_ms = if self.options.embedded_timeouts { EMBEDDED_HEARTBEAT_MS } else { HEARTBEAT_MS };
@@ -525,7 +559,7 @@ impl TestCluster {
         while self.run_pass() {}
     }
 
-    /// Polls the woken tasks, then delivers each node's incoming messages, runs a turn of its host and routes its
+    /// Polls the woken tasks, then delivers each node's incoming messages, runs a turn of its shards and routes its
     /// outgoing messages. Frozen nodes are skipped. Returns whether anything made progress.
     fn run_pass(&mut self) -> bool {
         let mut progressed = self.poll_tasks();
@@ -544,21 +578,20 @@ impl TestCluster {
             for (from, message) in inbox {
                 match message {
                     PeerMessage::Replica(key, message) => {
-                        node.host.borrow_mut().on_message(from, key, message)
+                        let shard = &node.shards[Hosts::shard_of(key, node.shards.len())];
+                        shard.broker.hosts().own_host().borrow_mut().on_message(from, key, message)
                     }
                     PeerMessage::Node(message) => node.broker.on_node_message(from, message),
                 }
             }
             let mut out = Vec::new();
-            if node.host.borrow().needs_turn() {
-                let turn = node.host.borrow_mut().turn(now_ms);
-                out.extend(turn.messages.into_iter().map(|(to, key, m)| (to, PeerMessage::Replica(key, m))));
-                node.broker.process_replica_reports();
-                progressed = true;
+            for shard in &node.shards {
+                progressed |= shard.run_turn(now_ms, &mut out);
             }
             let messages = node.broker.node().rpc.take_outgoing_messages();
             out.extend(messages.into_iter().map(|(to, message)| (to, PeerMessage::Node(message))));
             progressed |= !out.is_empty();
+            self.peer_messages += out.len() as u64;
             for (to, message) in out {
                 let is_cut = |key| {
                     self.cut_groups.contains(&key)
@@ -621,6 +654,10 @@ pub fn new_connection(pinned: bool) -> Connection {
 }
 
 impl TestNode {
+    fn start(&self) {
+        self.shards.iter().for_each(|shard| shard.broker.start());
+    }
+
     /// Returns the number of partition responses to Fetch that this node has served successfully as a
     /// follower.
     pub fn fetches_served_as_follower(&self) -> u64 {
@@ -684,11 +721,12 @@ fn try_start_node(
     }
     if options.never_syncs {
         host_config.sync = chronik_replica::SyncMode::Never;
+    } else if options.defers_syncs {
+        host_config.sync = chronik_replica::SyncMode::Deferred;
     }
     let (gate_cap_ms, peer_timeout_ms) = (host_config.gate_cap_ms, host_config.peer_timeout_ms);
-    let host = Host::new(host_config, Arc::new(disk.clone()), Arc::clone(&replica_counters), Arc::new(|| ()));
-    let host = Rc::new(RefCell::new(host));
     let mut config = BrokerConfig {
+        shards: 1 + options.other_shards,
         broker_config: options.config.clone(),
         fetch_from_followers: !options.followers_reject_fetches,
         interceptions: Arc::clone(&options.interceptions),
@@ -700,8 +738,19 @@ fn try_start_node(
         config.peer_timeout_ms = peer_timeout_ms;
     }
     let node = NodeState::new(config, Arc::clone(&counters), Arc::new(|| ()));
-    let broker = Broker::new(node, 0, time.runtime(id), Hosts::single_shard(Rc::clone(&host)))?;
-    Ok(TestNode { id, broker, host, replica_counters, counters, disk, inbox: VecDeque::new() })
+    let queues: Vec<Arc<ShardTasks>> = (0..node.config.shards).map(|_| Arc::default()).collect();
+    let mut shards = Vec::new();
+    for (index, tasks) in queues.iter().cloned().enumerate() {
+        let counters = Arc::clone(&replica_counters);
+        let host = Host::new(host_config.clone(), Arc::new(disk.clone()), counters, Arc::new(|| ()));
+        let senders = queues.iter().map(|queue| Arc::clone(queue) as Arc<dyn ShardSender>).collect();
+        let hosts = Hosts::sharded(Rc::new(RefCell::new(host)), index, senders);
+        let broker = Broker::new(Arc::clone(&node), index, time.runtime(id), hosts)?;
+        shards.push(TestShard { broker, tasks, handoffs: Default::default() });
+    }
+    let broker = Rc::clone(&shards[0].broker);
+    let host = Rc::clone(broker.hosts().own_host());
+    Ok(TestNode { id, broker, host, replica_counters, counters, disk, shards, inbox: VecDeque::new() })
 }
 
 /// Asserts that `scenario` passes normally and fails with `mutant` enabled.

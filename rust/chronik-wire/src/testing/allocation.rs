@@ -1,4 +1,4 @@
-//! An allocator that measures the peak memory use of a closure on the current thread.
+//! An allocator that counts the allocations and measures the peak memory use of the current thread.
 //!
 //! It only has an effect in a program that installs [`CountingAllocator`] as its `#[global_allocator]`.
 
@@ -10,6 +10,7 @@ use std::cell::Cell;
 thread_local! {
     static ALLOCATED: Cell<isize> = const { Cell::new(0) };
     static PEAK: Cell<isize> = const { Cell::new(0) };
+    static COUNT: Cell<u64> = const { Cell::new(0) };
 }
 
 /// Wraps the system allocator and counts the allocated bytes per thread.
@@ -28,6 +29,7 @@ fn record_allocation(bytes: isize) {
 unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         record_allocation(layout.size() as isize);
+        let _ = COUNT.try_with(|count| count.set(count.get() + 1));
         // SAFETY: the caller upholds the contract of `alloc`.
         unsafe { System.alloc(layout) }
     }
@@ -37,6 +39,11 @@ unsafe impl GlobalAlloc for CountingAllocator {
         // SAFETY: the pointer came from `System` with this layout.
         unsafe { System.dealloc(pointer, layout) }
     }
+}
+
+/// Returns the number of allocations that this thread has made, including those that grow a buffer.
+pub fn allocation_count() -> u64 {
+    COUNT.get()
 }
 
 /// Runs `work` and returns the peak number of bytes that it had allocated at one time on this thread.
