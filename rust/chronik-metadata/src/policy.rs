@@ -197,7 +197,14 @@ impl ClusterPolicy {
                 }
             })
         };
-        Setting::all().filter_map(disagreement).collect()
+        self.settings_in_use().filter_map(disagreement).collect()
+    }
+
+    /// Returns the settings that a member has declared or that apply. All votes on the others are for the default.
+    fn settings_in_use(&self) -> impl Iterator<Item = &'static Setting> {
+        let sources = self.members.values().map(|member| &member.settings).chain(&self.applied);
+        let names: SortedSet<&str> = sources.flat_map(Settings::keys).map(String::as_str).collect();
+        Setting::all().filter(move |setting| setting.spellings.iter().any(|key| names.contains(key.name)))
     }
 
     fn votes(&self, setting: &Setting) -> SortedMap<NodeId, Vote> {
@@ -301,7 +308,7 @@ impl ClusterPolicy {
             }
             setting.choose(&votes)
         };
-        self.applied = Some(Setting::all().filter_map(choose).collect());
+        self.applied = Some(self.settings_in_use().filter_map(choose).collect());
     }
 }
 
@@ -321,6 +328,13 @@ mod tests {
             settings,
         };
         policy.declare(&declaration, &policy.members.keys().copied().collect())
+    }
+
+    #[test]
+    fn votes_for_the_default_never_result_in_a_value() {
+        for setting in Setting::all() {
+            assert_eq!(setting.choose(&[None, None, None]), None, "{}", setting.key.name);
+        }
     }
 
     fn founded_with(settings: [&[(&str, &str)]; 3]) -> ClusterPolicy {
