@@ -37,5 +37,6 @@ the base classes of ``Cluster`` build on both.
 
 Imports take most of the time of the first start in a process, so schemas, applications, groups, sockets, ``ssl``,
 ``tempfile`` and ``hashlib`` are imported only where they are used. Writing and reading records is not deferred: an
-import fails when no descriptor is free, and hangs in a child that was forked during it.
+import fails when no descriptor is free, and hangs in a child that was forked during it. Regular expressions
+are compiled at their first use.
 """

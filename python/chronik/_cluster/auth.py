@@ -187,7 +187,7 @@ def _java_settings(identity: ClientIdentity) -> dict[str, Any]:
 # The user name with which this process authenticates to its own clusters.
 INTERNAL_USER: Final = "chronik"
 # A quoted string, a comment, or the semicolon that ends a JAAS entry.
-_JAAS_TOKEN: Final = re.compile(r"""(["'])(?:\\.|[^\\\r\n])*?(?:\1|[\r\n])|/\*.*?\*/|/[^\r\n]*|;""", re.DOTALL)
+_JAAS_TOKEN: Final = r"""(?s)(["'])(?:\\.|[^\\\r\n])*?(?:\1|[\r\n])|/\*.*?\*/|/[^\r\n]*|;"""
 
 
 def with_internal_user(config: dict[str, str], protocol: str, password: str) -> dict[str, str]:
@@ -198,7 +198,7 @@ def with_internal_user(config: dict[str, str], protocol: str, password: str) -> 
         name = f"listener.name.{protocol.lower()}.plain.sasl.jaas.config"
         default = "org.apache.kafka.common.security.plain.PlainLoginModule required;"
         entry = config.get(name, default)
-        end = next((token.start() for token in _JAAS_TOKEN.finditer(entry) if token[0] == ";"), len(entry))
+        end = next((token.start() for token in re.finditer(_JAAS_TOKEN, entry) if token[0] == ";"), len(entry))
         changed[name] = f'{entry[:end]}\nuser_{INTERNAL_USER}="{password}";{entry[end + 1 :]}'
     return changed
 

@@ -16,7 +16,7 @@ REPLICATION_FACTOR_MAX: Final = 64
 _TOPICS_VARIABLE: Final = "KAFKA_CREATE_TOPICS"
 _SEPARATOR_VARIABLE: Final = "KAFKA_CREATE_TOPICS_SEPARATOR"
 VARIABLES: Final[tuple[str, ...]] = (_TOPICS_VARIABLE, _SEPARATOR_VARIABLE)
-_VARIABLE_ENTRY: Final = re.compile(r"([\w.-]+)(?::(\d{1,9})(?::(\d{1,9})(?::([a-z,]*))?)?)?")
+_VARIABLE_ENTRY: Final = r"([\w.-]+)(?::(\d{1,9})(?::(\d{1,9})(?::([a-z,]*))?)?)?"
 _CLEANUP_POLICIES: Final = ("compact", "delete")
 _TOPIC_ALREADY_EXISTS: Final = 36
 _EXAMPLE: Final = 'for example {"orders": 3} or ["orders"]'
@@ -87,7 +87,7 @@ def take_from_variables(config: dict[str, str], nodes: int) -> list[InitialTopic
 
 
 def _parse_variable_entry(entry: str, nodes: int) -> InitialTopic:
-    if not (parts := _VARIABLE_ENTRY.fullmatch(entry)):
+    if not (parts := re.fullmatch(_VARIABLE_ENTRY, entry)):
         raise InvalidValueError(
             f"{_TOPICS_VARIABLE} has the invalid entry {entry!r}; expected NAME:PARTITIONS:REPLICAS[:CLEANUP_POLICY], "
             f"with commas or {_SEPARATOR_VARIABLE} between entries"

@@ -18,6 +18,8 @@ _DEFAULT_FIRST_NODE_ID: Final = 1
 
 def translate(options: Options, *, has_snapshot: bool) -> tuple[Options, list[str]]:
     """Returns options whose ``config`` has dotted names only, and a warning for each setting without an effect."""
+    if not options.config:
+        return options, []
     listener = options.security or "PLAINTEXT"
     config, ignored, spellings, warnings = translate_settings(list(options.config.items()), listener, {})
     if has_listener_variables(spellings):

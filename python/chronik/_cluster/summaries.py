@@ -17,7 +17,7 @@ from ..record import Record, decode_function_of, may_have_schema
 RECORDS_SHOWN_MAX: Final = 5
 OUTPUT_LINES_MAX: Final = 200
 _LINE_CHARACTERS_MAX: Final = 1000
-_COLOUR: Final = re.compile(r"\x1b\[[0-9;]*m")
+_COLOUR: Final = r"\x1b\[[0-9;]*m"
 _HEADERS_SHOWN_MAX: Final = 4
 _FIELD_BYTES_SHOWN_MAX: Final = 200
 _DECODED_CHARACTERS_SHOWN_MAX: Final = 400
@@ -43,7 +43,7 @@ def output_lines(output: str) -> list[str]:
     """Returns the last lines of a process's output, with their control characters escaped."""
     lines = output.expandtabs().splitlines()
     omitted = [f"({len(lines) - OUTPUT_LINES_MAX:,} earlier lines left out)"] if len(lines) > OUTPUT_LINES_MAX else []
-    shown = [_COLOUR.sub("", line) for line in lines[-OUTPUT_LINES_MAX:]]
+    shown = [re.sub(_COLOUR, "", line) for line in lines[-OUTPUT_LINES_MAX:]]
     shown = [line[:_LINE_CHARACTERS_MAX] + (" [...]" if len(line) > _LINE_CHARACTERS_MAX else "") for line in shown]
     return [*omitted, *map(printable, shown)] or ["(no output)"]
 
