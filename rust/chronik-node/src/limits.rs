@@ -43,6 +43,8 @@ pub const KEY_SET_BYTES_MAX: u64 = 1 << 20;
 pub(crate) const SUBJECTS_REMEMBERED_MAX: usize = 1_000;
 /// The timeout for sending the TLS `close_notify` alert to a client.
 pub const TLS_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
+/// The size of a read from the socket of a busy TLS connection.
+pub const TLS_READ_AHEAD_BYTES: usize = 32 << 10;
 
 // ---- peers -------------------------------------------------------------------------------------------------------
 

@@ -13,6 +13,7 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
 use super::principals::{PrincipalError, PrincipalMapper};
+use crate::tls::read_ahead::ReadAhead;
 use crate::tls::{ClientAuth, Password, PortRole, Store, TlsContext, TlsSettings, explain_handshake_error};
 
 /// Why a TLS connection from a client was not accepted.
@@ -72,8 +73,8 @@ impl ListenerTls {
     pub(crate) async fn accept(
         &self,
         stream: TcpStream,
-    ) -> Result<(TlsStream<TcpStream>, Option<String>), TlsError> {
-        let acceptor = TlsAcceptor::from(self.context.server_config());
+    ) -> Result<(TlsStream<ReadAhead<TcpStream>>, Option<String>), TlsError> {
+        let (acceptor, stream) = (TlsAcceptor::from(self.context.server_config()), ReadAhead::new(stream));
         let handshake =
             tokio::time::timeout(chronik_transport::limits::HANDSHAKE_TIMEOUT, acceptor.accept(stream));
         let stream =

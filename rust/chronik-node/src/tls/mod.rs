@@ -14,6 +14,7 @@ mod decryption;
 mod identity;
 mod pem;
 mod pkcs12;
+pub(crate) mod read_ahead;
 pub(crate) mod reloadable;
 mod settings;
 mod store;

@@ -18,6 +18,7 @@ use super::handshake::HandshakeError;
 use super::secret::PeerSecret;
 use super::stream::PeerStream;
 use crate::limits::PEER_SECRET_BYTES_MIN;
+use crate::tls::read_ahead::ReadAhead;
 use crate::tls::{ClientAuth, Password, PortRole, Store, TlsContext, TlsSettings};
 
 const KEYSTORE: &str = "chronik.raft.ssl.keystore.location";
@@ -122,7 +123,7 @@ impl PeerTls {
         let name =
             ServerName::try_from(host.to_owned()).map_err(|error| HandshakeError::Tls(error.to_string()))?;
         let connector = TlsConnector::from(self.context.client_config().map_err(HandshakeError::Tls)?);
-        let stream = connector.connect(name, socket).await?;
+        let stream = connector.connect(name, ReadAhead::new(socket)).await?;
         Ok(PeerStream::Tls(Box::new(stream.into())))
     }
 
@@ -134,7 +135,7 @@ impl PeerTls {
         if first != [TLS_HANDSHAKE_RECORD] {
             return if self.is_required { Err(HandshakeError::NoTls) } else { Ok(PeerStream::Plain(socket)) };
         }
-        let stream = TlsAcceptor::from(self.context.server_config()).accept(socket).await?;
+        let stream = TlsAcceptor::from(self.context.server_config()).accept(ReadAhead::new(socket)).await?;
         Ok(PeerStream::Tls(Box::new(stream.into())))
     }
 }

@@ -10,6 +10,8 @@ use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsStream;
 
+use crate::tls::read_ahead::ReadAhead;
+
 trait Duplex: AsyncRead + AsyncWrite + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Unpin> Duplex for T {}
@@ -17,7 +19,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Duplex for T {}
 #[derive(Debug)]
 pub(super) enum PeerStream {
     Plain(TcpStream),
-    Tls(Box<TlsStream<TcpStream>>),
+    Tls(Box<TlsStream<ReadAhead<TcpStream>>>),
 }
 
 impl PeerStream {
@@ -25,7 +27,7 @@ impl PeerStream {
     pub(super) fn socket(&self) -> &TcpStream {
         match self {
             PeerStream::Plain(socket) => socket,
-            PeerStream::Tls(stream) => stream.get_ref().0,
+            PeerStream::Tls(stream) => &stream.get_ref().0.socket,
         }
     }
 
@@ -34,7 +36,7 @@ impl PeerStream {
     pub(super) fn move_to_current_runtime(&mut self) -> io::Result<()> {
         let socket = match self {
             PeerStream::Plain(socket) => socket,
-            PeerStream::Tls(stream) => stream.get_mut().0,
+            PeerStream::Tls(stream) => &mut stream.get_mut().0.socket,
         };
         // A TLS stream cannot be rebuilt around another socket, so the socket is replaced with a duplicate.
         let duplicate = SockRef::from(&*socket).try_clone()?;
