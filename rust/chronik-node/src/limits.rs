@@ -61,8 +61,8 @@ pub const LANE_DESCRIPTORS_DIVISOR: usize = 32;
 /// window of small entries in one turn would delay the heartbeats of a node that is catching up.
 pub const PEER_READ_BYTES: usize = 2 << 20;
 /// How long a busy leader may delay messages on which no acknowledgement depends, in order to send them with
-/// the next append. These are commit index updates, and entries for followers that the majority does not
-/// need.
+/// the next append. These are commit index updates, and entries for followers that no acknowledgement
+/// depends on.
 pub const PEER_APPEND_LINGER: Duration = Duration::from_millis(1);
 /// The timeout for connecting to one address of a peer.
 pub const PEER_CONNECT_TIMEOUT: Duration = Duration::from_secs(1);

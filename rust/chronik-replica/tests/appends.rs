@@ -534,7 +534,7 @@ fn scenarios_kill_their_mutants() {
 fn a_leader_commits_without_the_follower_that_is_furthest_behind() {
     let not_needed = |world: &mut World, node: i32| {
         let replica = world.host(node).replica(KEY).unwrap();
-        [2, 3].map(|follower| replica.can_commit_without(NodeId(follower)))
+        [2, 3].map(|follower| replica.can_acknowledge_without(NodeId(follower)))
     };
     let mut world = World::with_leader();
     assert_eq!(
@@ -550,4 +550,19 @@ fn a_leader_commits_without_the_follower_that_is_furthest_behind() {
         .host(1)
         .set_topic_settings(KEY, TopicSettings { min_insync_replicas: 3, ..TopicSettings::default() });
     assert_eq!(not_needed(&mut world, 1), [false, false], "min.insync.replicas=3 needs both followers");
+}
+
+#[test]
+fn a_leader_needs_no_follower_unless_an_append_has_acks_all() {
+    let mut world = World::with_leader();
+    let mut needed_after = |acks| {
+        let _response = append_with_acks(&mut world, acks);
+        world.turn(NodeId(1));
+        let replica = world.host(1).replica(KEY).unwrap();
+        [2, 3].map(|follower| !replica.can_acknowledge_without(NodeId(follower)))
+    };
+    assert_eq!(needed_after(Acks::Leader), [false, false]);
+    assert_eq!(needed_after(Acks::None), [false, false]);
+    assert_eq!(needed_after(Acks::All), [true, false]);
+    assert_eq!(needed_after(Acks::Leader), [true, false], "the append with acks=all is still in flight");
 }

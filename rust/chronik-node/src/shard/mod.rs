@@ -226,15 +226,15 @@ impl Shard {
 
     /// Decides whether a message may linger to share a TCP write. That applies to empty appends, which only
     /// carry the commit index, and to appends for a follower that the leader does not need in order to
-    /// commit.
+    /// acknowledge them.
     fn send_mode_for(&self, from: &HostedNode, to: NodeId, message: &PeerMessage) -> SendMode {
         let (PeerTransport::Tcp, PeerMessage::Replica(key, message)) = (self.config.transport, message)
         else {
             return SendMode::Immediate;
         };
-        let can_commit_without_peer =
-            || from.host.borrow().replica(*key).is_some_and(|replica| replica.can_commit_without(to));
-        if message.is_empty_append() || (message.is_append() && can_commit_without_peer()) {
+        let is_unneeded =
+            || from.host.borrow().replica(*key).is_some_and(|replica| replica.can_acknowledge_without(to));
+        if message.is_empty_append() || (message.is_append() && is_unneeded()) {
             SendMode::Linger
         } else {
             SendMode::Immediate

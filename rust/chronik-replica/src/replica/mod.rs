@@ -204,17 +204,17 @@ impl Replica {
         self.hibernation.is_hibernating
     }
 
-    /// Whether this leader can acknowledge `acks=all` appends using only the followers that are ahead of
-    /// `follower`. Among followers with equal progress, a lower node id counts as ahead, so that all groups
-    /// on a node choose the same ones.
-    pub fn can_commit_without(&self, follower: NodeId) -> bool {
+    /// Whether this leader can acknowledge its appends without `follower`: either none of them has `acks=all`, or the
+    /// followers that are ahead of it suffice. Among followers with equal progress, a lower node id counts as ahead, so
+    /// that all groups on a node choose the same ones.
+    pub fn can_acknowledge_without(&self, follower: NodeId) -> bool {
         let member = &self.member;
         let majority = member.members().voters().len() / 2 + 1;
         let rank = |node| (member.matched_index(node), Reverse(node));
         let ahead = member.other_voters().filter(|other| rank(*other) > rank(follower)).count();
         member.is_leader()
             && member.transferee().is_none()
-            && 1 + ahead >= majority.max(self.effective_min_isr())
+            && (1 + ahead >= majority.max(self.effective_min_isr()) || self.appends.has_only_leader_acks())
     }
 
     /// Returns the partition's log.

@@ -163,6 +163,14 @@ impl Appends {
         self.queued.is_empty() && self.in_flight.is_empty() && self.under_replicated.is_empty()
     }
 
+    /// Whether there are proposals in flight, and no caller waits for the followers.
+    pub(super) fn has_only_leader_acks(&self) -> bool {
+        let mut waiters = self.in_flight.iter().flat_map(|proposal| &proposal.waiters);
+        !self.in_flight.is_empty()
+            && self.under_replicated.is_empty()
+            && waiters.all(|waiter| waiter.acks != Acks::All)
+    }
+
     /// Whether no batch waits to be proposed.
     pub(super) fn is_queue_empty(&self) -> bool {
         self.queued.is_empty()
