@@ -173,6 +173,8 @@ pub const RETURNED_BYTES_MIN: usize = 4 << 20;
 pub const MEMORY_CHECK_INTERVAL_MS: u64 = 1_000;
 /// A heap of glibc may keep free memory at its end up to a server's memory limit divided by this number.
 pub const HEAP_SLACK_DIVISOR: usize = 64;
+/// The maximum of that amount. It holds the buffers of several large requests or responses.
+pub const HEAP_SLACK_BYTES_MAX: usize = 32 << 20;
 /// The approximate memory of a server without shards and replicas.
 pub const SERVER_BASE_BYTES: usize = 24 << 20;
 /// The same for each shard.

@@ -137,21 +137,22 @@ pub(crate) fn return_free_memory() {
 #[cfg(not(all(target_os = "linux", target_env = "gnu")))]
 pub(crate) fn return_free_memory() {}
 
-/// Limits the free memory that glibc keeps at the end of each thread's heap, where [`return_free_memory`] does not
-/// reach. By itself, glibc raises that amount up to 64 MiB. This affects the whole process.
+/// Sets the free memory that glibc keeps at the end of each thread's heap, where [`return_free_memory`] does not
+/// reach. This affects the whole process.
+///
+/// By itself, glibc keeps twice the largest buffer that was freed, up to 64 MiB. That can be too much for a small memory
+/// limit. It is too little for a response of several buffers, whose pages would be returned and faulted in every time.
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 #[expect(unsafe_code, reason = "neither std nor rustix wraps mallopt")]
-pub(crate) fn limit_heap_slack(bytes: usize) {
-    if bytes < 64 << 20 {
-        for (option, value) in [(libc::M_TRIM_THRESHOLD, bytes), (libc::M_MMAP_THRESHOLD, bytes / 2)] {
-            // SAFETY: the call only sets a threshold that glibc itself adjusts while other threads allocate.
-            unsafe { libc::mallopt(option, value as i32) };
-        }
+pub(crate) fn set_heap_slack(bytes: usize) {
+    for (option, value) in [(libc::M_TRIM_THRESHOLD, bytes), (libc::M_MMAP_THRESHOLD, bytes / 2)] {
+        // SAFETY: the call only sets a threshold that glibc itself adjusts while other threads allocate.
+        unsafe { libc::mallopt(option, value as i32) };
     }
 }
 
 #[cfg(not(all(target_os = "linux", target_env = "gnu")))]
-pub(crate) fn limit_heap_slack(_: usize) {}
+pub(crate) fn set_heap_slack(_: usize) {}
 
 /// Converts the path component of a `file:` URL.
 pub(crate) fn path_from_url(path: &str) -> PathBuf {

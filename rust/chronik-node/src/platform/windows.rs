@@ -135,4 +135,4 @@ impl Drop for PreciseTimers {
 
 pub(crate) fn return_free_memory() {}
 
-pub(crate) fn limit_heap_slack(_: usize) {}
+pub(crate) fn set_heap_slack(_: usize) {}

@@ -174,7 +174,8 @@ impl NodeServer {
         }
         .with_config(config)
         .with_data_dir(options.data_dir.as_deref());
-        crate::platform::limit_heap_slack(setup.memory_limit_bytes / limits::HEAP_SLACK_DIVISOR);
+        let slack_bytes = setup.memory_limit_bytes / limits::HEAP_SLACK_DIVISOR;
+        crate::platform::set_heap_slack(slack_bytes.min(limits::HEAP_SLACK_BYTES_MAX));
         let cores = || std::thread::available_parallelism().map_or(1, usize::from);
         let shards = options.shards.unwrap_or_else(|| default_shard_count(cores()));
         let ports: Arc<[Arc<ShardPort>]> = (0..shards).map(|_| ShardPort::new()).collect();
