@@ -163,6 +163,8 @@ pub(crate) const JOURNAL_FREE_SPACE_FACTOR: u64 = 16;
 /// Maximum size of the appends of one log that one sync writes to the journal. Writing more bytes twice would take longer
 /// than syncing the segment.
 pub const JOURNAL_APPEND_BYTES_MAX: usize = 256 << 10;
+/// The writeback of a journaled segment starts when this many of its bytes wait for the next checkpoint.
+pub const JOURNAL_WRITEBACK_BYTES: usize = 256 << 10;
 /// Maximum number of threads with which a checkpoint or a replay syncs files, and the fewest files for each.
 pub(crate) const FILE_SYNC_THREADS_MAX: usize = 16;
 pub(crate) const FILES_PER_SYNC_THREAD_MIN: usize = 32;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use chronik_log::journal::{Journal, JournalConfig, JournaledDisk, ReplayMode, is_replay_needed, replay};
-use chronik_log::limits::JOURNAL_APPEND_BYTES_MAX;
+use chronik_log::limits::{JOURNAL_APPEND_BYTES_MAX, JOURNAL_WRITEBACK_BYTES};
 use chronik_log::*;
 use chronik_sorted::SortedMap;
 use chronik_wire::level::Level;
@@ -156,6 +156,21 @@ fn logs_share_one_sync_unless_the_ring_is_full() {
     assert_eq!([(); 8].map(|()| syncs_of_one_round(&mut node, &files)), [1, 1, 1, 1, 1, 1, 1, 3]);
     node.journal.maintain().unwrap();
     assert_eq!(syncs_of_one_round(&mut node, &files), 1);
+}
+
+#[test]
+fn only_a_busy_segment_is_written_back_before_the_checkpoint() {
+    let files = MemDisk::new();
+    let mut node = Node::with_journal(&files, LARGE_RING);
+    let writebacks: [u64; 10] = std::array::from_fn(|round| {
+        if round == 6 {
+            node.journal.checkpoint().unwrap();
+        }
+        node.append("t-1", JOURNAL_WRITEBACK_BYTES / 4).unwrap();
+        assert_eq!(syncs_of_one_round(&mut node, &files), 1);
+        files.writeback_count()
+    });
+    assert_eq!(writebacks, [0, 0, 0, 1, 1, 1, 1, 1, 1, 2]);
 }
 
 #[test]

@@ -6,7 +6,8 @@
 //!
 //! 1. A log *queues* its unsynced appends and its new vote when it takes a sync batch.
 //! 2. The first batch that runs *commits* everything that is queued, for all logs and shards.
-//! 3. A background *checkpoint* syncs the segments, which frees their part of the ring.
+//! 3. A background *checkpoint* syncs the segments, which frees their part of the ring. Busy segments are written back
+//!    in steps before that, because commits would wait behind one large write.
 //! 4. After a crash, [`replay`] writes the records that follow the checkpoint to the segments, and removes the journal.
 //!    It runs before any log is opened, so log recovery finds the same files as if they had been synced.
 //!
@@ -233,14 +234,22 @@ impl Journal {
             let (writer, file) = (Arc::clone(&writer), Arc::clone(file));
             return Some(Box::new(move || writer.sync_segments(&prefix).and_then(|()| file.sync())));
         }
-        let (commit, needs_maintenance) =
+        let (queued, needs_maintenance) =
             (ledger.queue_write(path, file, header, chunks), ledger.needs_maintenance());
         drop(ledger);
         if needs_maintenance {
             (self.wake)();
         }
-        let (commit, file) = (commit?, Arc::clone(file));
-        Some(Box::new(move || if writer.commit(commit) { Ok(()) } else { file.sync() }))
+        let (queued, file) = (queued?, Arc::clone(file));
+        Some(Box::new(move || {
+            if !writer.commit(queued.commit) {
+                return file.sync();
+            }
+            if queued.needs_writeback {
+                file.start_writeback();
+            }
+            Ok(())
+        }))
     }
 }
 

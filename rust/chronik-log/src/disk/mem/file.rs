@@ -130,6 +130,10 @@ impl DiskFile for MemFile {
         Ok(())
     }
 
+    fn start_writeback(&self) {
+        self.shared.device.writebacks.fetch_add(1, Ordering::Relaxed);
+    }
+
     fn sync(&self) -> Result<(), DiskError> {
         let mut content = self.lock_content_for_write()?;
         let device = &self.shared.device;

@@ -232,6 +232,11 @@ impl MemDisk {
         self.shared.device.syncs.load(Ordering::Relaxed)
     }
 
+    /// Returns how often the writeback of a file was started. That makes nothing durable.
+    pub fn writeback_count(&self) -> u64 {
+        self.shared.device.writebacks.load(Ordering::Relaxed)
+    }
+
     fn faults(&self) -> &FaultInjector {
         &self.shared.device.faults
     }

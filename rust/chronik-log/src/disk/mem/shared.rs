@@ -25,6 +25,7 @@ pub(super) struct Device {
     pub(super) descriptors: DescriptorCounter,
     pub(super) faults: FaultInjector,
     pub(super) syncs: AtomicU64,
+    pub(super) writebacks: AtomicU64,
 }
 
 impl Default for Device {
@@ -36,6 +37,7 @@ impl Default for Device {
             descriptors: DescriptorCounter::default(),
             faults: FaultInjector::default(),
             syncs: AtomicU64::new(0),
+            writebacks: AtomicU64::new(0),
         }
     }
 }
