@@ -10,6 +10,7 @@ import sys
 import threading
 import time
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -111,7 +112,7 @@ def test_a_round_is_repeated_while_a_compiler_thread_runs_and_its_time_is_not_th
         rounds[-1].join()
         return len(rounds)
 
-    assert jit.without_compilation([pid], measure) == 3
+    assert jit.without_compilation(Mock(), [pid], measure) == 3
     assert machine.cpu_seconds(pid) <= time.process_time() - 0.1
 
 

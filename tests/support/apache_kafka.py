@@ -124,7 +124,7 @@ def _format_node(id: int, data: Path, file: Path, settings: Mapping[str, object]
     format_storage = java("kafka.tools.StorageTool", "format", "-t", CLUSTER_ID, "-c", str(file))
     subprocess.run(format_storage, check=True, timeout=TIMEOUT_SECONDS, stdout=subprocess.DEVNULL)
     return Server(
-        [*java("kafka.Kafka", heap=heap), file],
+        [*java(f"-Xms{heap}", "kafka.Kafka", heap=heap), file],
         listener_ports(settings),
         data,
         file.with_suffix(".log"),

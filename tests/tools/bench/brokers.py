@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shutil
 import subprocess
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import TypeVar
 
@@ -84,6 +84,16 @@ def create_topic(
     with Connection(nodes[1].address, timeout=TIMEOUT_SECONDS) as connection:
         connection.create_topic(topic, partitions, len(nodes), config, timeout_ms=TIMEOUT_SECONDS * 1_000)
     nodes.wait_until_healthy([topic])
+
+
+def delete_topics(run: Run, clusters: Iterable[Servers]) -> None:
+    """Deletes the topics of earlier loads. Kafka's followers would otherwise keep fetching their idle partitions."""
+    for servers in clusters:
+        with Connection(servers[1].address, timeout=TIMEOUT_SECONDS) as connection:
+            for topic in connection.metadata().topics:
+                if not topic.name.startswith("__"):
+                    connection.delete_topic(topic.name, timeout_ms=TIMEOUT_SECONDS * 1_000)
+    wait_for_idle_disk(run)
 
 
 def create_journals(run: Run, broker: Server | Servers) -> None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import shutil
 import tempfile
 from collections.abc import Callable, Iterable, Iterator
@@ -10,14 +9,13 @@ from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 
-from chronik.testing import Connection, encode_batch
+from chronik.testing import encode_batch
 from tests.support.apache_kafka import kafka_cluster
 from tests.support.servers import SERVER, Servers, server_cluster
 
 from . import jit, raw_load
-from .brokers import IMMEDIATE_DELETION, create_journals, create_topic, has_kafka
-from .clients import TIMEOUT_SECONDS, connected_producer
-from .machine import wait_for_idle_disk
+from .brokers import IMMEDIATE_DELETION, create_journals, create_topic, delete_topics, has_kafka
+from .clients import connected_producer
 from .run import Run
 from .tables import CHRONIK, KAFKA, RELATIVE, Sample, Samples, ratios
 
@@ -41,7 +39,10 @@ class Comparison:
     def measure(self, run: Run, loads: Iterable[Load]) -> Samples:
         if not self._clusters:
             self._start(run)
-        samples = [sample for load in loads for sample in load(run, self._clusters)]
+        samples: list[Sample] = []
+        for load in loads:
+            delete_topics(run, self._clusters.values())
+            samples += load(run, self._clusters)
         yield from samples
         yield from ratios(samples, CHRONIK, KAFKA, RELATIVE)
 
@@ -83,31 +84,24 @@ def prepare_topic(clusters: Clusters, topic: str, partitions: int) -> None:
         connected_producer(servers.bootstrap_servers, topic, {}, partitions)
 
 
-def delete_topic(run: Run, clusters: Clusters, topic: str) -> None:
-    """Deletes a topic whose size would burden the later loads."""
-    for servers in clusters.values():
-        with Connection(servers[1].address, timeout=TIMEOUT_SECONDS) as connection:
-            connection.delete_topic(topic, timeout_ms=TIMEOUT_SECONDS * 1_000)
-    wait_for_idle_disk(run)
-
-
 def take_turns(run: Run, clusters: Clusters, measure: Callable[[str, Servers], Samples]) -> Samples:
-    """Measures each cluster in each round. Kafka first warms up for this load, and repeats a round if it compiles."""
+    """Measures each cluster in each round. All first warm up for this load. Kafka repeats a round if it compiles."""
 
     def one_round(name: str) -> list[Sample]:
         return list(measure(name, clusters[name]))
 
     if KAFKA in clusters:
         jit.warm_up(run, clusters[KAFKA].process_ids(), partial(one_round, KAFKA))
-    for name, servers in turns(run, clusters):
-        yield from jit.without_compilation(servers.process_ids(), partial(one_round, name))
+    # An idle node of chronik removes its journal, and creates it again during this round.
+    for name in clusters.keys() - {KAFKA}:
+        one_round(name)
+    for name, servers in list(clusters.items()) * run.rounds:
+        yield from jit.without_compilation(run, servers.process_ids(), partial(one_round, name))
 
 
 def turns(run: Run, clusters: Clusters) -> Iterator[tuple[str, Servers]]:
     for turn in list(clusters.items()) * run.rounds:
-        # Write back the data of earlier turns, so that this one has the disk to itself. A small run writes little.
-        if run.scale >= 1:
-            os.sync()
+        run.write_back()
         yield turn
 
 

@@ -45,13 +45,14 @@ def warm_up(run: Run, pids: Iterable[int], load: Callable[[], object]) -> None:
         while time.monotonic() < end:
             load()
 
-    without_compilation(pids, window)
+    without_compilation(run, pids, window)
 
 
-def without_compilation(pids: Iterable[int], measure: Callable[[], Result]) -> Result:
+def without_compilation(run: Run, pids: Iterable[int], measure: Callable[[], Result]) -> Result:
     """Returns the result of the first call during which the compiler threads stayed below their limit."""
     pids, deadline = list(pids), time.monotonic() + COMPILATION_SECONDS_MAX
     while True:
+        run.write_back()
         began, before = time.monotonic(), sum(map(compiler_cpu_seconds, pids))
         result = measure()
         cores = (sum(map(compiler_cpu_seconds, pids)) - before) / (time.monotonic() - began)

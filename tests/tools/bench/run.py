@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import sys
 import time
 from dataclasses import dataclass
@@ -25,6 +26,12 @@ class Run:
 
     def sleep(self, seconds: float) -> None:
         time.sleep(seconds * self.scale)
+
+    def write_back(self) -> None:
+        """Writes the data of earlier rounds to the disk, so that the next round has it to itself."""
+        # A small run writes little.
+        if self.scale >= 1:
+            os.sync()
 
     def skip(self, what: str, reason: str) -> None:
         """Reports a part that cannot be measured. That is an error if the table is meant for the manual."""

@@ -55,7 +55,7 @@ TABLES: dict[str, Measurement | Compared] = {
     "python": Measurement(python_api.measure),
     "pytest": Measurement(plugin.measure, rounds=3),
     "explore": Measurement(explore.measure, rounds=1),
-    "producers": Compared((producers.all_loads,)),
+    "producers": Compared(producers.LOADS),
     "offered-load": Compared((offered_load.latency_by_rate,)),
     "workloads": Compared(workloads.LOADS, ends_clusters=True),
     "cloud-disk": Measurement(cloud_disk.measure, rounds=3),

@@ -17,7 +17,7 @@ from tests.support.servers import SERVER, Servers
 
 from ..brokers import has_kafka
 from ..clients import TIMEOUT_SECONDS, connected_producer, single_record_p50, write
-from ..comparison import DURABILITIES, Clusters, delete_topic, prepare_topic, take_turns, with_defaults, with_durability
+from ..comparison import DURABILITIES, Clusters, prepare_topic, take_turns, with_defaults, with_durability
 from ..machine import Work, resident_bytes, start_stopwatch
 from ..run import Run
 from ..tables import Sample, Samples, ratios
@@ -90,12 +90,9 @@ def java_loads(run: Run, clusters: Clusters) -> Samples:
     prepare_topic(clusters, "java", FEW_PARTITIONS)
     for size in JAVA_RECORDS:
         yield from take_turns(run, clusters, partial(measure, size))
-    delete_topic(run, clusters, "java")
 
 
-def all_loads(run: Run, clusters: Clusters) -> Samples:
-    yield from confluent_loads(run, clusters)
-    yield from java_loads(run, clusters)
+LOADS = (confluent_loads, java_loads)
 
 
 def byte_rates(load: str, column: str, work: Work) -> Samples:

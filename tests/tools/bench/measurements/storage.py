@@ -105,7 +105,7 @@ def cold_reads(run: Run, server: Server) -> Column:
         for _ in range(run.rounds):
             evict_from_page_cache(server.data)
             wait_for_idle_disk(run)
-            quiet = jit.without_compilation(pids, lambda: start_probe(READING_SECONDS).result())
+            quiet = jit.without_compilation(run, pids, lambda: start_probe(READING_SECONDS).result())
             probe = start_probe(READING_SECONDS)
             with ThreadPoolExecutor(READERS) as readers:
                 rate = sum(readers.map(partial(_read_during, probe, server.address), range(READERS)))

@@ -23,7 +23,7 @@ from tests.support.listeners import HOST, PROTOCOL_MAP_KEY
 from tests.support.servers import Server, Servers
 
 from .. import jit
-from ..brokers import Column, create_topic, on_one_node
+from ..brokers import Column, create_topic, delete_topics, on_one_node
 from ..clients import LARGE_VALUE, TIMEOUT_SECONDS, connected_producer, read_one, write
 from ..machine import Work, start_stopwatch
 from ..run import Run
@@ -62,8 +62,9 @@ def _measure_node(run: Run, server: Server) -> Column:
     loads += [partial(_handshake_round, run, server, listener) for listener in KEYS]
     for load in loads:
         jit.warm_up(run, pids, load)
+        delete_topics(run, [Servers({1: server})])
         for _ in range(run.rounds):
-            yield from jit.without_compilation(pids, load)
+            yield from jit.without_compilation(run, pids, load)
 
 
 def _handshake_round(run: Run, server: Server, listener: str) -> list[tuple[str, float, str]]:

@@ -29,7 +29,7 @@ from tests.tools.parity import batches
 
 from .. import raw_load
 from ..clients import TIMEOUT_SECONDS, connected_producer, write_at_rate
-from ..comparison import Clusters, delete_topic, prepare_topic, take_turns, with_defaults
+from ..comparison import Clusters, prepare_topic, take_turns, with_defaults
 from ..run import Run
 from ..tables import Sample, Samples
 from .producers import FEW_PARTITIONS, RECORD_BYTES, SINGLE_RECORDS, byte_rates
@@ -61,7 +61,6 @@ def raw_writes(run: Run, clusters: Clusters) -> Samples:
     prepare_topic(clusters, "raw", FEW_PARTITIONS)
     for load in BATCHES:
         yield from take_turns(run, clusters, partial(measure, load))
-    delete_topic(run, clusters, "raw")
 
 
 def small_lz4_batches(run: Run, clusters: Clusters) -> Samples:
