@@ -24,8 +24,8 @@ class Pair(NamedTuple):
 
 
 def quantity(figure: str) -> float:
-    """Returns the number in a figure such as "1.5 ms". Times are converted to seconds."""
-    number, _, unit = figure.partition(" ")
+    """Returns the number in a figure such as "1.5 ms" or "300/s". Times are converted to seconds."""
+    number, _, unit = figure.removesuffix("/s").partition(" ")
     return float(number.replace(",", "")) * SECONDS_PER_UNIT.get(unit, 1)
 
 

@@ -22,8 +22,12 @@ ALTERNATIVE_COLUMNS = {CHRONIK: CHRONIK, "Kafka container¹": KAFKA, MOCK: MOCK,
 
 # For each headline, its table and the start of its rows' labels. Several rows are shown as the range of their medians.
 HEADLINES = {
-    "Replicated writes under four loads; only chronik syncs": ("producers", "Throughput"),
-    "Broker CPU time per GB of replicated writes": ("producers", "Broker CPU time"),
+    "Replicated writes, 6 batches of 16 kB in flight": ("workloads", "Throughput, 6 batches"),
+    "Replicated writes in batches of 0.9 MB": ("workloads", "Throughput, batches of 0.9 MB"),
+    "Replicated keyed records over 1,000 partitions": ("workloads", "Keyed records"),
+    "Replicated writes of confluent-kafka to 6 partitions": ("producers", "Throughput, 6 partitions"),
+    "Median latency of single records with `acks=1`": ("workloads", "One record at a time"),
+    "Reading a cached backlog": ("workloads", "Reading a cached backlog"),
     "Writes over TLS to one node, fsync off": ("tls", "Write throughput, TLS"),
     "Producer p99 latency on one quiet node; only chronik syncs": ("cold-reads", "Producer p99 latency, quiet"),
     "Failover after `kill -9`; Kafka's is mostly its 9 s timeout": ("failover", "Failover"),
