@@ -30,6 +30,7 @@ not_in_nav: /repository/
 nav:
   - Contents: README.md
   - Overview: repository/README.md
+  - Changelog: repository/CHANGELOG.md
   - Start:
       - start/install.md
       - start/first-test.md

@@ -15,6 +15,7 @@ from tests.tools.manual.reference_layout import CHOICES
 
 GUIDES = [
     ROOT / "README.md",
+    ROOT / "CHANGELOG.md",
     *(page for folder in ("start", "testing", "operating") for page in DOCS.glob(f"{folder}/*.md")),
     *ROOT.glob("examples/*.py"),
 ]
@@ -43,7 +44,7 @@ EXCEPTIONS = {
     # Warnings, pitfalls and changes of the alternatives themselves.
     "docs/testing/false-passes.md": {"Cluster.reset", "Cluster.restore", "Cluster.scope"},
     "docs/testing/schemas.md": {"Cluster.reset", "Cluster.restore", "Cluster.scope"},
-    "docs/operating/restart-and-upgrade.md": {"Cluster.recover", "Fault.remove"},
+    "CHANGELOG.md": {"Cluster.recover", "Fault.remove", "Node.restart"},
 }
 
 

@@ -1,4 +1,4 @@
-"""Checks the code, commands and references in the README, the pages under docs/ and the examples.
+"""Checks the code, commands and references in the README, the changelog, the pages under docs/ and the examples.
 
 - Each `python` block runs as a file of its own: under pytest if it defines a test, otherwise as a script.
   If "It prints:" and a `text` block follow, that must be its output.
@@ -52,7 +52,7 @@ from tests.support.tiers import slow
 
 BIN = Path(sys.executable).parent
 README = ROOT / "README.md"
-PAGES = [README, *sorted(DOCS.rglob("*.md"))]
+PAGES = [README, ROOT / "CHANGELOG.md", *sorted(DOCS.rglob("*.md"))]
 EXAMPLES = sorted((ROOT / "examples").glob("*.py"))
 NEEDS_OPENSSL = pytest.mark.extended(reason="needs openssl")
 ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith(("CHRONIK_", "PYTEST_"))} | {

@@ -78,6 +78,7 @@ def test_source_archive_contains_every_crate_and_no_build_artifacts(archive):
     assert len(crates) > 10
     assert crates <= names
     assert {"Cargo.lock", "LICENSE", "NOTICE", "THIRD-PARTY-NOTICES", "README.md", ".ci/check-tools"} <= names
+    assert "CHANGELOG.md" in names
     assert not [name for name in names if name.startswith(("target/", ".venv/")) or name.endswith(".so")]
 
 
