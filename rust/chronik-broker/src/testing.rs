@@ -28,6 +28,8 @@ pub struct SteppedTime {
     pub blocking_ms: Cell<u64>,
     /// The number of `run_blocking` calls so far.
     pub blocking_calls: Cell<u64>,
+    /// The number of `yield_cpu` calls so far.
+    pub cpu_yields: Cell<u64>,
     /// By how much the wall clock of each node is wrong.
     pub wall_offsets_ms: RefCell<SortedMap<NodeId, i64>>,
     now_ms: Cell<u64>,
@@ -163,6 +165,10 @@ impl Runtime for SteppedRuntime {
 
     fn spawn(&self, future: LocalFuture<()>) {
         self.time.new_tasks.borrow_mut().push((self.node, future));
+    }
+
+    fn yield_cpu(&self) {
+        self.time.cpu_yields.update(|count| count + 1);
     }
 
     fn run_blocking(&self, work: Box<dyn FnOnce() + Send>) -> LocalFuture<()> {

@@ -116,6 +116,19 @@ fn a_failed_gate_in_tail_mode_does_not_lift_the_size_limit() {
 }
 
 #[test]
+fn only_a_large_fetch_yields_the_cpu() {
+    let mut cluster = cluster_with_two_topics(&[]);
+    for _ in 0..3 {
+        cluster.produce_value("a", &"x".repeat(200_000));
+    }
+    for (offset, records, yields) in [(2, 1, 0), (0, 3, 2)] {
+        let responses = fetch(&mut cluster, ONE, &fetch_request("a", offset, 0));
+        assert_eq!(record_values(partition_data(&responses, "a")).len(), records);
+        assert_eq!(cluster.cpu_yields(), yields);
+    }
+}
+
+#[test]
 fn fetch_session_rotates_partitions_when_one_fills_most_of_each_response() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 2, &[]);

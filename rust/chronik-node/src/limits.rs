@@ -279,9 +279,9 @@ pub const LOG_TASK_STEP_BYTES: u64 = 256 << 10;
 pub const LOG_TASK_BYTES_PER_SECOND_MAX: u64 = 320 << 20;
 /// The delay that a compaction makes up for with shorter pauses.
 pub const LOG_TASK_LATENESS_MAX: Duration = Duration::from_millis(20);
-/// The shortest time that a compaction runs between two yields.
+/// The shortest time that a compaction or a large fetch runs between two yields.
 pub const YIELD_INTERVAL_MIN: Duration = Duration::from_micros(20);
-/// A compaction stops yielding when it has yielded this much longer than it has run.
+/// A thread stops yielding when it has yielded this much longer than it has run.
 pub const YIELD_DEBT_MAX: Duration = Duration::from_millis(10);
 /// The maximum read rate of the background verification, which detects corruption before a reader encounters
 /// it. The rate is low because verification is not urgent and competes with readers for the disk.

@@ -40,6 +40,9 @@ pub trait Runtime {
     fn secret_random(&self) -> SecretRandom;
     /// Runs a future on this shard.
     fn spawn(&self, future: LocalFuture<()>);
+    /// Lets other threads that wait for this core run first. It is called between the steps of work that can keep
+    /// the shard busy for longer than a time slice.
+    fn yield_cpu(&self) {}
     /// Runs work that blocks on the disk: on another thread if the runtime has one for this, otherwise
     /// inline.
     fn run_blocking(&self, work: Box<dyn FnOnce() + Send>) -> LocalFuture<()> {

@@ -310,6 +310,11 @@ impl TestCluster {
         shards.map(|shard| shard.handoffs.get()).sum::<u64>() + self.time.blocking_calls.get()
     }
 
+    /// Returns how often the nodes have let other threads run first.
+    pub fn cpu_yields(&self) -> u64 {
+        self.time.cpu_yields.get()
+    }
+
     /// Returns the leader of a partition according to node 1.
     pub fn leader(&self, key: PartitionKey) -> Option<NodeId> {
         self.node(NodeId(1))

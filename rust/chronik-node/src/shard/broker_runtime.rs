@@ -66,6 +66,10 @@ impl Runtime for BrokerRuntime {
         self.scope.spawn(future);
     }
 
+    fn yield_cpu(&self) {
+        super::fair_yield::yield_if_fair();
+    }
+
     fn run_blocking(&self, work: Box<dyn FnOnce() + Send>) -> LocalFuture<()> {
         // Ignore a panic. The caller sees that the work has no result, and a failed prefetch is repeated by
         // the actual read, which reports the error.

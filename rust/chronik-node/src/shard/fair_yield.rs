@@ -1,8 +1,8 @@
-//! Decides at which of its yield points a compaction gives up the CPU.
+//! Decides at which of its yield points a compaction or a large fetch gives up the CPU.
 //!
-//! A yield lets a waiting shard serve its request immediately, and costs little because that request is short. Next to
-//! a thread that never blocks, each yield costs a whole time slice. A compaction therefore yields only while it has
-//! spent less time in yields than between them.
+//! A yield lets a waiting shard or disk thread serve its request immediately, and costs little because that request is
+//! short. Next to a thread that never blocks, each yield costs a whole time slice. A thread therefore yields only while
+//! it has spent less time in yields than between them.
 
 use std::cell::Cell;
 use std::time::Instant;

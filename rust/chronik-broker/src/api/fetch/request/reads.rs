@@ -22,6 +22,7 @@ use crate::api::fetch::replica_steps::{
 use crate::limits;
 use crate::shard::response_memory;
 use crate::state::hosts::ShardGone;
+use crate::state::runtime::Runtime;
 
 /// The `Readable` partitions of one shard whose turn has not come yet.
 #[derive(Default)]
@@ -78,7 +79,7 @@ impl ActiveFetch {
                 let share = max_bytes.saturating_sub(used_bytes) / shard_count;
                 if used_bytes - yielded_at_bytes >= limits::FETCH_BYTES_PER_TURN {
                     yielded_at_bytes = used_bytes;
-                    tokio::task::yield_now().await;
+                    yield_between_steps(&*broker.runtime).await;
                 }
                 let read = move |host: &mut Host| {
                     read_ahead(
@@ -101,7 +102,7 @@ impl ActiveFetch {
                             Some(cold_range) => {
                                 broker.logs.prefetch(cold_range, limits::COLD_READ_BYTES).await
                             }
-                            None => tokio::task::yield_now().await,
+                            None => yield_between_steps(&*broker.runtime).await,
                         }
                         let spec =
                             FetchSpec::new(permit.target, &part.request, &self.options).after(&part.result);
@@ -119,6 +120,12 @@ impl ActiveFetch {
             used_bytes += part.record_bytes();
         }
     }
+}
+
+/// Lets other threads, and then the shard's other tasks, run. A write needs both: its sync runs on a disk thread.
+async fn yield_between_steps(runtime: &dyn Runtime) {
+    runtime.yield_cpu();
+    tokio::task::yield_now().await;
 }
 
 fn readable(part: &PartitionFetch) -> Option<ReadPermit> {
