@@ -118,6 +118,19 @@ def test_a_leader_whose_syncs_hang_is_replaced_and_reports_why(start):
     wait_for(lambda: all(cluster.web(id).status("/readyz") == 200 for id in others(1)), TIMEOUT)
 
 
+@slow("waits for the timeout of a shutdown")
+def test_the_shards_of_a_stalled_node_share_one_shutdown_timeout(start):
+    """A separate timeout for each shard would exceed that of `terminate`."""
+    cluster, partitions = start(SYNC, shards=(10, 1, 1)), 30
+    cluster.create_topic("orders", [1] * partitions)
+    cluster.disks[1].stall(SYNC)
+    with ExitStack() as writes:
+        for partition in range(partitions):
+            writes.enter_context(send_write(cluster, 1, "orders", partition))
+        cluster.servers[1].wait_for_log("the disk has stalled")
+        assert cluster.servers[1].terminate() == 1
+
+
 @slow("waits for a stall and for its end")
 def test_leadership_returns_only_after_the_disk_has_recovered(start):
     cluster = start(SYNC, settings={"leader.imbalance.check.interval.seconds": 1, **LONG_TIMEOUTS})

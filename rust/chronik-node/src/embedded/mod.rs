@@ -39,7 +39,7 @@ mod topics;
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use chronik_metadata::config_catalogue;
 use parking_lot::Mutex;
@@ -256,15 +256,8 @@ impl Cluster {
     fn stop_within(&self, limit: Duration) -> bool {
         *self.http.lock() = None;
         self.runner.registry.stop();
-        let mut threads = std::mem::take(&mut *self.threads.lock());
-        for thread in &mut threads {
-            thread.begin_stop();
-        }
-        let deadline = Instant::now() + limit;
-        let mut all_stopped = true;
-        for mut thread in threads {
-            all_stopped &= thread.stop(deadline.saturating_duration_since(Instant::now()));
-        }
+        let threads = std::mem::take(&mut *self.threads.lock());
+        let all_stopped = ShardThread::stop_all(threads, limit);
         self.topic_changes.lock().stop_watching();
         for node in self.nodes.all() {
             node.release_resources();

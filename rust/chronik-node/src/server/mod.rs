@@ -414,7 +414,7 @@ impl NodeServer {
         });
     }
 
-    /// Runs `work` on all shards concurrently, and waits up to `limit` for each.
+    /// Runs `work` on all shards concurrently, and waits up to `limit` for all of them together.
     fn run_on_all_shards(
         &self,
         limit: Duration,
@@ -424,19 +424,16 @@ impl NodeServer {
             return;
         }
         let receivers: Vec<_> = self.ports.iter().map(|port| port.call(work)).collect();
+        let deadline = Instant::now() + limit;
         for receiver in receivers {
-            let _ = receiver.recv_timeout(limit);
+            let _ = receiver.recv_timeout(deadline.saturating_duration_since(Instant::now()));
         }
     }
 
     fn stop_threads(&self, limit: Duration) -> Result<(), NodeError> {
         self.http.lock().clear();
-        let mut threads = std::mem::take(&mut *self.threads.lock());
-        threads.iter_mut().for_each(ShardThread::begin_stop);
-        let mut all_stopped = true;
-        for thread in &mut threads {
-            all_stopped &= thread.stop(limit);
-        }
+        let threads = std::mem::take(&mut *self.threads.lock());
+        let all_stopped = ShardThread::stop_all(threads, limit);
         if let Some(lock) = self.lock.lock().take()
             && all_stopped
         {

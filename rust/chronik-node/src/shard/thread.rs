@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread::JoinHandle;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio::runtime::{Builder, LocalOptions, LocalRuntime};
 use tokio::sync::oneshot;
@@ -35,10 +35,19 @@ impl ShardThread {
         Ok(ShardThread { stop: Some(stop), exited, thread: Some(thread) })
     }
 
-    /// Stops all nodes of the shard and the shard itself. If that takes longer than `limit`, detaches the
-    /// thread and returns false.
-    pub(crate) fn stop(&mut self, limit: Duration) -> bool {
-        self.begin_stop();
+    /// Stops the shards and their nodes concurrently. Returns false if some are still running after `limit`, and
+    /// detaches their threads.
+    pub(crate) fn stop_all(mut threads: Vec<ShardThread>, limit: Duration) -> bool {
+        threads.iter_mut().for_each(ShardThread::begin_stop);
+        let deadline = Instant::now() + limit;
+        let mut all_stopped = true;
+        for mut thread in threads {
+            all_stopped &= thread.join(deadline.saturating_duration_since(Instant::now()));
+        }
+        all_stopped
+    }
+
+    fn join(&mut self, limit: Duration) -> bool {
         let Some(thread) = self.thread.take() else { return true };
         // A disconnect means that the sender has been dropped, so the thread is about to exit and can be
         // joined.
@@ -51,7 +60,7 @@ impl ShardThread {
     }
 
     /// Signals the shard to stop, without waiting for it.
-    pub(crate) fn begin_stop(&mut self) {
+    fn begin_stop(&mut self) {
         if let Some(stop) = self.stop.take() {
             // The send fails only if the shard has already stopped.
             let _ = stop.send(());
