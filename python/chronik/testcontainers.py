@@ -151,17 +151,22 @@ class KafkaContainer:
             self.with_env(key, value)
         return self
 
-    def with_env_file(self, env_file: str | os.PathLike[str]) -> Self:
+    def with_env_file(self, env_file: str | os.PathLike[str], *, interpolate: bool = False) -> Self:
         """Sets the variables in a file of ``NAME=VALUE`` lines, in the syntax of python-dotenv.
 
-        Values may be quoted and span lines. ``${NAME}`` and ``${NAME:-default}`` refer to an earlier line or to the
-        environment. A :class:`chronik.ChronikWarning` lists the lines that cannot be parsed.
+        Values may be quoted and span lines. A :class:`chronik.ChronikWarning` lists the lines that cannot be parsed.
+
+        Args:
+            env_file: The path of the file.
+            interpolate: Replace ``${NAME}`` and ``${NAME:-default}`` with the value from an earlier line or from the
+                environment, as the original class does. By default, such references are not expanded.
 
         Raises:
             InvalidValueError: The file is not text.
         """
+        environment = os.environ if interpolate else None
         try:
-            variables, invalid_lines = env_files.parse(Path(env_file).read_bytes(), os.environ)
+            variables, invalid_lines = env_files.parse(Path(env_file).read_bytes(), environment)
         except LineError as error:
             raise InvalidValueError(f"cannot read {env_file}: {error}") from None
         if invalid_lines:

@@ -64,9 +64,14 @@ G=a#b
 def test_an_env_file_has_the_syntax_of_dotenv(tmp_path, monkeypatch, encoding, newline):
     monkeypatch.setenv("FROM_SHELL", "shell")
     (tmp_path / ".env").write_text(ENV_FILE, encoding=encoding, newline=newline)
-    env = KafkaContainer().with_env_file(tmp_path / ".env").env
+    env = KafkaContainer().with_env_file(tmp_path / ".env", interpolate=True).env
     expected = ["1", "two words", "it's #1\\n", 'first\nsecond\t"x"', "1-shell-default-${env:KEPT}", "", "a#b"]
     assert [env[name] for name in "ABCDEFG"] == expected
+
+
+def test_references_in_an_env_file_are_not_expanded_by_default(tmp_path):
+    (tmp_path / ".env").write_text("A=1\nPASSWORD=x${A}")
+    assert KafkaContainer().with_env_file(tmp_path / ".env").env["PASSWORD"] == "x${A}"
 
 
 def test_invalid_lines_of_an_env_file_cause_a_warning_without_their_text(tmp_path):

@@ -23,16 +23,19 @@ _ESCAPES = {
 _REFERENCE = re.compile(r"\$\{([^}:]*)(?::-([^}]*))?\}")
 
 
-def parse(data: bytes, environment: Mapping[str, str]) -> tuple[dict[str, str], list[int]]:
+def parse(data: bytes, environment: Mapping[str, str] | None) -> tuple[dict[str, str], list[int]]:
     """Returns the variables, and the numbers of the lines that are neither an assignment nor a comment.
 
-    A reference is resolved with the earlier variables, or else with ``environment``. Raises LineError for binary data.
+    A reference is resolved with the earlier variables, or else with ``environment``. Without an environment, it stays
+    as it is. Raises LineError for binary data.
     """
     text = "".join(line.rstrip("\r\n") + "\n" for _, line in read_lines([data]))
     variables: dict[str, str] = {}
     invalid_lines: list[int] = []
 
     def resolve(reference: re.Match[str]) -> str:
+        if environment is None:
+            return reference[0]
         return variables.get(reference[1], environment.get(reference[1], reference[2] or ""))
 
     start, line_number = 0, 1
