@@ -29,23 +29,24 @@ def test_stopped_clusters_leak_no_threads_descriptors_or_memory(clusters: int):
         f"""
         import gc
         import chronik
+        from chronik.testing import wait_for
         from tests.support.resources import open_descriptors, os_thread_count, resident_kib
 
         def once():
             with chronik.Cluster(3) as cluster:
                 cluster.create_topic("t")
 
-        for _ in range(20):
-            once()
-        gc.collect()
-        before = os_thread_count(), open_descriptors(), resident_kib()
-        for _ in range({clusters}):
-            once()
-        gc.collect()
-        after = os_thread_count(), open_descriptors(), resident_kib()
-        print(before, after)
-        assert after[:2] == before[:2], (before, after)
-        assert after[2] - before[2] < 16 * 1024, (before, after)
+        def usage_after(count):
+            for _ in range(count):
+                once()
+            gc.collect()
+            # The kernel can still list a thread that has been joined.
+            wait_for(lambda: os_thread_count() == 1, 30, "the end of all other threads")
+            return open_descriptors(), resident_kib()
+
+        before, after = usage_after(20), usage_after({clusters})
+        assert after[0] == before[0], (before, after)
+        assert after[1] - before[1] < 16 * 1024, (before, after)
         """,
         timeout=150,
     )
