@@ -2,8 +2,8 @@
 
 With a release installed, `python -m tests.tools.stored_data NAME` writes the data set `tests/data/NAME`. It
 contains one archive for each way to run chronik (in process or as servers) and to stop it (cleanly or killed),
-one archive with users, one with schemas, one after an unclean election, one with a journal, three with the formats
-of levels 6 and 7, one with topic labels, a backup, a saved history and a snapshot. Add a set whenever a format
+one archive with users, one with schemas, one after an unclean election, one with a journal, four with the formats
+of levels 6 to 8, one with topic labels, a backup, a saved history and a snapshot. Add a set whenever a format
 changes. Never modify the sets of published releases, because they are the exact output of those.
 
 Each of the four main archives contains the data directories of three nodes, and `expected.json`, which records
@@ -36,6 +36,7 @@ from tests.support.paths import ROOT
 from tests.support.servers import NODES, Server, single_server
 from tests.tools.chaos.servers import ProxiedServers
 from tests.tools.stored_level_7 import trim_journal, write_single_server, write_voter
+from tests.tools.stored_level_8 import write_confirmed_compactions
 from tests.tools.stored_schemas import call, read_schemas, write_schemas
 
 PartitionId = tuple[str, int]
@@ -521,6 +522,15 @@ def write_level_7_archives(archives: Path) -> None:
             pack(Path(folder), archives / f"{name}.tar.xz")
 
 
+def write_level_8_archive(archive: Path) -> None:
+    """Archives a single server with confirmed compactions."""
+    with tempfile.TemporaryDirectory() as folder:
+        write_confirmed_compactions(Path(folder) / "data")
+        (Path(folder) / "expected.json").write_text("{}")
+        archive.parent.mkdir()
+        pack(Path(folder), archive)
+
+
 def write_label_archive(archive: Path) -> None:
     """Archives a single server with the label of a topic, from which `repair` can rebuild the metadata."""
     config = {"retention.ms": "-1", "segment.ms": FOREVER_MS}
@@ -572,6 +582,7 @@ def main(name: str) -> None:
     write_journal_archive(set_dir / "journal" / "server.tar.xz")
     write_level_6_archive(set_dir / "level-6" / "cluster.tar.xz")
     write_level_7_archives(set_dir / "level-7")
+    write_level_8_archive(set_dir / "level-8" / "server.tar.xz")
     write_label_archive(set_dir / "labels" / "server.tar.xz")
     write_backup(set_dir / "running-cluster.backup")
     write_snapshot(set_dir / "snapshot.chronik")

@@ -92,7 +92,7 @@ def write_single_server(folder: Path) -> dict[str, Any]:
     assert (data / "node" / "page-cache").exists()
     assert "DeclarePolicy" in dump(data, "__meta", "--records"), "no metadata command 31"
     # The metadata follows 19 bytes of replica state and its own length, which takes two.
-    assert [state[21] for state in _snapshot_states(data, f"{1:032}-0")] == [12], "no metadata snapshot of version 12"
+    assert [state[21] for state in snapshot_states(data, f"{1:032}-0")] == [12], "no metadata snapshot of version 12"
     assert 2 in [path.read_bytes()[15] for path in data.glob("*/compacted")], "no manifest of version 2"
     return {"prices": prices, "expired producer": producer}
 
@@ -165,7 +165,7 @@ def _date_records(connection: Connection, data: Path) -> None:
         create_undated_topic(connection, data, topic)
     # This record closes the first segment, at whose end the replica takes a snapshot.
     assert connection.produce("dated-in-snapshot", [bytes(LARGE_BYTES)]).error_code == 0
-    wait_for(lambda: any(state[0] == 5 for state in _snapshot_states(data, "*")), TIMEOUT, "replica snapshot version 5")
+    wait_for(lambda: any(state[0] == 5 for state in snapshot_states(data, "*")), TIMEOUT, "replica snapshot version 5")
 
 
 def _expire_a_producer(connection: Connection, data: Path) -> dict[str, Any]:
@@ -202,7 +202,7 @@ def _create_acl_for_an_address_range(connection: Connection) -> None:
     assert connection.ask("CreateAcls", 1, creations=[acl])["results"][0]["error_code"] == 0
 
 
-def _snapshot_states(data: Path, directories: str) -> list[bytes]:
+def snapshot_states(data: Path, directories: str) -> list[bytes]:
     """Returns the replica state of each snapshot file. It follows a header of 68 bytes and the Raft membership."""
     files = [path.read_bytes() for path in data.glob(f"{directories}/snapshot-*.bin")]
     return [file[68 + struct.unpack_from(">Q", file, 44)[0] :] for file in files]
