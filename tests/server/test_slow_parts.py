@@ -399,9 +399,12 @@ def test_invalid_timers_are_rejected_with_their_values_and_a_remedy(tmp_path, fl
 
 
 @skip_on_windows("there is no SIGTERM")
-def test_peers_notice_an_orderly_shutdown_before_the_node_timeout(tmp_path):
+def test_peers_log_an_orderly_shutdown_before_the_node_timeout_and_then_the_return(tmp_path):
     with server_cluster(tmp_path, lambda _: {"config": {"chronik.node.timeout.ms": "20000"}}) as servers:
         assert servers[3].terminate() == 0
         for peer in (servers[1], servers[2]):
             peer.wait_for_log("peer is down")
             assert "certain=true" in peer.log_lines("peer is down")[0]
+        count = len(servers[1].log_lines("peer is up"))
+        servers[3].spawn()
+        wait_for(lambda: len(servers[1].log_lines("peer is up")) > count, TIMEOUT, "the return of node 3 in the log")

@@ -56,6 +56,7 @@ impl Cluster {
             self.send_heartbeat(from);
         }
         if outcome.came_up {
+            tracing::info!(node = self.config.node.0, peer = from.0, "peer is up");
             self.membership.with_disk_history(|tracker| tracker.on_peer_up(from));
             self.request_voter_status();
             self.hosts.run_on_all_shards(move |host| host.on_peer_up(from));
