@@ -17,7 +17,7 @@ use chronik_broker::{BrokerConfig, PeerMessage};
 use chronik_replica::{Charge, MemoryUse};
 use chronik_sorted::SortedMap;
 use chronik_sorted::map::Entry;
-use chronik_wire::types::PartitionKey;
+use chronik_wire::types::{NodeId, PartitionKey};
 
 use super::SendMode;
 use crate::frames::FrameWriter;
@@ -42,7 +42,14 @@ pub struct SendQueue {
     /// Whether a `SendMode::Immediate` message has been added to a flow since there was none.
     has_immediate: bool,
     /// The node whose memory the flows use. `None` on the simulated links of a test cluster.
-    owner: Option<(Arc<BrokerConfig>, Charge)>,
+    owner: Option<Owner>,
+}
+
+struct Owner {
+    node: Arc<BrokerConfig>,
+    charge: Charge,
+    /// The destination of the messages.
+    peer: NodeId,
 }
 
 /// The queued messages of one flow with their sizes, in FIFO order.
@@ -76,9 +83,9 @@ impl Flow {
 }
 
 impl SendQueue {
-    pub fn charged_to(node: &Arc<BrokerConfig>) -> SendQueue {
+    pub fn charged_to(node: &Arc<BrokerConfig>, peer: NodeId) -> SendQueue {
         let charge = node.memory.charge(MemoryUse::PeerQueues, 0);
-        SendQueue { owner: Some((Arc::clone(node), charge)), ..SendQueue::default() }
+        SendQueue { owner: Some(Owner { node: Arc::clone(node), charge, peer }), ..SendQueue::default() }
     }
 
     /// Drops all messages and returns their number.
@@ -90,13 +97,13 @@ impl SendQueue {
 
     fn set_data_bytes(&mut self, bytes: usize) {
         self.data_bytes = bytes;
-        self.owner.iter_mut().for_each(|(_, charge)| charge.set_rounded(bytes / limits::PEER_QUEUE_SHARING));
+        self.owner.iter_mut().for_each(|owner| owner.charge.set_rounded(bytes / limits::PEER_QUEUE_SHARING));
     }
 
     /// Returns the bytes that all queues of the node together may still add.
     fn available_bytes(&self) -> usize {
-        self.owner.as_ref().map_or(usize::MAX, |(node, _)| {
-            node.memory.available(MemoryUse::PeerQueues) * limits::PEER_QUEUE_SHARING
+        self.owner.as_ref().map_or(usize::MAX, |owner| {
+            owner.node.memory.available(MemoryUse::PeerQueues) * limits::PEER_QUEUE_SHARING
         })
     }
 
@@ -120,12 +127,12 @@ impl SendQueue {
             return false;
         }
         if !self.has_space(partition, bytes) {
-            if let Some((node, _)) = &self.owner {
+            if let Some(Owner { node, peer, .. }) = &self.owner {
                 node.reached_limits.record(
                     "peer_queue",
                     format_args!(
-                        "dropping a message for a node that has {} bytes queued; check that node and the \
-                         network, or raise --memory-limit",
+                        "dropping a message for node {peer}, which has {} bytes queued; check that node and \
+                         the network, or raise --memory-limit",
                         self.data_bytes
                     ),
                 );
@@ -352,10 +359,10 @@ mod tests {
 
     #[test]
     fn slow_peer_leaves_memory_for_other_queues() {
-        let (id, memory) = (chronik_wire::types::NodeId(1), chronik_replica::MemoryBudget::new(256 << 20));
+        let (id, memory) = (NodeId(1), chronik_replica::MemoryBudget::new(256 << 20));
         let node =
             Arc::new(BrokerConfig { memory, ..chronik_broker::testing::broker_config(id, &[id], 1, 1_000) });
-        let mut queues = [SendQueue::charged_to(&node), SendQueue::charged_to(&node)];
+        let mut queues = [2, 3].map(|peer| SendQueue::charged_to(&node, NodeId(peer)));
         for queue in &mut queues {
             while queue.push(append_message(0, 0, 1, 200_000), Immediate) {}
             assert!(queue.is_congested() && queue.len() > 10 && queue.available_bytes() > 0);

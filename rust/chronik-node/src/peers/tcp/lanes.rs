@@ -132,7 +132,7 @@ impl Peers {
                 dial::set_dead_peer_timeout(stream.socket(), timeout);
                 dial::limit_unsent_bytes(stream.socket());
                 self.run_on_shard(index, stream, move |_, hosted, mut stream| {
-                    let queue = SendQueue::charged_to(&hosted.state.config);
+                    let queue = SendQueue::charged_to(&hosted.state.config, peer);
                     let (lane, counters) =
                         (OpenLane::register(&hosted.lanes, peer, queue), Arc::clone(&hosted.counters.io));
                     Box::pin(async move {

@@ -185,7 +185,7 @@ impl Peers {
         let outbound = Outbound::new(
             peer,
             self.config.addresses.get(&peer).cloned(),
-            SendQueue::charged_to(&self.node_config),
+            SendQueue::charged_to(&self.node_config, peer),
         );
         outbound.record_address(source, address);
         scope.spawn(dialer::run(Rc::clone(&outbound), Rc::clone(self)));

@@ -64,7 +64,7 @@ impl Simulation {
         let Some(node) = self.servers.node(link.0) else { return };
         let backlogs = &mut self.bottlenecks.backlogs;
         if backlogs.get(&link).is_none_or(|backlog| backlog.sender != node.incarnation) {
-            let queue = SendQueue::charged_to(&node.broker.node().config);
+            let queue = SendQueue::charged_to(&node.broker.node().config, link.1);
             backlogs.insert(
                 link,
                 Backlog { sender: node.incarnation, queue, carried: None, due_us: self.env.now_us() },
