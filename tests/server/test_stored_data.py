@@ -18,6 +18,7 @@ from tests.support.registry import Registry
 from tests.support.servers import server_cluster, single_server
 from tests.support.tiers import slow, with_slow
 from tests.tools import stored_level_7 as level_7
+from tests.tools import stored_level_8 as level_8
 from tests.tools.stored_data import (
     ARCHIVES,
     COMPRESSIONS,
@@ -109,6 +110,7 @@ def test_snapshot_file_of_version_2_is_complete_and_writable():
         ("release-0.4", "cluster"),
         ("release-0.5", "cluster"),
         ("release-0.6", "cluster"),
+        ("release-0.7", "cluster"),
         ("release-0.1", "servers"),
     ],
 )
@@ -310,6 +312,26 @@ def test_stored_vote_is_replayed_from_the_journal(release, tmp_path):
         # The other nodes are not running, so no election can produce this vote.
         voter.spawn()
         wait_for(lambda: level_7.read_vote(state) == stored["vote"], TIMEOUT_SECONDS, "the vote in the state file")
+
+
+@pytest.mark.parametrize("release", releases_since("release-0.8"))
+def test_stored_tombstones_expire_without_another_confirmation(release, tmp_path):
+    unpack(DATA_DIR / release / "level-8" / "server.tar.xz", tmp_path)
+    data, topics = tmp_path / "data", level_8.CONFIRMED_TOPICS
+    assert [level_8.count_confirmations(data, topic) for topic in topics] == [1, 1]
+    with (
+        single_server(data, settings=level_7.FAST_CLEANUP) as server,
+        Connection(server.address, timeout=TIMEOUT_SECONDS) as connection,
+    ):
+        for topic in topics:
+            assert level_8.has_tombstone(server.address, topic)
+            level_7.set_config(connection, level_7.TOPIC, topic, {"delete.retention.ms": "0"})
+        wait_for(
+            lambda: not any(level_8.has_tombstone(server.address, topic) for topic in topics),
+            TIMEOUT_SECONDS,
+            "the removal of the tombstones",
+        )
+    assert [level_8.count_confirmations(data, topic) for topic in topics] == [1, 1]
 
 
 @pytest.mark.parametrize("archive", sorted(DATA_DIR.glob("*/labels/server.tar.xz")), ids=lambda path: path.parts[-3])
