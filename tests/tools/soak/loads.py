@@ -38,6 +38,9 @@ from .servers import MIB, LimitedServers, web
 EARLIEST = -2
 SEGMENT_MIB = 4
 COMPACTED = {"segment.bytes": str(SEGMENT_MIB * MIB), "min.cleanable.dirty.ratio": "0.001"}
+# Tombstones are smaller than the records that they delete, so they alone neither close a segment nor reach the
+# default ratio.
+EAGER_COMPACTION = {"log.cleaner.min.cleanable.ratio": "0.001", "log.roll.ms": "1000"}
 WIDE_PARTITIONS = 50
 PARTITION_PRODUCERS_MAX = 100_000
 POLL_SECONDS = 0.1
@@ -331,6 +334,22 @@ def _wait_until_offsets_are_gone(load: Load, groups: dict[str, int]) -> None:
         _poll(partial(has_no_offsets, group), f"the removal of the offsets of {group}")
 
 
+def _compact_committed_offsets(load: Load) -> None:
+    """Removes a load's offsets and tombstones from the log, because their compaction would count for the next load."""
+
+    def is_compacted() -> bool:
+        sizes = [scrape.sum("kafka_log_log_size", topic="__consumer_offsets") for scrape in load.servers.scrape()]
+        return max(sizes) < MIB
+
+    for key, value in EAGER_COMPACTION.items():
+        load.configure_cluster(key, value)
+    try:
+        _poll(is_compacted, "the compaction of the committed offsets")
+    finally:
+        for key in EAGER_COMPACTION:
+            load.configure_cluster(key, None)
+
+
 def deleted_topic(load: Load, count: int) -> None:
     """Groups commit offsets of a wide topic, which is then deleted."""
     load.create_topic(load.topic, WIDE_PARTITIONS)
@@ -338,12 +357,14 @@ def deleted_topic(load: Load, count: int) -> None:
         groups = _commit_as_new_groups(load, count, WIDE_PARTITIONS)
         load.delete_topic(load.topic)
         _wait_until_offsets_are_gone(load, groups)
+    _compact_committed_offsets(load)
 
 
 def expired_offsets(load: Load, count: int) -> None:
     """Groups commit offsets of a wide topic, with a retention that lets the offsets accumulate first."""
     with load.temporary_topic(WIDE_PARTITIONS), load.measured():
         _wait_until_offsets_are_gone(load, _commit_as_new_groups(load, count, WIDE_PARTITIONS, retention_ms=2 * count))
+    _compact_committed_offsets(load)
 
 
 def deleted_groups(load: Load, count: int) -> None:
@@ -352,6 +373,7 @@ def deleted_groups(load: Load, count: int) -> None:
         requests = ((id, {"groups_names": [group]}) for group, id in _commit_as_new_groups(load, count, 1).items())
         responses = load.send("DeleteGroups", 1, requests, WIDTH)
         _require_success("DeleteGroups", (response["results"][0]["error_code"] for response in responses))
+    _compact_committed_offsets(load)
 
 
 def aborted_transactions(load: Load, count: int) -> None:

@@ -19,7 +19,7 @@ from tests.support.web import Scrape
 
 from .application import Application
 from .client import GROUP, TIMEOUT_SECONDS, TRANSACTION, Client
-from .loads import LARGE_RECORD_BYTES, LARGE_RECORD_LOADS, LOADS, Load
+from .loads import EAGER_COMPACTION, LARGE_RECORD_BYTES, LARGE_RECORD_LOADS, LOADS, Load
 from .servers import LIMIT_MIB, MIB, LimitedServers, disk_mib, memory_mib
 
 GROWTH = 10
@@ -204,11 +204,9 @@ class Soak:
 
     def _check_return(self, initial: dict[str, float]) -> None:
         self._stage = "expiry"
-        # Tombstones are smaller than the records that they delete, so they alone neither close a segment nor reach the
-        # default ratio.
         with Client(self._servers.nodes) as client:
-            client.configure_cluster("log.cleaner.min.cleanable.ratio", "0.001")
-            client.configure_cluster("log.roll.ms", "10000")
+            for key, value in EAGER_COMPACTION.items():
+                client.configure_cluster(key, value)
         usage: dict[str, float] = {}
 
         def excess() -> list[str]:
