@@ -51,10 +51,11 @@ def test_a_new_result_replaces_only_its_table_and_reaches_the_readme_and_the_cha
     assert ">62 ms<" in files[CHART]
 
 
-def test_the_readme_names_the_release_once_if_all_headlines_share_it():
+def test_the_page_and_the_readme_name_the_release_once_if_all_tables_share_it():
     page = PAGE.read_text()
     for table in read_tables(page).values():
         page = replace_table(page, table._replace(caption="release 9.9 on Z80; 3 rounds"))
+    assert re.findall(r".*Z80.*", page) == ["The figures are for release 9.9 on Z80."]
     performance = derived_files(page)[README].partition("## Performance\n")[2]
     assert re.findall(r".*Z80.*", performance) == ["These are medians for release 9.9 on Z80."]
 
@@ -72,8 +73,8 @@ def test_the_bars_of_the_backlog_chart_share_one_scale():
 
 def test_the_latency_chart_has_a_linear_load_axis_and_a_logarithmic_time_axis():
     cells = {
-        "10 MB/s": {CHRONIK: "10 ms (5 to 20)", KAFKA: "0.10 s"},
-        "40 MB/s": {CHRONIK: "0.10 s", KAFKA: "1.0 s"},
+        "Latency at 10 MB/s": {CHRONIK: "10 ms (5 to 20)", KAFKA: "0.10 s"},
+        "Latency at 40 MB/s": {CHRONIK: "0.10 s", KAFKA: "1.0 s"},
     }
     page = replace_table(PAGE.read_text(), Table("offered-load", "release 9.9 on Z80", cells))
     chart = derived_files(page)[LATENCY_CHART]

@@ -17,31 +17,37 @@ BACKLOG_CHART = DOCS / "images" / "backlog-by-rtt.svg"
 LATENCY_CHART = DOCS / "images" / "latency-by-load.svg"
 
 # The measured part of the README's table of alternatives. The table `startup` has the same rows.
-ALTERNATIVE_ROWS = ("First start in a process", "Later starts", "Kafka APIs offered")
+ALTERNATIVE_ROWS = ("Time of the first start in a process", "Time of a later start", "Kafka APIs offered")
 ALTERNATIVE_COLUMNS = {CHRONIK: CHRONIK, "Kafka container¹": KAFKA, MOCK: MOCK, "kfake¹": KFAKE}
 
 # For each headline, its table and the start of its rows' labels. Several rows are shown as the range of their medians.
 HEADLINES = {
     "Replicated writes, 6 batches of 16 kB in flight": ("workloads", "Throughput, 6 batches"),
     "Replicated writes in batches of 0.9 MB": ("workloads", "Throughput, batches of 0.9 MB"),
-    "Replicated keyed records over 1,000 partitions": ("workloads", "Keyed records"),
+    "Replicated keyed records over 1,000 partitions": ("workloads", "Throughput, keyed records"),
     "Replicated writes of confluent-kafka to 6 partitions": ("producers", "Throughput, 6 partitions"),
-    "Median latency of single records with `acks=1`": ("workloads", "One record at a time"),
-    "Reading a cached backlog": ("workloads", "Reading a cached backlog"),
+    "Median latency of single records with `acks=1`": ("workloads", "Latency of one record at a time"),
+    "Read throughput, cached backlog": ("workloads", "Read throughput, cached backlog"),
     "Writes over TLS to one node, fsync off": ("tls", "Write throughput, TLS"),
     "Producer p99 latency on one quiet node; only chronik syncs": ("cold-reads", "Producer p99 latency, quiet"),
-    "Failover after `kill -9`; Kafka's is mostly its 9 s timeout": ("failover", "Failover"),
-    "Start with 8 GB after `kill -9`; Kafka's includes that timeout": ("restart", "Start with 8 GB, after `kill -9`"),
+    "Failover time after `kill -9`; Kafka's is mostly its 9 s timeout": ("failover", "Failover"),
+    "Start time with 8 GB after `kill -9`; Kafka's includes that timeout": (
+        "restart",
+        "Start time with 8 GB, after `kill -9`",
+    ),
     "Memory per partition, with 10,000 partitions": ("partitions", "Memory per partition"),
 }
 
 # For each pair of bars, its table and its row. A lower figure must be the better one.
 BARS = {
-    "Start of a test cluster, after the first in a process": ("startup", "Later starts"),
-    "Start with 8 GB after kill -9, with Kafka's 9 s timeout": ("restart", "Start with 8 GB, after `kill -9`"),
-    "Start with 10,000 partitions": ("partitions", "Start with 10,000 partitions, until the last is served"),
-    "Failover, with Kafka's 9 s timeout": ("failover", "Failover after `kill -9` of the leader"),
-    "Catch-up of a node that is 3 GB behind": ("catch-up", "Catch-up of a node that is 3 GB behind"),
+    "Start of a test cluster, after the first in a process": ("startup", "Time of a later start"),
+    "Start time with 8 GB after kill -9, with Kafka's 9 s timeout": (
+        "restart",
+        "Start time with 8 GB, after `kill -9`",
+    ),
+    "Start time with 10,000 partitions": ("partitions", "Start time with 10,000 partitions, until the last is served"),
+    "Failover, with Kafka's 9 s timeout": ("failover", "Failover time after `kill -9` of the leader"),
+    "Catch-up time of a node that is 3 GB behind": ("catch-up", "Catch-up time of a node that is 3 GB behind"),
     "Producer p99 latency, quiet; only chronik syncs": ("cold-reads", "Producer p99 latency, quiet"),
     "Producer p99 latency during cold reads": ("cold-reads", "Producer p99 latency during cold reads"),
     "Memory per partition": ("partitions", "Memory per partition"),

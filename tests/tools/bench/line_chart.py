@@ -18,11 +18,13 @@ LINE_STYLE = """
 
 
 def render(heading: str, table: Table, legend: dict[str, str]) -> str:
-    """Returns the chart of the two columns in `legend`. The rows' labels are loads, and time has a logarithmic axis."""
+    """Returns the chart of the two columns in `legend`. Each row's label ends with its load; time is logarithmic."""
+    loads = {row: row.rpartition(" at ")[2] for row in table.cells}
     exponents = {(row, column): log10(quantity(table.median(row, column))) for row in table.cells for column in legend}
     low = floor(min(exponents.values()))
     high = max(low + 1, ceil(max(exponents.values())))
-    xs = {row: round(LEFT + (RIGHT - LEFT) * quantity(row) / max(map(quantity, table.cells))) for row in table.cells}
+    highest_load = max(map(quantity, loads.values()))
+    xs = {row: round(LEFT + (RIGHT - LEFT) * quantity(load) / highest_load) for row, load in loads.items()}
 
     def y_of(exponent: float) -> int:
         return round(BOTTOM - (BOTTOM - TOP) * (exponent - low) / (high - low))
@@ -33,7 +35,7 @@ def render(heading: str, table: Table, legend: dict[str, str]) -> str:
         f'<rect class="paper" width="{WIDTH}" height="{HEIGHT}" rx="6"/>',
         f'<text class="title" x="16" y="24">{escape(heading)}</text>',
         f'<text class="origin" x="{WIDTH - 16}" y="{HEIGHT - 12}">{escape(table.caption)}</text>',
-        *(f'<text class="middle" x="{x}" y="{BOTTOM + 20}">{row}</text>' for row, x in xs.items()),
+        *(f'<text class="middle" x="{x}" y="{BOTTOM + 20}">{loads[row]}</text>' for row, x in xs.items()),
     ]
     for tick in [*(step * 10**exponent for exponent in range(low, high) for step in (1, 3)), 10**high]:
         y = y_of(log10(tick))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from statistics import mode
 from typing import NamedTuple
 
 from tests.support.paths import DOCS
@@ -11,6 +12,8 @@ from .tables import Cells, from_markdown, to_markdown
 
 PAGE = DOCS / "reference" / "benchmarks.md"
 _TABLE = re.compile(r"^\*Table `(?P<name>[\w-]+)`: (?P<caption>.+)\.\*\n(\n(?P<cells>(\|.*\n)+))?", re.MULTILINE)
+# The page names the release and the machine once. A caption repeats them only if they differ for its table.
+_ORIGIN = re.compile(r"(?<=^The figures are for )release .+(?=\.$)", re.MULTILINE)
 
 
 class Table(NamedTuple):
@@ -32,14 +35,25 @@ class Table(NamedTuple):
 
 
 def read_tables(page: str) -> dict[str, Table]:
-    return {
-        match["name"]: Table(match["name"], match["caption"], from_markdown(match["cells"]) if match["cells"] else {})
-        for match in _TABLE.finditer(page)
-    }
+    tables, origin = {}, _ORIGIN.search(page)
+    for match in _TABLE.finditer(page):
+        name, caption, cells = match.group("name", "caption", "cells")
+        if origin and not caption.startswith("release "):
+            caption = f"{origin[0]}; {caption}"
+        tables[name] = Table(name, caption, from_markdown(cells) if cells else {})
+    return tables
 
 
 def replace_table(page: str, table: Table) -> str:
-    return _TABLE.sub(lambda match: str(table) if match["name"] == table.name else match[0], page)
+    tables = read_tables(page) | {table.name: table}
+    origin = mode(each.origin for each in tables.values())
+    page, names_origin = _ORIGIN.subn(lambda _: origin, page)
+
+    def render(match: re.Match[str]) -> str:
+        shown = tables[match["name"]]
+        return str(shown._replace(caption=shown.caption.removeprefix(f"{origin}; ")) if names_origin else shown)
+
+    return _TABLE.sub(render, page)
 
 
 def update_published_rows(page: str, table: Table) -> str:

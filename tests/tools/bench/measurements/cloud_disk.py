@@ -70,7 +70,7 @@ def writes(run: Run, servers: Servers, set_delay: Callable[[float], None]) -> Sa
     for column, delay in list(DELAYS.items()) * run.rounds:
         set_delay(delay)
         latency = single_record_p50(servers.bootstrap_servers, TOPIC, run.scaled(SINGLE_RECORDS))
-        yield Sample("One record at a time, p50", column, latency, "s")
+        yield Sample("Latency of one record at a time, p50", column, latency, "s")
         for rate, p99 in end_to_end_p99(run, servers, MEGABYTES_PER_SECOND).items():
             yield Sample(f"End-to-end latency at {rate} MB/s, p99", column, p99, "s")
 

@@ -51,7 +51,7 @@ def _on_a_busy_core(run: Run, server: Server) -> Column:
                 last_obsolete = (count - KEYS) * records - 1
                 wait_for(partial(_is_removed, connection, topic, last_obsolete), TIMEOUT_SECONDS, "the compaction")
                 seconds = time.monotonic() - began
-            yield f"Compaction of {count:,} batches of {records * value_bytes:,} bytes", seconds, "s"
+            yield f"Time to compact {count:,} batches of {records * value_bytes:,} bytes", seconds, "s"
             connection.delete_topic(topic)
 
 

@@ -106,7 +106,7 @@ def backlog(run: Run) -> Samples:
             set_consistency(servers, TOPIC, consistency)
             for rtt_ms in BACKLOG_RTTS_MS:
                 rate = _read_backlog(run, cluster, count, rtt_ms)
-                yield Sample(f"RTT of {rtt_ms} ms", consistency, rate / 1e6, "MB/s")
+                yield Sample(f"Read throughput at an RTT of {rtt_ms} ms", consistency, rate / 1e6, "MB/s")
 
 
 def _read_backlog(run: Run, cluster: ObservedCluster, count: int, rtt_ms: int) -> float:

@@ -114,9 +114,9 @@ def _measure_client(
         yield Sample("Peer bytes per record", client, usage.peer_bytes / 1e3 / count, "kB", KILOBYTES_MAX)
         yield Sample("Broker CPU time per record", client, usage.cpu.total / count, "s")
     wide = [usage.cpu.total for usage in usages]
-    yield from relative(f"The same, relative to a consumer of {few} partitions", client, wide, narrow, WIDTH_RATIO_MAX)
+    yield from relative(f"CPU time, relative to a consumer of {few} partitions", client, wide, narrow, WIDTH_RATIO_MAX)
     if kafka:
-        yield from relative("The same, relative to Apache Kafka", client, wide, kafka_cpu, KAFKA_RATIO_MAX)
+        yield from relative("CPU time, relative to Apache Kafka", client, wide, kafka_cpu, KAFKA_RATIO_MAX)
         yield from (Sample("Apache Kafka's CPU time per record", client, cpu / count, "s") for cpu in kafka_cpu)
     leader = cluster.servers.leader(TOPIC)
     yield from relative(

@@ -76,4 +76,6 @@ def _cpu_time(run: Run, cluster: ObservedCluster, client: str, program: Sequence
             cores[consistency].append(cpu.total / cpu.seconds)
     for value in cores[LINEARIZABLE]:
         yield Sample(f"Broker CPU use, {partitions:,} partitions", client, value * 100, "% of a core")
-    yield from relative("The same, relative to `local`", client, cores[LINEARIZABLE], cores[LOCAL], CPU_RATIO_MAX)
+    yield from relative(
+        "Broker CPU use, relative to the consistency `local`", client, cores[LINEARIZABLE], cores[LOCAL], CPU_RATIO_MAX
+    )

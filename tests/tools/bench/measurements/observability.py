@@ -49,7 +49,7 @@ class Child(NamedTuple):
 
 def measure(run: Run) -> Samples:
     for _ in range(run.rounds):
-        yield Sample("Throughput with a timeline, 1 connection, single records", CHRONIK, _relative_throughput(run))
+        yield Sample("Throughput with a timeline, relative to none", CHRONIK, _relative_throughput(run))
         yield Sample("CPU time of a metrics scrape", CHRONIK, _cpu_seconds_per_scrape(run), "s")
 
 

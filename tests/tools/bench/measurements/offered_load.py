@@ -31,7 +31,7 @@ CONSUMER = {"group.id": "unused", "enable.auto.commit": False, "fetch.queue.back
 def latency_by_rate(run: Run, clusters: Clusters) -> Samples:
     def measure(name: str, servers: Servers) -> Samples:
         for rate, p99 in end_to_end_p99(run, servers, *MEGABYTES_PER_SECOND).items():
-            yield Sample(f"{rate} MB/s", name, p99, "s")
+            yield Sample(f"End-to-end p99 latency at {rate} MB/s", name, p99, "s")
 
     clusters = with_defaults(clusters)
     prepare_topic(clusters, TOPIC, PARTITIONS)

@@ -50,13 +50,14 @@ def compare_builds(run: Run) -> Samples:
             stack.enter_context(servers)
         samples = list(confluent_loads(run, clusters))
     for name, mode in DURABILITIES.items():
-        yield from ratios(samples, f"baseline-{mode}", f"installed-{mode}", name)
+        for ratio in ratios(samples, f"baseline-{mode}", f"installed-{mode}", name):
+            yield ratio._replace(row=f"{ratio.row}, relative to `pip install .`")
 
 
 def confluent_loads(run: Run, clusters: Clusters) -> Samples:
     def single_records(name: str, servers: Servers) -> Samples:
         latency = single_record_p50(servers.bootstrap_servers, "single", run.scaled(SINGLE_RECORDS))
-        yield Sample("One record at a time, p50", name, latency, "s")
+        yield Sample("Latency of one record at a time, p50", name, latency, "s")
 
     def stream(partitions: int, name: str, servers: Servers) -> Samples:
         topic, count = f"stream-{partitions}", run.scaled(STREAM_RECORDS)

@@ -32,7 +32,7 @@ def failover(run: Run, servers: Servers) -> Column:
         began = time.monotonic()
         victim.kill()
         wait_for(try_write, TIMEOUT_SECONDS, "a write to the new leader")
-        yield "Failover after `kill -9` of the leader", time.monotonic() - began, "s"
+        yield "Failover time after `kill -9` of the leader", time.monotonic() - began, "s"
         victim.start()
         servers.wait_until_healthy([TOPIC])
 
@@ -50,7 +50,7 @@ def catch_up(run: Run, servers: Servers) -> Column:
         began = time.monotonic()
         servers[follower].spawn()
         wait_for(lambda: follower in _in_sync(leader), TIMEOUT_SECONDS, "the ISR to grow")
-        yield f"Catch-up of a node that is {gigabytes:g} GB behind", time.monotonic() - began, "s"
+        yield f"Catch-up time of a node that is {gigabytes:g} GB behind", time.monotonic() - began, "s"
 
 
 def _in_sync(server: Server) -> set[int]:

@@ -54,11 +54,11 @@ def measure(run: Run) -> Samples:
             with launch() as servers:
                 starts.append(time.perf_counter() - began)
                 first = _time_in_new_process(FIRST_STARTS[name]) if name in FIRST_STARTS else median(starts)
-                yield Sample("First start in a process", name, first, "s")
-                yield Sample("Later starts", name, median(starts), "s")
+                yield Sample("Time of the first start in a process", name, first, "s")
+                yield Sample("Time of a later start", name, median(starts), "s")
                 yield Sample("First round trip", name, _time_round_trip(servers), "s")
                 latency = single_record_p50(servers, "orders", run.scaled(SINGLE_RECORDS))
-                yield Sample("One record at a time, p50", name, latency, "s")
+                yield Sample("Latency of one record at a time, p50", name, latency, "s")
                 with Connection(servers) as connection:
                     yield Sample("Kafka APIs offered", name, len(connection.api_versions()))
 

@@ -60,7 +60,7 @@ def restart(run: Run, server: Server) -> Column:
         del producer  # It would keep reconnecting during the start.
         stop()
         (seconds,) = _time_cold_start(server, ("large", 0))
-        yield f"Start with {gigabytes:g} GB, after {how}", seconds, "s"
+        yield f"Start time with {gigabytes:g} GB, after {how}", seconds, "s"
 
 
 @on_one_node
@@ -74,8 +74,8 @@ def partitions(run: Run, server: Server) -> Column:
     for _ in range(run.rounds):
         server.terminate()
         first, last = _time_cold_start(server, (topics[0], 0), (topics[-1], width - 1))
-        yield f"Start with {count:,} partitions, until the first is served", first, "s"
-        yield f"Start with {count:,} partitions, until the last is served", last, "s"
+        yield f"Start time with {count:,} partitions, until the first is served", first, "s"
+        yield f"Start time with {count:,} partitions, until the last is served", last, "s"
 
 
 def _time_cold_start(server: Server, *awaited: tuple[str, int]) -> Iterator[float]:
@@ -135,10 +135,11 @@ def deletion(run: Run, server: Server) -> Column:
     The last row shows that effect alone.
     """
     gigabytes = DELETED_GIGABYTES * run.scale
+    stall = f"Longest producer stall while {gigabytes:g} GB"
     cases = {
-        f"Longest producer stall while {gigabytes:g} GB in one partition are deleted": (1, False),
-        f"The same with the data in {WIDE_PARTITIONS} partitions": (WIDE_PARTITIONS, False),
-        "The same with the data in the page cache": (1, True),
+        f"{stall} in one partition are deleted": (1, False),
+        f"{stall} in {WIDE_PARTITIONS} partitions are deleted": (WIDE_PARTITIONS, False),
+        f"{stall} of cached data are deleted": (1, True),
     }
     with _prober(run, server) as start_probe:
 

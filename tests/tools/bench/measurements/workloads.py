@@ -45,7 +45,7 @@ def leader_acks(run: Run, clusters: Clusters) -> Samples:
     def measure(name: str, servers: Servers) -> Samples:
         producer = connected_producer(servers.bootstrap_servers, "acks", {"acks": 1, "linger.ms": 0})
         seconds = write_at_rate(producer, "acks", os.urandom(RECORD_BYTES), run.scaled(SINGLE_RECORDS))
-        yield Sample("One record at a time with `acks=1`, p50", name, median(seconds), "s")
+        yield Sample("Latency of one record at a time with `acks=1`, p50", name, median(seconds), "s")
 
     prepare_topic(clusters, "acks", 1)
     yield from take_turns(run, clusters, measure)
@@ -66,7 +66,7 @@ def raw_writes(run: Run, clusters: Clusters) -> Samples:
 def small_lz4_batches(run: Run, clusters: Clusters) -> Samples:
     def measure(name: str, servers: Servers) -> Samples:
         work = raw_load.produce(servers, "lz4", go_lz4_batch(), seconds=ROUND_SECONDS * run.scale, per_leader=True)
-        yield Sample("Small LZ4 batches", name, work.per_second, "/s")
+        yield Sample("Throughput, small LZ4 batches", name, work.per_second, "/s")
         yield Sample("Broker CPU time per LZ4 batch", name, work.cpu_per_unit, "s")
         yield Sample("Client CPU time per LZ4 batch", name, work.client_cpu_per_unit, "s")
 
@@ -87,7 +87,7 @@ def go_lz4_batch() -> bytes:
 def cached_backlog(run: Run, clusters: Clusters) -> Samples:
     def measure(name: str, servers: Servers) -> Samples:
         work = raw_load.read(servers, "backlog", ROUND_SECONDS * run.scale)
-        yield Sample("Reading a cached backlog", name, work.per_second / 1e6, "MB/s")
+        yield Sample("Read throughput, cached backlog", name, work.per_second / 1e6, "MB/s")
         yield Sample("Broker CPU time per GB read", name, work.cpu_per_unit * 1e9, "s")
         yield Sample("Client CPU time per GB read", name, work.client_cpu_per_unit * 1e9, "s")
         # A second read, so that the CPU time of the first excludes the writes.
@@ -117,7 +117,7 @@ def keyed_records(run: Run, clusters: Clusters) -> Samples:
 
     def measure(name: str, servers: Servers) -> Samples:
         work = raw_load.produce(servers, "keyed", batch, seconds=ROUND_SECONDS * run.scale, per_leader=True)
-        yield Sample(f"Keyed records over {partitions:,} partitions", name, work.per_second, "/s")
+        yield Sample(f"Throughput, keyed records over {partitions:,} partitions", name, work.per_second, "/s")
         yield Sample("Broker CPU time per keyed record", name, work.cpu_per_unit, "s")
         yield Sample("Client CPU time per keyed record", name, work.client_cpu_per_unit, "s")
 

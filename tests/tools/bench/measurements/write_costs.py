@@ -48,7 +48,7 @@ def shards(run: Run) -> Samples:
             cpu[name].append(work.cpu_per_unit)
             yield Sample(f"Broker CPU time per batch, {name}", CHRONIK, work.cpu_per_unit, "s")
     one, seven = cpu.values()
-    yield from relative("Seven shards relative to one", CHRONIK, seven, one)
+    yield from relative("CPU time per batch with 7 shards, relative to 1 shard", CHRONIK, seven, one)
 
 
 def peer_messages(run: Run) -> Samples:
@@ -81,7 +81,8 @@ def disk_bytes(run: Run) -> Samples:
         run.skip("the ratios of disk bytes", f"the file system of {run.folder} does not count written bytes")
         return
     for size, cost in zip(sizes[1:], costs[1:], strict=True):
-        yield Sample(f"{size:,} active partitions relative to {sizes[0]:,}", CHRONIK, cost / costs[0])
+        row = f"Disk bytes per batch with {size:,} active partitions, relative to {sizes[0]:,}"
+        yield Sample(row, CHRONIK, cost / costs[0])
 
 
 def _write_to_each(connection: Connection, partitions: int) -> None:
