@@ -118,6 +118,24 @@ def test_a_leader_whose_syncs_hang_is_replaced_and_reports_why(start):
     wait_for(lambda: all(cluster.web(id).status("/readyz") == 200 for id in others(1)), TIMEOUT)
 
 
+def test_a_stopping_leader_stays_until_its_successor_leads(start):
+    cluster = start(SYNC, settings=LONG_TIMEOUTS)
+    with Connection(cluster.servers[1].address) as connection:
+        placement = [{"partition_index": 0, "broker_ids": [1, 2]}]
+        topic = {"name": "orders", "num_partitions": -1, "replication_factor": -1, "assignments": placement}
+        assert connection.ask("CreateTopics", 4, topics=[topic], timeout_ms=30_000)["topics"][0]["error_code"] == 0
+    cluster.elect_preferred_leaders("orders", [1])
+
+    def leader_epoch():
+        return cluster.servers[2].metadata(["orders"]).topics[0].partitions[0].leader_epoch
+
+    before = leader_epoch()
+    cluster.disks[1].delay(SYNC, 0.02)
+    assert cluster.servers[1].terminate() == 0
+    # Without node 1, node 2 can neither be elected nor begin its epoch.
+    assert leader_epoch() > before
+
+
 @slow("waits for the timeout of a shutdown")
 def test_the_shards_of_a_stalled_node_share_one_shutdown_timeout(start):
     """A separate timeout for each shard would exceed that of `terminate`."""

@@ -4,8 +4,8 @@ use std::rc::Rc;
 use std::time::Instant;
 
 use chronik_broker::LocalFuture;
-use chronik_replica::Role;
-use chronik_wire::types::NodeId;
+use chronik_replica::{Host, Role};
+use chronik_wire::types::{NodeId, PartitionKey};
 
 use super::Shard;
 use crate::limits;
@@ -19,11 +19,12 @@ pub(crate) fn transfer_leaderships(shard: Rc<Shard>, node: NodeId) -> LocalFutur
             return;
         }
         hosted.broker.announce_shutdown();
+        let led = transferable_partitions(&hosted.host.borrow());
         hosted.host.borrow_mut().step_down_all();
         drop(hosted);
         shard
             .wait_for(limits::SHUTDOWN_TRANSFER_TIMEOUT, move |shard| {
-                check_leaderships_transferred(shard, node)
+                check_leaderships_transferred(shard, node, &led)
             })
             .await;
     })
@@ -38,12 +39,19 @@ pub(crate) fn write_index_files(shard: Rc<Shard>, node: NodeId, deadline: Instan
     })
 }
 
-/// Returns `Some` once the node no longer leads any partition on this shard that has followers.
-fn check_leaderships_transferred(shard: &Shard, node: NodeId) -> Option<()> {
+/// Returns the partitions that the host leads and that have a follower to take over.
+fn transferable_partitions(host: &Host) -> Vec<PartitionKey> {
+    let is_transferable =
+        |key| host.view(key).is_ok_and(|view| view.role == Role::Leader && !view.followers.is_empty());
+    host.partition_keys().filter(|key| is_transferable(*key)).collect()
+}
+
+/// Returns `Some` once the node leads no such partition on this shard, and each in `led` has announced a new
+/// leader. Stepping down is not enough, because the successor may need this node's vote and its first acknowledgement.
+fn check_leaderships_transferred(shard: &Shard, node: NodeId, led: &[PartitionKey]) -> Option<()> {
     let Some(hosted) = shard.hosted_node(node) else { return Some(()) };
-    let host = hosted.host.borrow();
-    let leads = host
-        .partition_keys()
-        .any(|key| host.view(key).is_ok_and(|view| view.role == Role::Leader && !view.followers.is_empty()));
-    (!leads).then_some(())
+    let have_successors = hosted.state.with_cluster_view(|view| {
+        led.iter().all(|key| view.live_leader(*key).is_some_and(|(leader, _)| leader != node))
+    });
+    (have_successors && transferable_partitions(&hosted.host.borrow()).is_empty()).then_some(())
 }
