@@ -74,8 +74,8 @@ pub const FETCH_WAIT_MS_MAX: u64 = 300_000;
 /// `max_wait_ms` is 0. A lower `gate_cap_ms` takes precedence.
 pub const GATE_WAIT_MS_MIN: u64 = 250;
 /// Timeout at the metadata read gate for requests that describe the cluster, as a multiple of the peer
-/// timeout (after which a silent node counts as down). When it expires, the node assumes that it may be
-/// partitioned.
+/// timeout (after which a silent node counts as down). It applies only while the node has no contact with the
+/// controller, and so may be partitioned.
 pub const METADATA_GATE_PEER_TIMEOUTS: u64 = 6;
 /// Time for which a request keeps waiting after the deadline of a read gate. The gate normally responds by its
 /// deadline, so this only limits the wait for a stalled shard.

@@ -6,7 +6,7 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::fetch::{FetchRequest, PartitionData};
 use chronik_wire::messages::list_offsets::{EARLIEST_TIMESTAMP, LATEST_TIMESTAMP};
 use chronik_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
-use chronik_wire::types::NodeId;
+use chronik_wire::types::{NodeId, PartitionKey};
 
 use crate::harness::client::{FETCH_VERSION, fetch_request, record_values};
 use crate::harness::{Options, TestCluster, new_connection};
@@ -149,6 +149,22 @@ fn the_first_read_passes_when_a_link_becomes_slow() {
             "{after_ms} ms after a round trip of {round_trip_ms} ms began"
         );
     }
+}
+
+#[test]
+fn a_node_that_is_distant_from_the_controller_serves_metadata() {
+    let options = Options { embedded_timeouts: true, ..Options::default() };
+    let mut cluster = with_topic(TestCluster::start(3, &options), "linearizable");
+    cluster.slow_link = Some([LEADER, FOLLOWER]);
+    // After a sudden delay, the link would be silent, and the controller would move to the third node.
+    for round_trip_ms in (20..=1_600).step_by(20) {
+        cluster.round_trip_ms = round_trip_ms;
+        cluster.advance_ms(100);
+    }
+    assert_eq!(cluster.leader(PartitionKey::META), Some(LEADER));
+    let topic = MetadataRequestTopic { name: Some("t".to_owned()), ..MetadataRequestTopic::default() };
+    let request = MetadataRequest { topics: Some(vec![topic]), ..MetadataRequest::default() };
+    assert_eq!(cluster.call(FOLLOWER, 12, &request).topics[0].error_code, ErrorCode::NONE);
 }
 
 #[test]

@@ -57,7 +57,7 @@ impl MetadataView {
     /// Tries to pass the metadata read gate, and returns the view for the request.
     pub(crate) async fn for_request(context: &Context) -> MetadataView {
         let gate_result =
-            context.broker.controller.pass_metadata_gate(context.metadata_gate_deadline_ms()).await;
+            context.broker.controller.pass_metadata_gate_by(context.metadata_gate_deadline()).await;
         if let Err(error) = &gate_result {
             tracing::debug!(
                 node = context.broker.node.config.node.0,

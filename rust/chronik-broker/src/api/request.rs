@@ -84,10 +84,11 @@ impl Context {
 
     /// Returns the deadline at the metadata read gate for requests that describe the cluster. A partitioned
     /// node must fail them quickly, or its clients never turn to the other nodes. Six peer timeouts are ample
-    /// for an election. The timeout never exceeds `gate_cap_ms`.
-    pub(crate) fn metadata_gate_deadline_ms(&self) -> u64 {
-        let config = &self.broker.node.config;
-        self.arrived_ms + config.gate_cap_ms.min(limits::METADATA_GATE_PEER_TIMEOUTS * config.peer_timeout_ms)
+    /// for an election. A node that is only distant from the controller waits as long as any read.
+    pub(crate) fn metadata_gate_deadline(&self) -> GateDeadline {
+        let silence_ms = limits::METADATA_GATE_PEER_TIMEOUTS * self.broker.node.config.peer_timeout_ms;
+        let at_ms = self.gate_deadline_ms();
+        GateDeadline { at_ms, if_silent_ms: at_ms.min(self.arrived_ms + silence_ms) }
     }
 
     /// Returns the deadline at the read gate of a fetch that waits `wait_ms` for records. A replica that is cut off

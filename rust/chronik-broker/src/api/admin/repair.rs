@@ -50,7 +50,7 @@ pub(crate) async fn serve(
     let works_without_controller = action == RepairAction::ResumeVotes
         && (consent == Consent::PlanOnly || names.keys().eq([&PartitionKey::META]));
     if !works_without_controller {
-        let gate = broker.controller.pass_metadata_gate(context.metadata_gate_deadline_ms());
+        let gate = broker.controller.pass_metadata_gate_by(context.metadata_gate_deadline());
         gate.await.map_err(|_| ErrorCode::REQUEST_TIMED_OUT)?;
     }
     let keys: Vec<PartitionKey> = names.keys().copied().collect();

@@ -90,7 +90,7 @@ async fn check_health(context: &Context, check: HealthCheck, readmitted: NodeId)
                 "Only other nodes can request this health check.",
             );
         }
-        if broker.controller.pass_metadata_gate(context.metadata_gate_deadline_ms()).await.is_err() {
+        if broker.controller.pass_metadata_gate_by(context.metadata_gate_deadline()).await.is_err() {
             return error_response(ErrorCode::LEADER_NOT_AVAILABLE, errors::METADATA_UNCONFIRMED);
         }
     }

@@ -40,7 +40,7 @@ pub(crate) async fn handle(
     if !requested.all(|(topic, partition)| is_metadata_log(&topic.topic_name, partition.partition_index)) {
         return Ok(Some(unknown_partition_response(&request)));
     }
-    let deadline_ms = context.metadata_gate_deadline_ms();
+    let deadline_ms = context.metadata_gate_deadline().if_silent_ms;
     let mut view_changes = context.broker.node.view.subscribe();
     loop {
         view_changes.borrow_and_update();

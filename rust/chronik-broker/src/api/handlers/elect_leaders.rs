@@ -72,13 +72,9 @@ pub(crate) async fn handle(
         return error_for_each_partition(request, ErrorCode::INVALID_REQUEST);
     }
     let deadline_ms = context.deadline_ms(request.timeout_ms);
-    if context
-        .broker
-        .controller
-        .pass_metadata_gate(deadline_ms.min(context.metadata_gate_deadline_ms()))
-        .await
-        .is_err()
-    {
+    let mut gate_deadline = context.metadata_gate_deadline();
+    gate_deadline.at_ms = gate_deadline.at_ms.min(deadline_ms);
+    if context.broker.controller.pass_metadata_gate_by(gate_deadline).await.is_err() {
         return error_response(ErrorCode::REQUEST_TIMED_OUT);
     }
     let image = context.broker.node.image();
