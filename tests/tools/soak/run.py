@@ -204,8 +204,9 @@ class Soak:
 
     def _check_return(self, initial: dict[str, float]) -> None:
         self._stage = "expiry"
+        # Active segments last longer than between the loads, so that they count toward the remaining disk use.
         with Client(self._servers.nodes) as client:
-            for key, value in EAGER_COMPACTION.items():
+            for key, value in (EAGER_COMPACTION | {"log.roll.ms": "10000"}).items():
                 client.configure_cluster(key, value)
         usage: dict[str, float] = {}
 
