@@ -288,6 +288,9 @@ def chronik_topic(request: pytest.FixtureRequest) -> str:
 @pytest.fixture
 def chronik_cluster_factory(request: pytest.FixtureRequest) -> Generator[ClusterFactory]:
     """A function that starts a ``chronik.Cluster`` with the given options. The cluster is stopped after the test."""
+    # pytest may delete tmp_path at its teardown, so a cluster that has its data there must stop first.
+    if "tmp_path" in request.fixturenames:
+        request.getfixturevalue("tmp_path")
     yield from _session(request.config).cluster_factory(request)
 
 

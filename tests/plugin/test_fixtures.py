@@ -289,6 +289,25 @@ def test_marker_and_factory_set_cluster_options_and_topic_names_are_unique(inner
     inner.runpytest_subprocess().assert_outcomes(passed=5)
 
 
+def test_a_cluster_of_the_factory_stops_before_pytest_deletes_its_data(inner):
+    inner.makepyfile(
+        """
+        import pytest
+
+        @pytest.fixture
+        def checked_before_the_stop():
+            folders = []
+            yield folders
+            assert folders[0].exists()
+
+        def test_on_disk(chronik_cluster_factory, checked_before_the_stop, tmp_path):
+            chronik_cluster_factory(1, data_dir=tmp_path)
+            checked_before_the_stop.append(tmp_path)
+        """
+    )
+    inner.runpytest_subprocess("-o", "tmp_path_retention_policy=failed").assert_outcomes(passed=1)
+
+
 def test_a_failing_test_shows_cluster_and_node_logs(inner):
     inner.makepyfile(
         """
