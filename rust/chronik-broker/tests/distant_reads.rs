@@ -155,12 +155,7 @@ fn the_first_read_passes_when_a_link_becomes_slow() {
 fn a_node_that_is_distant_from_the_controller_serves_metadata() {
     let options = Options { embedded_timeouts: true, ..Options::default() };
     let mut cluster = with_topic(TestCluster::start(3, &options), "linearizable");
-    cluster.slow_link = Some([LEADER, FOLLOWER]);
-    // After a sudden delay, the link would be silent, and the controller would move to the third node.
-    for round_trip_ms in (20..=1_600).step_by(20) {
-        cluster.round_trip_ms = round_trip_ms;
-        cluster.advance_ms(100);
-    }
+    cluster.slow_link_gradually([LEADER, FOLLOWER], 1_600);
     assert_eq!(cluster.leader(PartitionKey::META), Some(LEADER));
     let topic = MetadataRequestTopic { name: Some("t".to_owned()), ..MetadataRequestTopic::default() };
     let request = MetadataRequest { topics: Some(vec![topic]), ..MetadataRequest::default() };

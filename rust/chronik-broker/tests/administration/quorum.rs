@@ -58,6 +58,40 @@ fn isolated_voter_is_reported_as_lagging() {
 }
 
 #[test]
+fn a_node_that_is_distant_from_the_controller_describes_the_quorum() {
+    let mut cluster = TestCluster::start(3, &Options { embedded_timeouts: true, ..Options::default() });
+    let leader = cluster.leader(PartitionKey::META).expect("a leader");
+    let distant = *cluster.nodes.keys().find(|node| **node != leader).expect("another node");
+    cluster.slow_link_gradually([leader, distant], 2_400);
+    let response = describe_quorum(&mut cluster, distant.0, "__cluster_metadata");
+    assert_eq!(response.error_code, ErrorCode::NONE);
+    assert_eq!(response.topics[0].partitions[0].leader_id, leader.0);
+}
+
+#[test]
+fn describe_quorum_is_retried_at_the_next_controller() {
+    let mut cluster = TestCluster::start(3, &Options::default());
+    let leader = cluster.leader(PartitionKey::META).expect("a leader");
+    let other = *cluster.nodes.keys().find(|node| **node != leader).expect("another node");
+    cluster.isolate(leader);
+    let response = describe_quorum(&mut cluster, other.0, "__cluster_metadata");
+    assert_eq!(response.error_code, ErrorCode::NONE);
+    assert_ne!(response.topics[0].partitions[0].leader_id, leader.0);
+}
+
+#[test]
+fn an_isolated_node_fails_describe_quorum_before_the_timeout_of_the_read_gate() {
+    let mut cluster = TestCluster::start(3, &Options { embedded_timeouts: true, ..Options::default() });
+    let leader = cluster.leader(PartitionKey::META).expect("a leader");
+    let isolated = *cluster.nodes.keys().find(|node| **node != leader).expect("another node");
+    cluster.isolate(isolated);
+    let deadline_ms = cluster.now_ms() + cluster.node(isolated).broker.node().config.gate_cap_ms;
+    let response = describe_quorum(&mut cluster, isolated.0, "__cluster_metadata");
+    assert_eq!(response.error_code, ErrorCode::REQUEST_TIMED_OUT);
+    assert!(cluster.now_ms() < deadline_ms);
+}
+
+#[test]
 fn describe_quorum_rejects_topics_other_than_cluster_metadata() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 1, &[]);

@@ -335,6 +335,16 @@ impl TestCluster {
         self.cut_links.insert((from, to));
     }
 
+    /// Raises the round trip of one link in small steps. After a sudden delay, the link would be silent, and its
+    /// leaders would move to another node.
+    pub fn slow_link_gradually(&mut self, link: [NodeId; 2], round_trip_ms: u64) {
+        self.slow_link = Some(link);
+        for step_ms in (20..=round_trip_ms).step_by(20) {
+            self.round_trip_ms = step_ms;
+            self.advance_ms(100);
+        }
+    }
+
     /// Cuts the links between a node and all other running nodes, in both directions.
     pub fn isolate(&mut self, node: NodeId) {
         for other in self.nodes.keys().copied().filter(|other| *other != node).collect::<Vec<_>>() {

@@ -40,15 +40,17 @@ pub(crate) async fn handle(
     if !requested.all(|(topic, partition)| is_metadata_log(&topic.topic_name, partition.partition_index)) {
         return Ok(Some(unknown_partition_response(&request)));
     }
-    let deadline_ms = context.metadata_gate_deadline().if_silent_ms;
+    let deadline = context.metadata_gate_deadline();
     let mut view_changes = context.broker.node.view.subscribe();
     loop {
         view_changes.borrow_and_update();
-        if let Some(response) = describe_from_leader(&context, &request, deadline_ms).await {
+        if let Some(response) = describe_from_leader(&context, &request, deadline.at_ms).await {
             return Ok(Some(response));
         }
         // The leader has changed or an election is in progress. Retry when the cluster view changes.
-        let changed = timeout_at(&*context.broker.runtime, deadline_ms, view_changes.changed()).await;
+        // This wait has the shorter timeout, because the node may be partitioned.
+        let changed =
+            timeout_at(&*context.broker.runtime, deadline.if_silent_ms, view_changes.changed()).await;
         if context.connection.is_forwarded || !matches!(changed, Some(Ok(()))) {
             return Ok(Some(DescribeQuorumResponse {
                 error_code: ErrorCode::REQUEST_TIMED_OUT,
@@ -90,8 +92,7 @@ async fn describe_from_leader(
         if context.connection.is_forwarded {
             return None;
         }
-        let sent = broker.peers.send(leader, FORWARD_VERSION, request)?;
-        let response = broker.peers.await_response(sent, deadline_ms).await?;
+        let response = context.forward_read(leader, FORWARD_VERSION, request, deadline_ms).await?;
         return Some(response).filter(|response| !response.error_code.is_error());
     }
     let quorum = broker.hosts.run_on_host(PartitionKey::META, QuorumState::read_if_leader).await.ok()??;
