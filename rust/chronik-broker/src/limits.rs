@@ -275,6 +275,8 @@ pub const REOPEN_MS: u64 = 1_000;
 /// Maximum logs that one shard opens concurrently. It is lower than the number of the shard's disk threads,
 /// so that some remain for reads.
 pub const LOGS_OPENING_MAX: usize = 6;
+/// Replicas that a shard creates, or closes for deleted topics, before it lets its other work run.
+pub const REPLICA_CHANGES_PER_TURN: usize = 64;
 
 /// The traffic counters of deleted topics are dropped when there are this many more counters than topics.
 pub const DELETED_TOPIC_COUNTERS_MAX: usize = 1_000;

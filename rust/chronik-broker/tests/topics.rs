@@ -1,9 +1,13 @@
 //! Tests of CreateTopics and DeleteTopics, in particular of what a client can rely on once it has the
 //! response.
 
+use std::pin::pin;
+
+use chronik_broker::limits::REPLICA_CHANGES_PER_TURN;
 use chronik_sorted::SortedMap;
 
 use crate::harness::{Options, TestCluster};
+use chronik_wire::api::Request;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::create_topics::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreatableTopicResult,
@@ -361,4 +365,29 @@ fn minimum_isr_of_the_transaction_log_applies_above_a_majority() {
         let image = cluster.node(NodeId(1)).broker.node().image();
         assert_eq!(image.topic(name).expect("created").configs["min.insync.replicas"], expected);
     }
+}
+
+/// Sends a request to a single node, and returns each number of replicas that its other tasks see until the response.
+fn replica_counts_during<R: Request>(cluster: &mut TestCluster, version: i16, request: &R) -> Vec<usize> {
+    let mut response = pin!(cluster.start_request(NodeId(1), false, version, request));
+    let mut counts = Vec::new();
+    while cluster.run_one_pass(response.as_mut()).is_pending() {
+        assert!(counts.len() < 1_000, "no response");
+        let host = cluster.node(NodeId(1)).host.borrow();
+        counts.push(host.partition_keys().filter(|key| *key != PartitionKey::META).count());
+    }
+    counts.dedup();
+    counts
+}
+
+#[test]
+fn a_shard_runs_its_other_work_while_it_creates_and_deletes_a_large_topic() {
+    let mut cluster = TestCluster::start(1, &Options::default());
+    let step = REPLICA_CHANGES_PER_TURN;
+    let topic = CreatableTopic { num_partitions: 3 * step as i32, ..creatable_topic("t") };
+    let counts = replica_counts_during(&mut cluster, CREATE_VERSION, &create_topics_request(vec![topic]));
+    assert_eq!(counts, [0, step, 2 * step, 3 * step]);
+    let topics = vec![DeleteTopicState { name: Some("t".to_owned()), topic_id: TopicId::ZERO }];
+    let request = DeleteTopicsRequest { topics, timeout_ms: 5_000, ..Default::default() };
+    assert_eq!(replica_counts_during(&mut cluster, DELETE_VERSION, &request), [3 * step, 2 * step, step, 0]);
 }

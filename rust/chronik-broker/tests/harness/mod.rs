@@ -288,6 +288,13 @@ impl TestCluster {
         self.run(pending).expect("the connection stays open").expect("a response")
     }
 
+    /// Polls `future` and runs one pass, in which each woken task is polled once. The clock stands still.
+    pub fn run_one_pass<T>(&mut self, future: Pin<&mut impl Future<Output = T>>) -> Poll<T> {
+        let poll = future.poll(&mut Context::from_waker(Waker::noop()));
+        self.run_pass();
+        poll
+    }
+
     /// Like [`TestCluster::call`], but the clock stands still. Also runs the work that follows the response.
     pub fn call_without_time<R: Request>(&mut self, node: NodeId, version: i16, request: &R) -> R::Response {
         let mut pending = pin!(self.start_request(node, false, version, request));

@@ -48,6 +48,19 @@ pub(crate) struct ReconcileState {
     /// Topics whose directories may lack a current label.
     unlabelled: SortedSet<TopicId>,
     open_queue: LogOpenQueue,
+    /// The replicas that have been started or closed since the pass began or last yielded.
+    changes_in_turn: usize,
+}
+
+impl ReconcileState {
+    /// Call this before starting or closing a replica, so that a large topic does not block the shard's other work.
+    async fn yield_if_due(&mut self) {
+        if self.changes_in_turn == limits::REPLICA_CHANGES_PER_TURN {
+            self.changes_in_turn = 0;
+            tokio::task::yield_now().await;
+        }
+        self.changes_in_turn += 1;
+    }
 }
 
 impl Partitions {
@@ -76,7 +89,8 @@ impl Partitions {
                 self.dispose_of_leftover_directories(&state.open_queue).await;
                 self.unregister_unassigned(&image).await;
             }
-            let missing = self.reconcile_with_image(&image, &mut state);
+            state.changes_in_turn = 0;
+            let missing = self.reconcile_with_image(&image, &mut state).await;
             self.pause_campaigns_while_stale(&image, state.is_current);
             self.start_replicas(missing, &mut state).await;
             self.dispose_of_closed_directories().await;
@@ -222,10 +236,10 @@ impl Partitions {
     async fn start_replicas(&self, replicas: Vec<NewReplica>, state: &mut ReconcileState) {
         let (registered, failed) = self.register_replicas(replicas, &state.startup_directories).await;
         state.failed_to_open.extend(failed.iter().map(|new_replica| new_replica.topic.id));
-        // Read the image again, because a topic may have been deleted while the registry was written to the
-        // disk.
-        let image = self.metadata.image();
         for new_replica in registered {
+            state.yield_if_due().await;
+            // Read the image again, because the topic may have been deleted while this pass waited.
+            let image = self.metadata.image();
             let topic = new_replica.topic.id;
             self.release_elected_copy(&new_replica);
             if state.startup_directories.contains(&new_replica.spec.dir) {
@@ -239,7 +253,11 @@ impl Partitions {
     }
 
     /// Removes and reconfigures replicas to match `image`, and returns the replicas that must be started.
-    fn reconcile_with_image(&self, image: &Arc<MetaImage>, state: &mut ReconcileState) -> Vec<NewReplica> {
+    async fn reconcile_with_image(
+        &self,
+        image: &Arc<MetaImage>,
+        state: &mut ReconcileState,
+    ) -> Vec<NewReplica> {
         let mut changed = std::mem::take(&mut state.retries);
         changed.extend(image.topics_changed_since(&state.image));
         if !image.has_same_broker_overrides(&state.image) {
@@ -254,7 +272,7 @@ impl Partitions {
         state.image = Arc::clone(image);
         for id in changed.iter().filter(|id| image.topic_by_id(**id).is_none()) {
             if let Some(topic) = state.topics.remove(id) {
-                self.remove_topic(&topic);
+                self.remove_topic(&topic, state).await;
             }
         }
         if self.shard == 0 && state.is_current {
@@ -404,9 +422,11 @@ impl Partitions {
         missing
     }
 
-    fn remove_topic(&self, topic: &Topic) {
-        let keys = self.local_partitions(topic).map(|(key, _)| key);
-        self.remove_replicas(&mut self.hosts.own_host().borrow_mut(), keys, &topic.name);
+    async fn remove_topic(&self, topic: &Topic, state: &mut ReconcileState) {
+        for (key, _) in self.local_partitions(topic) {
+            state.yield_if_due().await;
+            self.remove_replicas(&mut self.hosts.own_host().borrow_mut(), [key], &topic.name);
+        }
         self.view.with(|view| {
             for partition in 0..topic.partitions.len() {
                 view.remove_partition(PartitionKey::new(topic.id, PartitionIndex(partition as i32)));
