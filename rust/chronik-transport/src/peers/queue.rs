@@ -372,6 +372,21 @@ mod tests {
     }
 
     #[test]
+    fn the_warning_about_a_full_queue_names_the_peer() {
+        let (id, memory) = (NodeId(1), chronik_replica::MemoryBudget::new(256 << 20));
+        let node =
+            Arc::new(BrokerConfig { memory, ..chronik_broker::testing::broker_config(id, &[id], 1, 1_000) });
+        let mut queue = SendQueue::charged_to(&node, NodeId(7));
+        // A single burst is not reported as a problem.
+        for now_ms in [0, 5_000] {
+            while queue.push(append_message(0, 0, 1, 200_000), Immediate) {}
+            node.reached_limits.sample(now_ms);
+        }
+        let (limit, message) = node.reached_limits.lasting(5_000).remove(0);
+        assert!(limit == "peer_queue" && message.starts_with("dropping a message for node 7,"), "{message}");
+    }
+
+    #[test]
     fn heartbeat_overtakes_the_appends_of_its_own_group() {
         let mut queue = SendQueue::default();
         let mut heartbeat = raft::eraftpb::Message::default();
