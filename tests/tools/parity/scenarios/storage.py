@@ -15,7 +15,8 @@ from ..partition import DAY_MS, fetch, list_offsets, now_ms, produce, valid_batc
 
 SETTINGS = {"log.cleaner.backoff.ms": "1000", "log.retention.check.interval.ms": "1000"}
 # Kafka cleans whole segments and never compacts the active one, so these settings roll segments quickly.
-FAST_CLEANUP = {"segment.ms": "100", "min.cleanable.dirty.ratio": "0.01", "file.delete.delay.ms": "0"}
+# `file.delete.delay.ms` keeps its default: Kafka closes a connection if it deletes a file while sending from it.
+FAST_CLEANUP = {"segment.ms": "100", "min.cleanable.dirty.ratio": "0.01"}
 CLEANUP_TIMEOUT_SECONDS = 40.0
 
 
@@ -58,7 +59,7 @@ def retention_by_time(broker: Broker) -> Any:
 
 
 def retention_by_size(broker: Broker) -> Any:
-    topic = broker.create_topic({"retention.bytes": "1500000", "segment.bytes": "1048576", "file.delete.delay.ms": "0"})
+    topic = broker.create_topic({"retention.bytes": "1500000", "segment.bytes": "1048576"})
     for _ in range(8):
         produce(broker, topic, batch([(b"k", b"x" * 500_000, now_ms())]))
     wait_for(lambda: _log_start_offset(broker, topic) > 0, CLEANUP_TIMEOUT_SECONDS, "size-based retention")
