@@ -175,8 +175,8 @@ class Control(ClusterBase):
 
         By then, expired group sessions have ended, timed-out transactions are aborted and have their markers, expired
         offsets are deleted, and retention and compaction have run on every replica. Frozen nodes, stalled disks and
-        partitions without a quorum are skipped. While a link or a disk has a fault, the call waits for 5 seconds, and
-        then returns with a :class:`ChronikWarning`. Elections, request timeouts and the clocks of clients are not
+        partitions without a quorum are skipped. If a fault of a link or a disk delays that work by more than 5 seconds,
+        the call returns with a :class:`ChronikWarning`. Elections, request timeouts and the clocks of clients are not
         affected. The clock never goes back.
 
         Args:
