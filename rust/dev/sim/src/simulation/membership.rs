@@ -403,6 +403,11 @@ impl MembershipChanges {
                 return false;
             }
             ChangeGoal::Submitted(action) => self.call_controller(&change.attempt, servers, |_| action),
+            // The image may be stale, for example after a power cut, so only a response proves that no throttle remains.
+            ChangeGoal::Throttled(_, until_us) if self.env.now_us() >= until_us + THROTTLE_REQUEST_US_MAX => {
+                (change.goal, change.attempt) =
+                    (ChangeGoal::Submitted(throttles::lift()), Rc::new(Cell::new(AttemptState::None)));
+            }
             ChangeGoal::Throttled(rate, until_us) => {
                 let (now_us, is_set) = (self.env.now_us(), throttles::is_set(image));
                 if is_set != (now_us < until_us) {
@@ -415,7 +420,6 @@ impl MembershipChanges {
                 {
                     self.coverage.record_rare_path("moves_throttled");
                 }
-                return is_set || now_us < until_us + THROTTLE_REQUEST_US_MAX;
             }
             ChangeGoal::LevelRaised => {
                 let is_raised = |node: &Node| node.broker.node().membership.active_level() == Level::LATEST;
