@@ -15,7 +15,7 @@ from ..partition import DAY_MS, fetch, list_offsets, now_ms, produce, valid_batc
 
 SETTINGS = {"log.cleaner.backoff.ms": "1000", "log.retention.check.interval.ms": "1000"}
 # Kafka cleans whole segments and never compacts the active one, so these settings roll segments quickly.
-# `file.delete.delay.ms` keeps its default: Kafka closes a connection if it deletes a file while sending from it.
+# `file.delete.delay.ms` keeps its default, so that Kafka does not delete a segment while it sends from it.
 FAST_CLEANUP = {"segment.ms": "100", "min.cleanable.dirty.ratio": "0.01"}
 CLEANUP_TIMEOUT_SECONDS = 40.0
 
