@@ -11,6 +11,7 @@ from chronik.testing import Connection
 from tests.support.cli import run_json
 from tests.support.idempotent import BackgroundProducer
 from tests.support.readers import read_with_kafka_python
+from tests.support.tiers import slow
 from tests.support.web import WebClient
 
 TOPIC = "t"
@@ -84,6 +85,7 @@ def test_partitions_are_under_replicated_until_a_removed_node_is_replaced():
         cluster.produce(TOPIC, b"held by nodes 1 and 4")
 
 
+@slow("waits 10 s for the warning")
 def test_a_removal_that_waits_for_a_dead_node_is_logged_and_can_be_cancelled():
     with chronik.Cluster(3) as cluster, ThreadPoolExecutor(1) as pool:
         cluster.create_topic(TOPIC)

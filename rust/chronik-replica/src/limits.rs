@@ -158,7 +158,8 @@ pub const NEW_MEMBERS_PER_NODE_MAX: usize = 8;
 /// Maximum number of new members that catch up at the same time with the groups that one shard leads. Members
 /// on nodes that are down or unresponsive do not count. It applies to each of the same three kinds.
 pub const NEW_MEMBERS_MAX: usize = 4 * NEW_MEMBERS_PER_NODE_MAX;
-/// How long a reassignment waits for an unresponsive member before it logs a warning, in milliseconds.
+/// How long a reassignment waits for a member that is down or unresponsive before it logs a warning, in
+/// milliseconds.
 pub const REASSIGNMENT_LOG_DELAY_MS: u64 = 10_000;
 /// Minimum time between two warnings of one shard about reassignments that wait for the same node, in
 /// milliseconds.

@@ -2,12 +2,14 @@
 //! step of a change, and the readmission of a node that lost its disk.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use chronik_log::{LogConfig, UnsyncedPolicy};
 use chronik_replica::testing::*;
 use chronik_replica::*;
 use chronik_wire::types::{NodeId, Offset};
 use raft::eraftpb::MessageType;
+use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 
 /// Returns a cluster of `nodes` nodes, of which the first three are members of the group. Node 1 is the
 /// leader.
@@ -475,6 +477,34 @@ fn reassignments_to_a_dead_node_do_not_block_other_reassignments() {
         world.host(1).replica(key(last)).unwrap().membership().voters,
         [voter(1, 0).id, voter(2, 2).id]
     );
+}
+
+struct WarningCounter(Arc<AtomicUsize>);
+
+impl<S: tracing::Subscriber> Layer<S> for WarningCounter {
+    fn on_event(&self, event: &tracing::Event<'_>, _: Context<'_, S>) {
+        self.0.fetch_add(usize::from(*event.metadata().level() == tracing::Level::WARN), Ordering::Relaxed);
+    }
+}
+
+#[test]
+fn a_reassignment_warns_about_a_node_only_if_it_stays_down() {
+    let mut world = world_with_three_members(4);
+    world.isolate(4);
+    mark_down(world.host(1), 4, false);
+    let voter = |node| TargetMember { id: MemberId { node: NodeId(node), generation: 0 }, is_voter: true };
+    world.host(1).set_target_members(KEY, (1..=4).map(voter).collect());
+    let (warnings, began_ms) = (Arc::new(AtomicUsize::new(0)), world.now_ms);
+    // With a single subscriber, `tracing` would cache that the call site is disabled if another test reached it first.
+    let _second = tracing::Dispatch::new(tracing_subscriber::registry());
+    let subscriber = tracing_subscriber::registry().with(WarningCounter(Arc::clone(&warnings)));
+    tracing::subscriber::with_default(subscriber, || {
+        while world.now_ms < began_ms + limits::REASSIGNMENT_LOG_DELAY_MS {
+            assert_eq!(warnings.load(Ordering::Relaxed), 0);
+            world.run_ticks(1);
+        }
+        world.tick_until("the leader warns", |_| warnings.load(Ordering::Relaxed) == 1);
+    });
 }
 
 #[cfg(feature = "mutants")]

@@ -207,15 +207,17 @@ impl Reassignment {
     /// Logs the target members that this group waits for because they are down or do not respond.
     fn log_awaited_members(&self, member: &RaftMember, env: &Environment, queues: &mut WorkQueues) {
         let since_ms = self.progress.since_ms.unwrap_or(env.now_ms);
-        let is_overdue = env.now_ms >= since_ms + limits::REASSIGNMENT_LOG_DELAY_MS;
+        // A node that has just joined or restarted counts as down until its first heartbeat arrives.
+        if env.now_ms < since_ms + limits::REASSIGNMENT_LOG_DELAY_MS {
+            return;
+        }
         let is_unresponsive =
             |progress: &raft::Progress| progress.state == ProgressState::Probe && !progress.recent_active;
         for target in self.target.iter().filter(|target| target.id.node != member.node()) {
             let peer = target.id.node;
             // Raft's progress of a member that waits for its throttle looks like an unanswered probe.
             let is_missing = env.is_down(peer)
-                || (is_overdue
-                    && !member.has_throttled_backlog(peer)
+                || (!member.has_throttled_backlog(peer)
                     && member.progress(raft_id(target.id)).is_some_and(is_unresponsive));
             if is_missing && queues.new_member_slots.should_log_wait(peer, env.now_ms) {
                 tracing::warn!(
