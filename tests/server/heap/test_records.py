@@ -198,8 +198,7 @@ def join_share_groups(
 
 
 def replicated_and_fetched(cluster, load: Load) -> None:
-    # A full peer queue drops the response to a forwarded fetch, and the consumer retries only after this timeout.
-    cluster.start(3, {"chronik.fetch.follower.max.wait.ms": 5_000})
+    cluster.start(3)
     fill(cluster, load, replicas=2)
     assert_readable(cluster, load, 1)
     assert_readable(cluster, load, 2)

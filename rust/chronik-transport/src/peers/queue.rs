@@ -13,7 +13,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use chronik_broker::{BrokerConfig, PeerMessage};
+use chronik_broker::{BrokerConfig, NodeMessage, PeerMessage};
 use chronik_replica::{Charge, MemoryUse};
 use chronik_sorted::SortedMap;
 use chronik_sorted::map::Entry;
@@ -39,6 +39,8 @@ pub struct SendQueue {
     /// The number and the size of the messages in all flows.
     data_messages: usize,
     data_bytes: usize,
+    /// The part of `data_bytes` that counts toward the memory of peer queues; see [`charged_size`].
+    charged_bytes: usize,
     /// Whether a `SendMode::Immediate` message has been added to a flow since there was none.
     has_immediate: bool,
     /// The node whose memory the flows use. `None` on the simulated links of a test cluster.
@@ -90,13 +92,13 @@ impl SendQueue {
 
     /// Drops all messages and returns their number.
     pub fn clear(&mut self) -> usize {
-        self.set_data_bytes(0);
+        self.set_charged_bytes(0);
         let empty = SendQueue { owner: self.owner.take(), ..SendQueue::default() };
         std::mem::replace(self, empty).len()
     }
 
-    fn set_data_bytes(&mut self, bytes: usize) {
-        self.data_bytes = bytes;
+    fn set_charged_bytes(&mut self, bytes: usize) {
+        self.charged_bytes = bytes;
         self.owner.iter_mut().for_each(|owner| owner.charge.set_rounded(bytes / limits::PEER_QUEUE_SHARING));
     }
 
@@ -126,7 +128,7 @@ impl SendQueue {
             );
             return false;
         }
-        if !self.has_space(partition, bytes) {
+        if !self.has_space(&message, bytes) {
             if let Some(Owner { node, peer, .. }) = &self.owner {
                 node.reached_limits.record(
                     "peer_queue",
@@ -139,7 +141,8 @@ impl SendQueue {
             }
             return false;
         }
-        self.set_data_bytes(self.data_bytes + bytes);
+        self.data_bytes += bytes;
+        self.set_charged_bytes(self.charged_bytes + charged_size(&message, bytes));
         self.has_immediate |= send_mode == SendMode::Immediate;
         let flow = self.flows.entry(partition).or_default();
         let is_new = flow.messages.is_empty();
@@ -150,15 +153,18 @@ impl SendQueue {
         true
     }
 
-    /// Whether a message fits. A nearly empty queue admits any size. Light flows have space of their own, so that busy partitions cannot crowd them out.
-    fn has_space(&self, key: FlowKey, bytes: usize) -> bool {
+    /// Whether a message fits. A nearly empty queue admits any size. Light flows have space of their own, so that busy
+    /// partitions cannot crowd them out.
+    fn has_space(&self, message: &PeerMessage, bytes: usize) -> bool {
+        let key = partition_of(message);
         let fits = |bytes_max| self.data_bytes + bytes <= bytes_max;
         let stays_light =
             || self.flows.get(&key).map_or(0, |flow| flow.bytes) + bytes <= limits::LIGHT_FLOW_BYTES_MAX;
         // A queue leaves as much memory as it holds, so a slow peer cannot take that of the others.
+        let has_memory = || charged_size(message, bytes) == 0 || self.charged_bytes < self.available_bytes();
         self.data_messages < limits::PEER_QUEUE_MESSAGES_MAX
             && (!self.fills_a_write()
-                || (fits(limits::PEER_QUEUE_BYTES_MAX) && self.data_bytes < self.available_bytes())
+                || (fits(limits::PEER_QUEUE_BYTES_MAX) && has_memory())
                 || (stays_light()
                     && self.available_bytes() > 0
                     && fits(limits::PEER_QUEUE_BYTES_MAX + limits::LIGHT_FLOWS_RESERVE_BYTES)))
@@ -217,7 +223,8 @@ impl SendQueue {
         self.light_bytes_sent =
             if is_light && !self.heavy.is_empty() { self.light_bytes_sent + bytes } else { 0 };
         self.data_messages -= 1;
-        self.set_data_bytes(self.data_bytes - bytes);
+        self.data_bytes -= bytes;
+        self.set_charged_bytes(self.charged_bytes - charged_size(&message, bytes));
         self.has_immediate &= !self.flows.is_empty();
         Some((message, bytes))
     }
@@ -228,6 +235,12 @@ fn partition_of(message: &PeerMessage) -> Option<PartitionKey> {
         PeerMessage::Replica(key, _) => Some(*key),
         PeerMessage::Node(_) => None,
     }
+}
+
+/// Returns how many of a message's `bytes` the queue charges. The response to a forwarded request already counts
+/// toward the memory of responses until it is written.
+fn charged_size(message: &PeerMessage, bytes: usize) -> usize {
+    if matches!(message, PeerMessage::Node(NodeMessage::ForwardReply { .. })) { 0 } else { bytes }
 }
 
 fn size_bytes(message: &PeerMessage) -> usize {
@@ -241,7 +254,6 @@ fn size_bytes(message: &PeerMessage) -> usize {
 mod tests {
     use super::*;
     use SendMode::{Immediate, Linger};
-    use chronik_broker::NodeMessage;
     use chronik_log::{Index, Term};
     use chronik_replica::ReplicaMessage;
     use chronik_wire::types::{PartitionIndex, TopicId};
@@ -357,11 +369,28 @@ mod tests {
         assert!(queue.push(heartbeat(), Immediate) && queue.push(append_message(1, 0, 1, 1_000), Immediate));
     }
 
+    fn node_with_little_memory() -> Arc<BrokerConfig> {
+        let (id, memory) = (NodeId(1), chronik_replica::MemoryBudget::new(256 << 20));
+        Arc::new(BrokerConfig { memory, ..chronik_broker::testing::broker_config(id, &[id], 1, 1_000) })
+    }
+
+    #[test]
+    fn responses_do_not_use_the_memory_of_peer_queues() {
+        let node = node_with_little_memory();
+        let mut queue = SendQueue::charged_to(&node, NodeId(2));
+        let frame = Some(Bytes::from(vec![7; 10_000_000]));
+        let response = PeerMessage::Node(NodeMessage::ForwardReply { call_id: 1, frame });
+        while queue.push(response.clone(), Immediate) {}
+        assert_eq!(queue.len(), limits::PEER_QUEUE_BYTES_MAX / 10_000_000);
+        assert_eq!(node.memory.used(MemoryUse::PeerQueues), 0);
+        assert!(queue.push(large_message(), Immediate));
+        while queue.pop_data().is_some() {}
+        assert_eq!((queue.data_bytes, queue.charged_bytes), (0, 0));
+    }
+
     #[test]
     fn slow_peer_leaves_memory_for_other_queues() {
-        let (id, memory) = (NodeId(1), chronik_replica::MemoryBudget::new(256 << 20));
-        let node =
-            Arc::new(BrokerConfig { memory, ..chronik_broker::testing::broker_config(id, &[id], 1, 1_000) });
+        let node = node_with_little_memory();
         let mut queues = [2, 3].map(|peer| SendQueue::charged_to(&node, NodeId(peer)));
         for queue in &mut queues {
             while queue.push(append_message(0, 0, 1, 200_000), Immediate) {}
@@ -373,9 +402,7 @@ mod tests {
 
     #[test]
     fn the_warning_about_a_full_queue_names_the_peer() {
-        let (id, memory) = (NodeId(1), chronik_replica::MemoryBudget::new(256 << 20));
-        let node =
-            Arc::new(BrokerConfig { memory, ..chronik_broker::testing::broker_config(id, &[id], 1, 1_000) });
+        let node = node_with_little_memory();
         let mut queue = SendQueue::charged_to(&node, NodeId(7));
         // A single burst is not reported as a problem.
         for now_ms in [0, 5_000] {
