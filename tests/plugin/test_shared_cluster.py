@@ -35,6 +35,8 @@ def shared(url):
 @pytest.mark.chronik(topics=["orders"])
 @pytest.mark.filterwarnings("ignore:possible false pass")
 def test_faults_take_effect_and_do_not_apply_to_the_clusters_own_methods(chronik_cluster, shared):
+    # Only `chronik_cluster` subtracts the counts of the earlier tests that have used this cluster.
+    appended = shared.stats()["records_appended"]
     leader = shared.leader("orders")
     leader.kill()
     assert not chronik_cluster.node(leader.id).is_running
@@ -49,7 +51,7 @@ def test_faults_take_effect_and_do_not_apply_to_the_clusters_own_methods(chronik
     with shared.unreachable() as outage:
         assert shared.wait_for_records("orders", where=lambda record: record.value == b"\xff")
         assert outage.count == 0
-    assert shared.stats()["records_appended"] == chronik_cluster.stats()["records_appended"]
+    assert shared.stats()["records_appended"] - appended == chronik_cluster.stats()["records_appended"]
 
 
 def test_the_next_test_sees_a_node_that_another_worker_has_added(url, shared):
