@@ -215,6 +215,27 @@ fn tombstones_age_from_the_compaction_of_the_slowest_replica() {
 }
 
 #[test]
+fn tombstones_age_from_the_time_of_a_requested_cleanup() {
+    for begins_with_retention in [false, true] {
+        let mut world = world_with_compacted_topic();
+        compact(&mut world, HOUR_MS);
+        produce_keyed(&mut world, 1, 0, 80);
+        // The ticks move the host's clock ahead of the requested time.
+        if begins_with_retention {
+            world.host(1).run_requested_retention(HOUR_MS);
+            world.tick();
+        }
+        while !world.host(1).run_cleanup_step(KEY, HOUR_MS, Cleanup { end: Offset::ZERO, is_forced: true }) {
+            world.tick();
+        }
+        compact(&mut world, HOUR_MS + 999);
+        assert!(compacted_tombstones(&mut world, 1) > 0);
+        compact(&mut world, HOUR_MS + 1_000);
+        assert_eq!(compacted_tombstones(&mut world, 1), 0, "begins with retention: {begins_with_retention}");
+    }
+}
+
+#[test]
 fn a_replica_that_missed_the_confirmation_serves_no_old_values() {
     let mut world = world_with_compacted_topic();
     world.node(2).hold_compactions = true;

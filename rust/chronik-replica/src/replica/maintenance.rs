@@ -63,6 +63,9 @@ impl Replica {
             self.propose_control(control, &shared.env, &mut shared.queues);
         }
         self.run_compaction(now_wall_ms, shared);
+        if is_requested {
+            self.stop_confirming_on_reports();
+        }
     }
 
     fn propose_due_retention(&mut self, now_wall_ms: i64, is_requested: bool, shared: &mut Shared) {
@@ -184,6 +187,7 @@ impl Replica {
         Cleanup { end, is_forced }: Cleanup,
         shared: &mut Shared,
     ) -> bool {
+        self.stop_confirming_on_reports();
         self.request_compaction_job(&mut shared.queues);
         if self.log().log_start() < end {
             // A forced cleanup is a request for compaction, not for retention.

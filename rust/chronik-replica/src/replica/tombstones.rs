@@ -76,6 +76,13 @@ impl Replica {
         }
     }
 
+    /// Leaves the confirmation to a cleanup that a test has requested, until the next periodic check. The time of
+    /// a report is an estimate that can be a few milliseconds late. A test that advances the clock by exactly
+    /// `delete.retention.ms` would then still find the tombstones.
+    pub(super) fn stop_confirming_on_reports(&mut self) {
+        self.followers.compaction.wall_clock_offset_ms = None;
+    }
+
     /// Confirms the leader's compaction without waiting for any follower.
     pub(super) fn confirm_own_compaction(&mut self, now_wall_ms: i64, shared: &mut Shared) {
         self.confirm(TombstoneMark { below: self.compacted_end(), since_ms: now_wall_ms }, shared);
