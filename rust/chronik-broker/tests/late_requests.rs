@@ -352,6 +352,21 @@ fn a_late_batch_is_not_appended_after_a_later_one() {
 }
 
 #[test]
+fn an_overtaken_batch_is_still_rejected_after_its_sender_has_restarted() {
+    for mut cluster in BOTH_LEVELS.map(start_with) {
+        let request = |value| produce_request("t", 0, single_record(value), -1, 1_000);
+        let late = abandon(&mut cluster, PRODUCE_VERSION, &request("old"));
+        call_pinned(&mut cluster, TWO, PRODUCE_VERSION, &request("before"));
+        cluster.kill(TWO);
+        cluster.restart(TWO);
+        cluster.advance_ms(2_000);
+        call_pinned(&mut cluster, TWO, PRODUCE_VERSION, &request("after"));
+        arrive(&mut cluster, late);
+        assert_eq!(record_values(&cluster.fetch(ONE, "t", 0, 0)), ["before", "after"]);
+    }
+}
+
+#[test]
 fn a_producers_second_batch_does_not_replace_its_lost_first_one() {
     let (mut cluster, connection) = (start(), crate::harness::new_connection(true));
     let requests =

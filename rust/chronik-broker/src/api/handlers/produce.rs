@@ -431,11 +431,11 @@ fn submit(
     let ordering = position.map(|position| (position, Arc::clone(&context.broker.node.rejected_batches)));
     let requester = &context.connection.requester;
     let fence = requester
-        .batch_subject()
-        .map(|subject| (Arc::clone(&context.broker.node.fences), requester.clone(), subject));
+        .batch_subjects()
+        .map(|subjects| (Arc::clone(&context.broker.node.fences), requester.clone(), subjects));
     let reply = context.broker.hosts.run_on_host(key, move |host| {
-        if let Some((fences, requester, subject)) = fence
-            && fences.admit_to_replica((host, key), &requester, &subject.into()).is_err()
+        if let Some((fences, requester, subjects)) = fence
+            && fences.admit_to_replica((host, key), &requester, &subjects).is_err()
         {
             return AppendStart::Late;
         }

@@ -13,7 +13,7 @@ use chronik_sorted::SortedMap;
 use chronik_wire::types::NodeId;
 use parking_lot::Mutex;
 
-use super::subject::{Subject, hash_of};
+use super::subject::{Subject, Subjects, hash_of};
 use super::table::{Fence, LateRequest};
 use crate::state::internal_rpc::message::{LogicalTime, RequestFence};
 
@@ -83,13 +83,11 @@ impl Requester {
         if let Requester::Client(client) = self { Some(client.connection) } else { None }
     }
 
-    /// Returns the subject of a batch from another node. Other batches have no fence.
-    pub(crate) fn batch_subject(&self) -> Option<Subject<'static>> {
-        if let Requester::Peer(call) = self {
-            Some(Subject::Batches(call.from, call.connection))
-        } else {
-            None
-        }
+    /// Returns the subjects of a batch from another node. Other batches have no fence.
+    pub(crate) fn batch_subjects(&self) -> Option<Subjects> {
+        let Requester::Peer(call) = self else { return None };
+        let of_process = call.fence.is_never_stale().then_some(Subject::BatchesOfProcess(call.fence.sender));
+        Some([Subject::Batches(call.from, call.connection)].into_iter().chain(of_process).collect())
     }
 
     /// Whether this is a peer's call, and a log has rejected its fence as stale.

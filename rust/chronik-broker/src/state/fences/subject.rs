@@ -23,6 +23,9 @@ pub(crate) enum Subject<'a> {
     Markers(i64),
     /// The order of the batches from a node, or of the transactional ones from one of its connections.
     Batches(NodeId, Option<u64>),
+    /// The order of the batches from one process, below level 8. Once the node has restarted, `Batches` records the new
+    /// process, and only a fence could show that a batch of the old one is stale.
+    BatchesOfProcess(u64),
     LogStart,
     MemberOffsets {
         group: &'a str,
@@ -70,7 +73,7 @@ impl Subject<'_> {
     fn is_unfenced_by_mutant(&self) -> bool {
         is_injected(match self {
             Subject::Markers(_) => Mutant::MarkerUnfenced,
-            Subject::Batches(..) => Mutant::BatchUnfenced,
+            Subject::Batches(..) | Subject::BatchesOfProcess(_) => Mutant::BatchUnfenced,
             Subject::LogStart => Mutant::DeletionUnfenced,
             Subject::Transaction(_) => Mutant::TransactionRequestUnfenced,
             Subject::SharePartition(..) => Mutant::ShareStateUnfenced,

@@ -35,6 +35,10 @@ impl Fence {
     pub(super) fn never_stale(self) -> Fence {
         Fence { awaited_at: u64::MAX, ..self }
     }
+
+    pub(super) fn is_never_stale(self) -> bool {
+        self.awaited_at == u64::MAX
+    }
 }
 
 /// The last request that was admitted for a subject.
