@@ -12,10 +12,9 @@ use bytes::BytesMut;
 use chronik_log::compaction::{CompactionPlan, CompactionRules};
 use chronik_log::{PartitionLog, compaction::CompactedInfo};
 use chronik_mutants::{Mutant, is_injected};
-use chronik_sorted::SortedMap;
 use chronik_wire::codec::{DecodeError, Reader, put_unsigned_varlong, put_varlong};
 use chronik_wire::level::Level;
-use chronik_wire::types::{NodeId, Offset};
+use chronik_wire::types::Offset;
 
 use crate::limits;
 
@@ -177,15 +176,6 @@ impl CompactionState {
             confirmed: None,
         })
     }
-}
-
-/// What a leader needs in order to confirm a compaction. It is not replicated.
-#[derive(Debug, Default)]
-pub(crate) struct CompactionReports {
-    /// The offset up to which each member has reported a compaction.
-    pub(crate) ends: SortedMap<NodeId, Offset>,
-    /// The wall-clock time minus the host's time at the last periodic check, because a report arrives without the former.
-    pub(crate) wall_clock_offset_ms: Option<i64>,
 }
 
 /// Appends the encoded plan to `out`.

@@ -52,6 +52,7 @@ fn produce_keyed(world: &mut World, leader: i32, from: usize, count: usize) {
 fn compact(world: &mut World, now_ms: i64) {
     for node in world.node_ids() {
         if let Some(host) = world.node(node.0).host.as_mut() {
+            host.set_wall_clock(now_ms);
             host.run_retention(now_ms);
         }
     }
@@ -212,6 +213,19 @@ fn tombstones_age_from_the_compaction_of_the_slowest_replica() {
             }
         }
     }
+}
+
+#[test]
+fn a_check_with_an_old_time_does_not_shorten_the_retention_of_tombstones() {
+    let mut world = world_with_compacted_topic();
+    produce_keyed(&mut world, 1, 0, 80);
+    world.host(1).set_wall_clock(HOUR_MS);
+    world.host(1).run_compaction(HOUR_MS - 3_000);
+    world.settle();
+    compact(&mut world, HOUR_MS + 999);
+    assert!(compacted_tombstones(&mut world, 1) > 0);
+    compact(&mut world, HOUR_MS + 1_000);
+    assert_eq!(compacted_tombstones(&mut world, 1), 0);
 }
 
 #[test]

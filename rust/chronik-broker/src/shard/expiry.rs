@@ -8,6 +8,7 @@ use chronik_replica::{ExpiredRecords, Host};
 use chronik_sorted::SortedSet;
 use chronik_wire::types::PartitionKey;
 
+use crate::shard::context::ShardContext;
 use crate::shard::expiry_evidence::ExpiryEvidence;
 use crate::shard::single_task::SingleTask;
 
@@ -45,7 +46,10 @@ impl Expiry {
         evidence.context.hosts.own_host().borrow_mut().run_housekeeping();
         task.spawn_if_idle(&*self.evidence.context.runtime, async move {
             if let Some(time_ms) = evidence.confirm_time().await {
-                check(&mut evidence.context.hosts.own_host().borrow_mut(), time_ms);
+                let ShardContext { hosts, node, runtime, .. } = &evidence.context;
+                let mut host = hosts.own_host().borrow_mut();
+                host.set_wall_clock(node.clock.now_ms(&**runtime).max(time_ms));
+                check(&mut host, time_ms);
             }
         });
     }

@@ -6,7 +6,7 @@ use super::runtime::Runtime;
 use crate::limits::CLOCK_DEVIATION_MS_MAX;
 
 /// Returns the latest time that `majority` of the `clocks` have reached, if they also agree with each other. A clock that
-/// is far behind must not count either, because the retention of tombstones starts at this time.
+/// is far behind must not count either, because the retention of tombstones can start at this time.
 pub(crate) fn agreed_time(clocks: &mut [i64], majority: usize) -> Option<i64> {
     clocks.sort_unstable();
     clocks

@@ -367,6 +367,19 @@ impl Host {
         })
     }
 
+    /// Reports the current wall-clock time, at which retention periods start. Call it before each periodic check, whose own
+    /// time only has to have passed.
+    pub fn set_wall_clock(&mut self, now_wall_ms: i64) {
+        let env = &mut self.replicas.shared.env;
+        env.wall_clock_offset_ms = Some(now_wall_ms.saturating_sub_unsigned(env.now_ms));
+    }
+
+    /// Makes a cleanup that a test has requested use only its own time. The host's estimate can be a few milliseconds late, and
+    /// a test that advances the clock by exactly `delete.retention.ms` would then still find the tombstones.
+    fn forget_wall_clock(&mut self) {
+        self.replicas.shared.env.wall_clock_offset_ms = None;
+    }
+
     /// Makes every leader on this host propose the retention, producer expiry and compaction that are due at
     /// this wall-clock time.
     pub fn run_retention(&mut self, now_wall_ms: i64) {
@@ -375,6 +388,7 @@ impl Host {
 
     /// Like [`run_retention`](Self::run_retention), but also for topics whose retention applies only on request.
     pub fn run_requested_retention(&mut self, now_wall_ms: i64) {
+        self.forget_wall_clock();
         self.replicas.for_each_replica(|replica, shared| replica.run_retention(now_wall_ms, true, shared));
     }
 
@@ -383,6 +397,7 @@ impl Host {
     /// Returns true if the replica has no cleanup left to do; call it again until it does. A follower is up to date
     /// only after it has also applied what its leader had applied when the leader returned true.
     pub fn run_cleanup_step(&mut self, key: PartitionKey, now_wall_ms: i64, cleanup: Cleanup) -> bool {
+        self.forget_wall_clock();
         let clean_up = |replica: &mut Replica, shared: &mut Shared| {
             replica.stop_reason().is_some() || replica.run_cleanup_step(now_wall_ms, cleanup, shared)
         };

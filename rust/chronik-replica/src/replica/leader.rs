@@ -2,12 +2,12 @@
 
 use chronik_log::Index;
 use chronik_mutants::{Mutant, is_injected};
-use chronik_wire::types::NodeId;
+use chronik_sorted::SortedMap;
+use chronik_wire::types::{NodeId, Offset};
 use raft::eraftpb::Message;
 
 use super::learners::Learners;
 use super::raft_member::RaftMember;
-use crate::compaction::CompactionReports;
 use crate::ids::epoch_of;
 use crate::isr::IsrTracker;
 use crate::limits;
@@ -55,7 +55,8 @@ pub(super) struct Followers {
     /// The ISR that was last announced. `None` until the leader has applied an entry of its own term.
     announced_isr: Option<Vec<NodeId>>,
     pub(super) last_transfer: LastTransfer,
-    pub(super) compaction: CompactionReports,
+    /// The offset up to which each member has reported a compaction.
+    pub(super) compacted_ends: SortedMap<NodeId, Offset>,
 }
 
 impl Followers {

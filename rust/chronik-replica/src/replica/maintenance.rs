@@ -59,13 +59,11 @@ impl Replica {
             && shared.env.level >= Level::V7
             && self.log().needs_write_time()
         {
-            let control = Control::WriteTime { below: self.high_watermark, now_ms: now_wall_ms };
+            let now_ms = shared.env.period_start_ms(now_wall_ms);
+            let control = Control::WriteTime { below: self.high_watermark, now_ms };
             self.propose_control(control, &shared.env, &mut shared.queues);
         }
         self.run_compaction(now_wall_ms, shared);
-        if is_requested {
-            self.stop_confirming_on_reports();
-        }
     }
 
     fn propose_due_retention(&mut self, now_wall_ms: i64, is_requested: bool, shared: &mut Shared) {
@@ -187,7 +185,6 @@ impl Replica {
         Cleanup { end, is_forced }: Cleanup,
         shared: &mut Shared,
     ) -> bool {
-        self.stop_confirming_on_reports();
         self.request_compaction_job(&mut shared.queues);
         if self.log().log_start() < end {
             // A forced cleanup is a request for compaction, not for retention.

@@ -48,7 +48,7 @@ impl Replica {
         let interval_ms = if is_nearly_full { 1 } else { (lifetime_ms / CLOCKS_PER_LIFETIME).max(1) };
         let needs_clock =
             producers.needs_clock() && now_ms >= producers.clock_ms().saturating_add_unsigned(interval_ms);
-        let now_ms = now_ms.max(producers.clock_ms());
+        let now_ms = env.period_start_ms(now_ms).max(producers.clock_ms());
         if needs_clock {
             self.propose_control(Control::ProducerClock { now_ms, forget_before_ms: 0 }, env, queues);
         }

@@ -56,16 +56,14 @@ impl Replica {
 
     pub(super) fn on_follower_compacted(&mut self, follower: NodeId, end: Offset, shared: &mut Shared) {
         if self.member.is_leader() && self.member.other_members().any(|node| node == follower) {
-            self.followers.compaction.ends.insert(follower, end);
+            self.followers.compacted_ends.insert(follower, end);
             self.confirm_if_reported(shared);
         }
     }
 
     /// Runs a leader's periodic check: confirms a compaction, or requests the reports that are missing for that.
     pub(super) fn check_confirmation(&mut self, now_wall_ms: i64, shared: &mut Shared) {
-        self.followers.compaction.wall_clock_offset_ms =
-            Some(now_wall_ms.saturating_sub_unsigned(shared.env.now_ms));
-        self.confirm_if_reported(shared);
+        self.confirm_reported(shared.env.period_start_ms(now_wall_ms), shared);
         let (end, Shared { env, outbox, .. }) = (self.compacted_end(), shared);
         if self.may_confirm(end, env) {
             for (follower, _) in
@@ -76,24 +74,22 @@ impl Replica {
         }
     }
 
-    /// Leaves the confirmation to a cleanup that a test has requested, until the next periodic check. The time of
-    /// a report is an estimate that can be a few milliseconds late. A test that advances the clock by exactly
-    /// `delete.retention.ms` would then still find the tombstones.
-    pub(super) fn stop_confirming_on_reports(&mut self) {
-        self.followers.compaction.wall_clock_offset_ms = None;
-    }
-
     /// Confirms the leader's compaction without waiting for any follower.
     pub(super) fn confirm_own_compaction(&mut self, now_wall_ms: i64, shared: &mut Shared) {
         self.confirm(TombstoneMark { below: self.compacted_end(), since_ms: now_wall_ms }, shared);
     }
 
+    /// Confirms a compaction between two periodic checks.
     fn confirm_if_reported(&mut self, shared: &mut Shared) {
-        let Some(offset_ms) = self.followers.compaction.wall_clock_offset_ms else { return };
+        if let Some(now_wall_ms) = shared.env.wall_clock_ms() {
+            self.confirm_reported(now_wall_ms, shared);
+        }
+    }
+
+    fn confirm_reported(&mut self, since_ms: i64, shared: &mut Shared) {
         let end = self.compacted_end();
         if self.may_confirm(end, &shared.env) {
             let reported = self.awaited_followers(&shared.env).into_iter().map(|(_, reported)| reported);
-            let since_ms = offset_ms.saturating_add_unsigned(shared.env.now_ms);
             self.confirm(TombstoneMark { below: reported.fold(end, Offset::min), since_ms }, shared);
         }
     }
@@ -116,7 +112,7 @@ impl Replica {
         let isr = self.followers.isr_members(self.settings.replica_lag_max_ms, &self.member, env.now_ms);
         let needs_files = |node| self.member.matched_index(node).next() < self.log().first_index();
         let awaited = self.member.other_members().filter(|node| isr.contains(node) || !needs_files(*node));
-        let ends = &self.followers.compaction.ends;
+        let ends = &self.followers.compacted_ends;
         awaited.map(|node| (node, ends.get(&node).copied().unwrap_or_default())).collect()
     }
 }

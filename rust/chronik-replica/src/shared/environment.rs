@@ -37,6 +37,8 @@ pub(crate) struct Environment {
     pub(crate) counters: Arc<ReplicaCounters>,
     pub(crate) logger: slog::Logger,
     pub(crate) now_ms: u64,
+    /// The wall-clock time minus `now_ms`, as of the last periodic check.
+    pub(crate) wall_clock_offset_ms: Option<i64>,
     /// Whether this node's votes and acknowledgements count toward a quorum.
     pub(crate) voter_status: VoterStatus,
     /// The cluster level that this node has stored. It determines which message, entry and file formats may
@@ -93,6 +95,7 @@ impl Environment {
             counters,
             logger: crate::logging::raft_logger(),
             now_ms: 0,
+            wall_clock_offset_ms: None,
             voter_status: VoterStatus::default(),
             level: Level::LATEST,
             is_suspended: false,
@@ -110,6 +113,17 @@ impl Environment {
     /// Updates the current time. An earlier time is ignored, so the clock is monotonic.
     pub(crate) fn advance_clock(&mut self, now_ms: u64) {
         self.now_ms = self.now_ms.max(now_ms);
+    }
+
+    /// Returns an estimate of the current wall-clock time, if the host has one.
+    pub(crate) fn wall_clock_ms(&self) -> Option<i64> {
+        self.wall_clock_offset_ms.map(|offset_ms| offset_ms.saturating_add_unsigned(self.now_ms))
+    }
+
+    /// Returns the time at which a check starts a retention period. The check's own time can be seconds old. That is safe for
+    /// deciding what has expired, but a period that started then would end too early.
+    pub(crate) fn period_start_ms(&self, check_wall_ms: i64) -> i64 {
+        self.wall_clock_ms().map_or(check_wall_ms, |wall_ms| wall_ms.max(check_wall_ms))
     }
 
     /// Whether another node is down or unresponsive.
