@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Literal
 
 from . import _chronik
 from ._chronik import Snapshot
-from ._cluster import faults, initial_schemas, initial_topics, options, settings
+from ._cluster import faults, initial_schemas, initial_topics, options
 from ._cluster.applications import Applications
 from ._cluster.base import runtime_of
 from ._cluster.client_faults import ClientFaults
@@ -231,14 +231,14 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
     def _start(self) -> None:
         self._nodes: dict[_chronik.NodeInfo, Node] = {}
         self._writers, self._is_entered, self._scopes.latest = {}, False, Checkpoint()
-        engine, ignored = self._runtime.start(self._initial_snapshot, owner=self)
+        setting_warnings = self._runtime.start(self._initial_snapshot, owner=self)
         initial_topics.create(self._initial_topics, self.create_topic)
         schema_warnings = initial_schemas.seed(self._initial_schemas, self._registry())
         self._runtime.begin_timeline()
         hooks.started.add(self)
         for callback in hooks.on_start:
             callback(self)
-        for text in (*settings.join_warnings([*ignored, *engine.warnings()]), *schema_warnings):
+        for text in (*setting_warnings, *schema_warnings):
             warnings.warn(text, ChronikWarning, stacklevel=3)
         if not self._runtime.options.read_gate:
             text = f"{options.READ_GATE_SETTING}=off: reads may be stale or falsely empty; use it only to verify a test"

@@ -150,8 +150,7 @@ def test_an_option_or_a_snapshot_overrides_the_node_id_and_the_rack_with_a_warni
         with chronik.Cluster.open(tmp_path / "saved", config=config) as opened:
             assert [(node.id, node.rack) for node in opened.nodes] == [(5, "west")]
     causes = ["first_node_id=", "racks=", "the snapshot", "the snapshot"]
-    lines = [line for warning in caught for line in str(warning.message).splitlines()]
-    assert all(cause in line for cause, line in zip(causes, lines, strict=True))
+    assert all(cause in str(warning.message) for cause, warning in zip(causes, caught, strict=True))
 
 
 def test_all_settings_without_an_effect_share_one_warning():

@@ -121,13 +121,13 @@ class Runtime:
         # The lock is replaced because it may be held by a thread that does not exist in the child.
         self.pid, self.lock = os.getpid(), threading.RLock()
 
-    def start(self, snapshot: _chronik.Snapshot | None, owner: Any) -> tuple[_chronik.Cluster, list[str]]:
-        """Starts the engine, and returns it with warnings about ignored settings.
+    def start(self, snapshot: _chronik.Snapshot | None, owner: Any) -> list[str]:
+        """Starts the engine, and returns the warnings about ignored settings.
 
         The caller holds :attr:`lock`, and calls :meth:`release_engine` after a failure.
         """
         self.options, ignored = settings.translate(self.options, has_snapshot=snapshot is not None)
-        ignored = self.earlier_warnings + ignored
+        ignored.without_effect[:0] = self.earlier_warnings
         lifetime.install_hooks()
         logs.acquire(self)
         self.owner = owner
@@ -141,7 +141,7 @@ class Runtime:
         self.refresh_nodes(engine)
         self._is_node_list_current = True
         self.steps, self.faults = StepLog(), FaultTable()
-        return engine, ignored
+        return ignored.warnings(engine.warnings())
 
     def stop(self) -> None:
         """Stops the engine and waits for its threads. Does nothing if it is not running."""

@@ -40,10 +40,6 @@ class _SharedEngine(RemoteEngine):
         self.options = Options(*fields)
         self._began_ns: int = self._session_began_ns
 
-    def warnings(self) -> list[str]:
-        """Returns none, because the controller has issued them."""
-        return []
-
     def begin_timeline(self) -> None:
         self._began_ns = clock.monotonic_ns()
 
@@ -61,11 +57,11 @@ class _SharedRuntime(Runtime):
         super().__init__(engine.options)
         self._remote = cast("_chronik.Cluster", engine)
 
-    def start(self, snapshot: _chronik.Snapshot | None, owner: object) -> tuple[_chronik.Cluster, list[str]]:
+    def start(self, snapshot: _chronik.Snapshot | None, owner: object) -> list[str]:
         self.engine, self.owner = self._remote, owner
         self._schema_registry_url = self._remote.schema_registry_url()
         self.refresh_nodes(self._remote)
-        return self._remote, []
+        return []  # The controller has issued the warnings.
 
     def stop(self) -> None:
         raise_unavailable("stop")
