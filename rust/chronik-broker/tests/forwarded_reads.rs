@@ -108,6 +108,18 @@ fn local_and_forwarded_partitions_share_the_size_limit_and_take_turns_in_a_sessi
 }
 
 #[test]
+fn a_straggler_does_not_let_local_records_displace_a_large_forwarded_batch() {
+    let mut cluster = start_cluster();
+    produce(&mut cluster, 0, "a");
+    produce(&mut cluster, 1, &"b".repeat(1_000));
+    cluster.hold_link(PINNED, NodeId(3));
+    let mut request = fetch_all([0; 3], 0);
+    request.topics[0].partitions.swap(0, 1);
+    request.topics[0].partitions[0].partition_max_bytes = 500;
+    assert_eq!(fetch(&mut cluster, &request)[..2], [(OK, "b".repeat(1_000)), (OK, "a".to_owned())]);
+}
+
+#[test]
 fn a_long_poll_ends_when_local_and_forwarded_records_together_reach_min_bytes() {
     let mut cluster = start_cluster();
     let batch_bytes = single_record("a").build().expect("a batch").len() as i32;

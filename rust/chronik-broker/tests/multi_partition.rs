@@ -116,6 +116,29 @@ fn a_failed_gate_in_tail_mode_does_not_lift_the_size_limit() {
 }
 
 #[test]
+fn a_long_poll_shares_the_size_limit_in_request_order_whichever_partition_grows() {
+    let mut cluster = cluster_with_two_topics(&[]);
+    cluster.produce_value("a", &"x".repeat(1_000));
+    cluster.produce_value("b", "y");
+    let mut counts_after_write = |offset, max_bytes, partition_max_bytes| {
+        let mut request = multi_fetch_request(&[("a", offset), ("b", 0)], 500);
+        (request.min_bytes, request.max_bytes) = (5_000, max_bytes);
+        request.topics[0].partitions[0].partition_max_bytes = partition_max_bytes;
+        let mut pending = Box::pin(cluster.start_request(ONE, false, FETCH_VERSION, &request));
+        assert!(cluster.run_for_ms(100, pending.as_mut()).is_none());
+        cluster.produce_value("a", &"x".repeat(1_000));
+        let response = cluster.run(pending).expect("open").expect("a response");
+        response.responses.iter().map(|topic| record_values(&topic.partitions[0]).len()).collect::<Vec<_>>()
+    };
+    assert_eq!(
+        counts_after_write(0, 10_000, 500),
+        [1, 1],
+        "the first batch may exceed its partition's limit"
+    );
+    assert_eq!(counts_after_write(2, 500, 500), [1, 0], "a new first batch displaces later partitions");
+}
+
+#[test]
 fn only_a_large_fetch_yields_the_cpu() {
     let mut cluster = cluster_with_two_topics(&[]);
     for _ in 0..3 {

@@ -27,7 +27,9 @@ use chronik_wire::messages::fetch::{FetchPartition, PartitionData};
 use chronik_wire::types::{NodeId, PartitionKey};
 use tokio::sync::oneshot;
 
-use crate::api::fetch::replica_steps::{Admission, FetchTarget, PartitionReadResult, ReadPermit, error_data};
+use crate::api::fetch::replica_steps::{
+    Admission, FetchTarget, PartitionReadResult, ReadLimit, ReadPermit, error_data,
+};
 
 /// The progress of one partition within a Fetch request.
 pub(crate) enum FetchState {
@@ -280,6 +282,15 @@ impl PartitionFetch {
         } else {
             FetchState::Served(permit)
         };
+    }
+
+    /// Drops the batches that exceed `limit`, because partitions earlier in the request have grown since the last read.
+    pub(crate) fn cut_to(&mut self, limit: ReadLimit) {
+        let held_bytes = self.record_bytes();
+        if held_bytes > limit.max_bytes {
+            self.result = limit.cut(std::mem::take(&mut self.result));
+            self.reaches_end &= self.record_bytes() == held_bytes;
+        }
     }
 
     /// Moves from `Served` back to `Readable`, so that newer records are read; does nothing in other states.

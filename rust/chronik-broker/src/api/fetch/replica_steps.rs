@@ -128,7 +128,7 @@ pub(crate) struct ReadLimit {
 }
 
 impl ReadLimit {
-    /// Returns the limit for one partition of a response in which the other partitions already hold
+    /// Returns the limit for one partition of a response in which the partitions before it hold
     /// `used_bytes`.
     pub(crate) fn new(
         request: &FetchPartition,

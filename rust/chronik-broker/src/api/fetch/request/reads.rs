@@ -6,6 +6,9 @@
 //!
 //! A read continues after the records that the request already has, so waiting for `min_bytes` reads no byte twice. A large
 //! read takes several such steps, between which the shard serves writes.
+//!
+//! Every pass shares the bytes out from the first partition on. Records from an earlier pass therefore never displace those
+//! of a partition that precedes them.
 
 use std::collections::VecDeque;
 
@@ -38,17 +41,10 @@ impl ActiveFetch {
         let broker = &self.context.broker;
         let mut shards: Vec<ShardReads> =
             (0..broker.hosts.shard_count()).map(|_| ShardReads::default()).collect();
-        let mut used_bytes = 0;
         for part in &self.partitions {
-            match readable(part) {
-                Some(permit) => {
-                    let spec =
-                        FetchSpec::new(permit.target, &part.request, &self.options).after(&part.result);
-                    shards[broker.hosts.shard(permit.target.key)].unread.push_back((spec, permit));
-                }
-                // A readable partition counts when its turn comes.
-                None if part.received().is_none() => used_bytes += part.record_bytes(),
-                None => {}
+            if let Some(permit) = readable(part) {
+                let spec = FetchSpec::new(permit.target, &part.request, &self.options).after(&part.result);
+                shards[broker.hosts.shard(permit.target.key)].unread.push_back((spec, permit));
             }
         }
         let (memory, admission) = (&broker.node.config.memory, self.admission.take());
@@ -56,10 +52,10 @@ impl ActiveFetch {
         let max_bytes = self.max_bytes.min(response_memory::allowance(memory));
         let shard_count = shards.iter().filter(|shard| !shard.unread.is_empty()).count();
 
-        let mut yielded_at_bytes = used_bytes;
+        let (mut used_bytes, mut yielded_at_bytes) = (0, 0);
         for part in &mut self.partitions {
+            let limit = ReadLimit::new(&part.request, max_bytes, used_bytes, may_use_reserve);
             if let Some(data) = part.received() {
-                let limit = ReadLimit::new(&part.request, max_bytes, used_bytes, may_use_reserve);
                 let received_bytes = data.records.len();
                 part.result = limit.within(memory).cut(data.clone());
                 part.lacks_memory = received_bytes > 0 && used_bytes + part.record_bytes() == 0;
@@ -69,9 +65,12 @@ impl ActiveFetch {
                     // This drops the received records.
                     part.finish(part.result.clone());
                 }
-                used_bytes += part.record_bytes();
             }
-            let Some(permit) = readable(part) else { continue };
+            let Some(permit) = readable(part) else {
+                part.cut_to(limit);
+                used_bytes += part.record_bytes();
+                continue;
+            };
             let key = permit.target.key;
             let shard = &mut shards[broker.hosts.shard(key)];
             if shard.ahead.is_empty() {
@@ -92,7 +91,6 @@ impl ActiveFetch {
                 };
                 *shard = broker.hosts.run_on_host(key, read).await.unwrap_or_default();
             }
-            let limit = ReadLimit::new(&part.request, max_bytes, used_bytes, may_use_reserve);
             let mut ahead = shard.ahead.pop_front();
             while readable(part).is_some() {
                 let result = match ahead.take() {
