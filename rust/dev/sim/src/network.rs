@@ -194,6 +194,10 @@ impl Network {
         self.strays.remove(&fault);
     }
 
+    pub(crate) fn set_background_noise(&mut self, noise: Noise) {
+        self.plan.noise = noise;
+    }
+
     /// Removes all faults, and the plan's background noise too.
     pub(crate) fn heal_all(&mut self) {
         self.cuts.clear();

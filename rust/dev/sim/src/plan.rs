@@ -214,7 +214,7 @@ pub struct NetworkPlan {
     pub remote_node: Option<i32>,
     /// Whether the messages of a link arrive in order, as over TCP.
     pub ordered: bool,
-    /// The background noise during the whole fault phase.
+    /// The background noise during setup and the whole fault phase.
     #[serde(flatten)]
     pub noise: Noise,
     /// Probability, in thousandths, that a message in flight survives a cut.

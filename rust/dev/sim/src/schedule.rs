@@ -33,8 +33,8 @@ use crate::plan::Plan;
 use crate::random::Random;
 use crate::simulation::{ClusterSnapshot, RewindStep, Simulation};
 
-/// Simulated time within which setup must complete, in microseconds.
-const SETUP_US: u64 = 60_000_000;
+/// Simulated time after which setup continues without background noise, in microseconds.
+const NOISY_SETUP_US: u64 = 60_000_000;
 /// Simulated time within which each recovery step must complete, in microseconds.
 const LIVENESS_US: u64 = 30_000_000;
 /// Simulated time within which background work must complete, in microseconds. The work may first have to
@@ -186,8 +186,12 @@ impl Schedule {
             creating_users.await;
             *slot.borrow_mut() = Some(topics);
         }));
-        if !self.simulation.run_until(SETUP_US, |_| created.borrow().is_some()) {
-            self.findings.push(Finding::new("liveness", "the topics were never created"));
+        // Background noise is a fault that can prevent progress, for example by stalling most ordered links.
+        let is_done = |_: &Simulation| created.borrow().is_some();
+        if !self.simulation.run_until(NOISY_SETUP_US, is_done)
+            && !self.simulation.run_without_noise_until(NOISY_SETUP_US + LIVENESS_US, is_done)
+        {
+            self.findings.push(Finding::new("liveness", "the topics and users were never created"));
         }
         created.take()
     }

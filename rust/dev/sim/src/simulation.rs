@@ -45,7 +45,7 @@ use crate::coverage::CoverageCounters;
 use crate::engine::{Tasks, Trace};
 use crate::environment::{Environment, Event, Incarnation, NodeSet, TimerKind};
 use crate::network::{Link, Network};
-use crate::plan::Plan;
+use crate::plan::{Noise, Plan};
 use crate::random::{Random, SharedRandom};
 use crate::schedule::OutputMode;
 use crate::sockets::Socket;
@@ -111,6 +111,18 @@ impl Simulation {
         for (number, fault) in self.plan.faults.iter().enumerate() {
             self.env.schedule_after(fault.at_ms * 1_000, Event::FaultBegins(number));
         }
+    }
+
+    /// Like [`Simulation::run_until`], but suspends the plan's background noise meanwhile.
+    pub(crate) fn run_without_noise_until(
+        &mut self,
+        until_us: u64,
+        done: impl Fn(&Simulation) -> bool,
+    ) -> bool {
+        self.links.set_background_noise(Noise::default());
+        let is_done = self.run_until(until_us, done);
+        self.links.set_background_noise(self.plan.network.noise);
+        is_done
     }
 
     /// Returns how often each kind of fault took effect.

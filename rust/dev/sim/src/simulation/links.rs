@@ -126,6 +126,10 @@ impl Links {
         }
     }
 
+    pub(super) fn set_background_noise(&mut self, noise: Noise) {
+        self.network.set_background_noise(noise);
+    }
+
     /// Removes all network faults and the background noise.
     pub(super) fn heal_all(&mut self) {
         self.network.heal_all();
