@@ -202,6 +202,9 @@ pub const COORDINATOR_RETRY_MS: u64 = 50;
 pub const REGISTRY_RESEND_MS: u64 = 2_000;
 /// Maximum memory of the parsed schemas that one node caches; the least recently used are evicted.
 pub const PARSED_SCHEMA_BYTES_MAX: usize = 128 << 20;
+/// Memory that the caches of parsed schemas keep when the registry's state fills their share. Without it, a full registry
+/// would make schema validation parse a schema for each batch.
+pub const SCHEMA_CACHES_BYTES_MIN: usize = 1 << 20;
 /// Bytes that a cache entry counts toward [`PARSED_SCHEMA_BYTES_MAX`] for the schema and for each dependency, in addition
 /// to the parsed form.
 pub const PARSED_SCHEMA_OVERHEAD_BYTES: usize = 512;

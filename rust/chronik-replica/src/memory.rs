@@ -67,7 +67,7 @@ uses! {
     Producers = "producers", 8;
     /// Groups, offsets, transactional ids and share-partitions.
     Coordinators = "coordinators", 15;
-    /// Parsed schemas.
+    /// The Schema Registry's state, and parsed schemas.
     Schemas = "schemas", 4;
     /// The key maps and buffers of running compactions.
     Compaction = "compaction", 6;

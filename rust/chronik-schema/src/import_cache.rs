@@ -2,6 +2,7 @@
 
 use std::any::Any;
 use std::collections::VecDeque;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::error::SchemaError;
@@ -14,12 +15,12 @@ use crate::limits::{MAX_CACHED_IMPORT_BYTES, MAX_CACHED_IMPORTS};
 /// records can contain, so it never keeps an evicted entry alive.
 pub struct ImportCache {
     entries: Mutex<VecDeque<Entry>>,
-    bytes_max: usize,
+    bytes_max: AtomicUsize,
 }
 
 impl Default for ImportCache {
     fn default() -> ImportCache {
-        ImportCache::new(MAX_CACHED_IMPORT_BYTES)
+        ImportCache { entries: Mutex::default(), bytes_max: AtomicUsize::new(MAX_CACHED_IMPORT_BYTES) }
     }
 }
 
@@ -31,9 +32,10 @@ struct Entry {
 }
 
 impl ImportCache {
-    /// Creates a cache that also stays within `bytes_max`.
-    pub fn new(bytes_max: usize) -> ImportCache {
-        ImportCache { entries: Mutex::default(), bytes_max: bytes_max.min(MAX_CACHED_IMPORT_BYTES) }
+    /// Keeps the cache within `bytes_max` too, and evicts the entries that no longer fit.
+    pub fn resize(&self, bytes_max: usize) {
+        self.bytes_max.store(bytes_max.min(MAX_CACHED_IMPORT_BYTES), Ordering::Relaxed);
+        self.evict_excess(&mut self.lock());
     }
 
     /// An estimate of the memory that the entries use.
@@ -65,7 +67,7 @@ impl ImportCache {
         let parsed = Arc::new(parsed);
         let key_bytes = dependencies.iter().map(|found| found.name.len() + found.text.len());
         let bytes = parsed_bytes + key_bytes.chain(imports.iter().map(String::len)).sum::<usize>();
-        if bytes <= self.bytes_max {
+        if bytes <= self.bytes_max.load(Ordering::Relaxed) {
             let dependencies =
                 dependencies.iter().map(|found| (found.name.into(), found.text.into())).collect();
             let entry = Entry { imports: imports.to_vec(), dependencies, parsed: parsed.clone(), bytes };
@@ -73,14 +75,18 @@ impl ImportCache {
             // Another thread may have parsed the same dependencies meanwhile.
             entries.retain(|entry| !is_match(entry));
             entries.push_front(entry);
-            entries.truncate(MAX_CACHED_IMPORTS);
-            let mut total = 0;
-            entries.retain(|entry| {
-                total += entry.bytes;
-                total <= self.bytes_max
-            });
+            self.evict_excess(&mut entries);
         }
         Ok(parsed)
+    }
+
+    fn evict_excess(&self, entries: &mut VecDeque<Entry>) {
+        entries.truncate(MAX_CACHED_IMPORTS);
+        let (mut total, bytes_max) = (0, self.bytes_max.load(Ordering::Relaxed));
+        entries.retain(|entry| {
+            total += entry.bytes;
+            total <= bytes_max
+        });
     }
 
     fn lock(&self) -> MutexGuard<'_, VecDeque<Entry>> {
@@ -109,5 +115,8 @@ mod tests {
         let missed = ["a", "b", "a", "c", "a", "b"].map(|text| misses(&cache, text));
         assert_eq!(missed, [true, true, false, true, false, true]);
         assert!(cache.memory_bytes() <= MAX_CACHED_IMPORT_BYTES);
+
+        cache.resize(MAX_CACHED_IMPORT_BYTES / 2);
+        assert_eq!(["b", "a"].map(|text| misses(&cache, text)), [false, true]);
     }
 }

@@ -108,13 +108,20 @@ impl Coordinators {
         key: PartitionKey,
     ) -> Option<Box<dyn StateMachine>> {
         let topic = InternalTopic::of(topic)?;
-        let charge = self.config.memory.charge(topic.memory_use(), 0);
+        let mut charge = self.config.memory.charge(topic.memory_use(), 0);
+        let schemas = matches!(topic, InternalTopic::Schemas).then(|| Arc::clone(&self.schemas));
+        let on_size = Box::new(move |bytes| {
+            if let Some(schemas) = &schemas {
+                schemas.fit_caches_to_state(bytes);
+            }
+            charge.set(bytes);
+        });
         Some(match topic {
-            InternalTopic::ConsumerOffsets => self.groups.create_state_machine(key, charge),
-            InternalTopic::TransactionState => self.transactions.create_state_machine(key, charge),
-            InternalTopic::ShareGroupState => self.share_states.create_state_machine(key, charge),
+            InternalTopic::ConsumerOffsets => self.groups.create_state_machine(key, on_size),
+            InternalTopic::TransactionState => self.transactions.create_state_machine(key, on_size),
+            InternalTopic::ShareGroupState => self.share_states.create_state_machine(key, on_size),
             InternalTopic::Schemas => {
-                let state_machine = self.registry.create_state_machine(key, charge);
+                let state_machine = self.registry.create_state_machine(key, on_size);
                 self.schemas.set_replica(self.registry.get(key).map(|partition| partition.shared_state()));
                 state_machine
             }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use chronik_coordinator::coordinator::{CoordinatorRecord, CoordinatorState, OpenTransaction};
 use chronik_log::Index;
-use chronik_replica::{Charge, StateMachine, StateMachineError};
+use chronik_replica::{StateMachine, StateMachineError};
 use chronik_sorted::SortedMap;
 use chronik_wire::batch::{BatchView, ControlMarker};
 use chronik_wire::codec::DecodeErrorKind;
@@ -50,10 +50,10 @@ impl<S> Default for CoordinatorPartitions<S> {
 impl<S: CoordinatorState> CoordinatorPartitions<S> {
     /// Registers a partition with an empty state, and returns the state machine for its replica, which is
     /// about to be opened.
-    pub(crate) fn create_state_machine(&self, key: PartitionKey, charge: Charge) -> Box<dyn StateMachine> {
+    pub(crate) fn create_state_machine(&self, key: PartitionKey, on_size: OnSize) -> Box<dyn StateMachine> {
         let partition = Rc::new(CoordinatorPartition::default());
         self.0.borrow_mut().insert(key, Rc::clone(&partition));
-        Box::new(PartitionStateMachine { key, partition, charge: Some(charge) })
+        Box::new(PartitionStateMachine { key, partition, on_size })
     }
 
     pub(super) fn get(&self, key: PartitionKey) -> Option<Rc<CoordinatorPartition<S>>> {
@@ -97,22 +97,23 @@ pub fn offline_coordinator<S: CoordinatorState>(
 ) -> (Box<dyn StateMachine>, Arc<RwLock<S>>) {
     let partition = Rc::new(CoordinatorPartition::default());
     let state = partition.shared_state();
-    (Box::new(PartitionStateMachine { key, partition, charge: None }), state)
+    (Box::new(PartitionStateMachine { key, partition, on_size: Box::new(|_| {}) }), state)
 }
+
+/// Receives the memory of a partition's state, in bytes, after each change.
+pub(crate) type OnSize = Box<dyn FnMut(usize)>;
 
 /// The state machine to which the replica of a coordinator partition applies its committed batches.
 struct PartitionStateMachine<S> {
     key: PartitionKey,
     partition: Rc<CoordinatorPartition<S>>,
-    /// The memory of the state; `None` if no node runs the partition.
-    charge: Option<Charge>,
+    on_size: OnSize,
 }
 
 impl<S: CoordinatorState> PartitionStateMachine<S> {
-    fn update_charge(&mut self) {
-        if let Some(charge) = &mut self.charge {
-            charge.set(self.partition.state.read().memory_bytes());
-        }
+    fn report_size(&mut self) {
+        let bytes = self.partition.state.read().memory_bytes();
+        (self.on_size)(bytes);
     }
 
     fn apply_batch(&self, batch: &Bytes) -> Result<(), String> {
@@ -154,7 +155,7 @@ impl<S: CoordinatorState> StateMachine for PartitionStateMachine<S> {
         self.apply_batch(batch).map_err(|error| {
             StateMachineError(format!("cannot decode the coordinator batch at offset {base_offset}: {error}"))
         })?;
-        self.update_charge();
+        self.report_size();
         Ok(())
     }
 
@@ -178,7 +179,7 @@ impl<S: CoordinatorState> StateMachine for PartitionStateMachine<S> {
         let restored = S::restore(snapshot)
             .map_err(|error| StateMachineError(format!("cannot decode the coordinator snapshot: {error}")))?;
         *self.partition.state.write() = restored;
-        self.update_charge();
+        self.report_size();
         Ok(())
     }
 }

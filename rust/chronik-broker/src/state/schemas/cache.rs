@@ -55,11 +55,11 @@ pub(super) struct ParsedSchemas {
 }
 
 impl ParsedSchemas {
-    pub(super) fn new(bytes_max: usize) -> ParsedSchemas {
-        ParsedSchemas {
-            bytes_max: bytes_max.min(limits::PARSED_SCHEMA_BYTES_MAX),
-            ..ParsedSchemas::default()
-        }
+    /// Sets the size of the cache, and returns the entries that no longer fit.
+    pub(super) fn resize(&mut self, bytes_max: usize) -> Vec<CacheEntry> {
+        let earlier = std::mem::replace(&mut self.bytes_max, bytes_max.min(limits::PARSED_SCHEMA_BYTES_MAX));
+        // Otherwise, a single entry that exceeds the cache may stay.
+        if self.bytes_max < earlier { self.evict_for(0) } else { Vec::new() }
     }
 
     pub(super) fn bytes(&self) -> usize {
@@ -79,16 +79,23 @@ impl ParsedSchemas {
     pub(super) fn insert(&mut self, key: CacheKey, entry: CacheEntry) -> Vec<CacheEntry> {
         // Another thread may have parsed the same schema meanwhile.
         let mut displaced = Vec::from_iter(self.remove(&key));
-        while self.bytes + entry.bytes > self.bytes_max
-            && let Some((_, oldest)) = self.by_last_use.pop_first()
-        {
-            displaced.extend(self.remove(&oldest));
-        }
+        displaced.extend(self.evict_for(entry.bytes));
         self.uses += 1;
         self.bytes += entry.bytes;
         self.by_last_use.insert(self.uses, key.clone());
         self.entries.insert(key, CacheEntry { last_use: self.uses, ..entry });
         displaced
+    }
+
+    /// Removes the least recently used entries until `bytes` more fit, or until the cache is empty.
+    fn evict_for(&mut self, bytes: usize) -> Vec<CacheEntry> {
+        let mut evicted = Vec::new();
+        while self.bytes + bytes > self.bytes_max
+            && let Some((_, oldest)) = self.by_last_use.pop_first()
+        {
+            evicted.extend(self.remove(&oldest));
+        }
+        evicted
     }
 
     fn remove(&mut self, key: &CacheKey) -> Option<CacheEntry> {
@@ -117,7 +124,8 @@ mod tests {
 
     #[test]
     fn schema_in_use_outlasts_newer_ones() {
-        let (mut cache, mut sources) = (ParsedSchemas::new(usize::MAX), Vec::new());
+        let (mut cache, mut sources) = (ParsedSchemas::default(), Vec::new());
+        cache.resize(usize::MAX);
         for _ in 0..12 {
             let (source, entry) = parse("{}");
             let key = CacheKey::of(&source);

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
+use chronik_coordinator::coordinator::CoordinatorState;
 use chronik_coordinator::registry::RegistryState;
 use chronik_replica::{Charge, MemoryBudget, MemoryUse};
 use chronik_schema::{ImportCache, Schema, SchemaError};
@@ -12,6 +13,7 @@ use parking_lot::{Mutex, RwLock};
 
 use super::cache::{CacheEntry, CacheKey, ParsedSchemas};
 use super::source::SchemaSource;
+use crate::limits;
 
 /// A state that one shard updates and any thread reads.
 pub(crate) type SharedState = Arc<RwLock<RegistryState>>;
@@ -24,6 +26,9 @@ pub struct NodeSchemas {
     refreshes_started: AtomicU64,
     parsed: Mutex<ParsedSchemas>,
     imports: ImportCache,
+    /// The memory that the state and the two caches share.
+    share_bytes: usize,
+    /// The memory of the two caches.
     memory: Mutex<Charge>,
 }
 
@@ -39,15 +44,31 @@ struct StateCopy {
 
 impl NodeSchemas {
     pub(crate) fn new(memory: &Arc<MemoryBudget>) -> NodeSchemas {
-        let share = memory.share(MemoryUse::Schemas);
-        NodeSchemas {
+        let schemas = NodeSchemas {
             replica: Mutex::default(),
             copy: Default::default(),
             refreshes_started: AtomicU64::new(0),
-            parsed: Mutex::new(ParsedSchemas::new(share / 4 * 3)),
-            imports: ImportCache::new(share / 4),
+            parsed: Mutex::default(),
+            imports: ImportCache::default(),
+            share_bytes: memory.share(MemoryUse::Schemas),
             memory: Mutex::new(memory.charge(MemoryUse::Schemas, 0)),
-        }
+        };
+        schemas.fit_caches_to_state(0);
+        schemas
+    }
+
+    /// Resizes the caches to the part of the share that a registry state of `state_bytes` leaves.
+    pub(crate) fn fit_caches_to_state(&self, state_bytes: usize) {
+        // A leader holds a second copy of the state, and this node may be elected at any time.
+        let cache_bytes =
+            self.share_bytes.saturating_sub(2 * state_bytes).max(limits::SCHEMA_CACHES_BYTES_MIN);
+        let _evicted = self.parsed.lock().resize(cache_bytes / 4 * 3);
+        self.imports.resize(cache_bytes / 4);
+        self.charge_caches();
+    }
+
+    fn charge_caches(&self) {
+        self.memory.lock().set(self.imports.memory_bytes() + self.parsed.lock().bytes());
     }
 
     /// Parses a registered schema, or returns it from the cache.
@@ -62,7 +83,7 @@ impl NodeSchemas {
         let schema = Arc::new(source.parse(&self.imports)?);
         let entry = CacheEntry::new(source, Arc::clone(&schema));
         let _displaced = self.parsed.lock().insert(key, entry);
-        self.memory.lock().set(self.imports.memory_bytes() + self.parsed.lock().bytes());
+        self.charge_caches();
         Ok(schema)
     }
 
@@ -105,8 +126,37 @@ impl NodeSchemas {
                 tracing::warn!(%error, "cannot decode the Schema Registry's state from another node");
                 return None;
             }
+            self.fit_caches_to_state(copy.state.read().memory_bytes());
             copy.refresh = refresh;
         }
         Some(Arc::clone(&copy.state))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use chronik_coordinator::registry::{Definition, SchemaType};
+
+    use super::*;
+
+    #[test]
+    fn the_caches_shrink_to_what_two_copies_of_the_state_leave_of_the_share() {
+        let memory = MemoryBudget::new(128 << 20);
+        let (schemas, share) = (NodeSchemas::new(&memory), memory.share(MemoryUse::Schemas));
+        let cached_bytes = || memory.used(MemoryUse::Schemas);
+        let text = format!(r#"{{"const":"{}"}}"#, "x".repeat(100_000));
+        for _ in 0..share / text.len() {
+            let definition =
+                Definition { text: text.clone(), schema_type: SchemaType::Json, ..Definition::default() };
+            let source =
+                SchemaSource::resolve(&RegistryState::default(), ".", &Arc::new(definition)).unwrap();
+            schemas.parse(&source).unwrap();
+        }
+        assert!(cached_bytes() > share / 2, "{}", cached_bytes());
+
+        schemas.fit_caches_to_state(share / 4);
+        assert!((share / 4..=share / 2).contains(&cached_bytes()), "{}", cached_bytes());
+        schemas.fit_caches_to_state(share);
+        assert!((1..=limits::SCHEMA_CACHES_BYTES_MIN).contains(&cached_bytes()), "{}", cached_bytes());
     }
 }
