@@ -283,6 +283,7 @@ impl Auditor {
         if group.progress.insert(node, stopped) == Some(stopped) {
             return;
         }
+        self.durability.on_replica_stopped(node, replica);
         *self.stops.entry(reason.to_owned()).or_default() += 1;
         let text = format!("{key:?}: the replica at node {node} stopped: {reason}");
         if reason.contains("broken invariant") {

@@ -191,6 +191,14 @@ impl DurabilityChecker {
             .for_each(|(_, expected)| expected.acknowledged = None);
     }
 
+    /// Forgets a stopped replica's acknowledgement of an entry from an earlier term, because its disk may have failed
+    /// while it replaced that entry for a new leader.
+    pub(super) fn on_replica_stopped(&mut self, node: NodeId, replica: &Replica) {
+        if let Some(expected) = self.expected.get_mut(&(replica.key(), node)) {
+            expected.acknowledged.take_if(|(_, term)| *term < replica.term());
+        }
+    }
+
     /// Marks all members on a node as wiped, and forgets their expected state.
     pub(super) fn on_disk_wiped(&mut self, node: NodeId) {
         let lost = self.expected.iter().filter(|((_, owner), _)| *owner == node);
