@@ -328,6 +328,22 @@ fn a_commit_of_a_closed_connection_follows_the_detour_before_the_next_request_do
 }
 
 #[test]
+fn a_commit_whose_response_is_lost_does_not_run_again_on_the_detour() {
+    let mut cluster = start();
+    commit(&mut cluster, ONE, 1);
+    cluster.advance_ms(100);
+    cluster.hold_link(ONE, TWO);
+    let mut pending = pin!(cluster.start_request(TWO, true, COMMIT_VERSION, &commit_request(2)));
+    assert!(cluster.run_for_ms(30, pending.as_mut()).is_none());
+    cluster.hold_link(TWO, ONE);
+    assert_eq!(committed(&mut cluster), 2);
+    commit(&mut cluster, ONE, 3);
+    let response = cluster.run(pending).unwrap().unwrap();
+    assert_eq!(committed(&mut cluster), 3);
+    assert_eq!(response.topics[0].partitions[0].error_code, ErrorCode::COORDINATOR_NOT_AVAILABLE);
+}
+
+#[test]
 fn the_commits_of_a_pinned_connection_overlap_and_keep_their_order() {
     let mut cluster = start();
     cluster.round_trip_ms = 20;

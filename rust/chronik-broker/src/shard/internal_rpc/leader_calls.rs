@@ -13,7 +13,7 @@ use crate::state::cluster::view::ClusterView;
 use crate::state::fences::Fences;
 use crate::state::fences::requester::Requester;
 use crate::state::internal_rpc::calls::{Call, CallResponse};
-use crate::state::internal_rpc::message::{NodeMessage, RequestFence};
+use crate::state::internal_rpc::message::{LogicalTime, NodeMessage, RequestFence};
 use crate::state::internal_rpc::node_rpc::{NodeRpc, TooManyCalls};
 use crate::state::runtime::{LocalFuture, Runtime, timeout_at};
 
@@ -78,7 +78,7 @@ impl LeaderCalls {
     ///
     /// The future yields `None` if the result is unknown: the deadline has passed, the leader has changed, or the route
     /// that the request took has failed. A client's request follows a detour instead, because the next request of its
-    /// connection would overtake it there. The fence admits only one of the copies.
+    /// connection would overtake it there. The copies keep the fence of the original, so the leader admits only one of them.
     pub(crate) fn call(
         &self,
         leader: Leader,
@@ -91,36 +91,53 @@ impl LeaderCalls {
         let (mut route, was_replaced) =
             (self.route_to(node), self.view.with(|view| leader.is_replaced(view)));
         let has_moved = move |view: &ClusterView| !was_replaced && leader.is_replaced(view);
-        let mut call = self.send(node, &requester, None, &message)?;
+        let mut time = self.fences.time_of(node, &requester);
+        let mut call = self.send_fenced(node, &requester, None, time, &message)?;
         // A client's request keeps its position among the requests of its connection.
         let sequence = requester.connection().map(|_| call.id());
         let follows_detours = sequence.is_some() && self.rpc.sends_fences();
         Ok(Box::pin(async move {
+            let mut has_copies = false;
             loop {
                 let is_lost = |view: &ClusterView| has_moved(view) || route.has_failed(view);
                 match this.await_unless(&mut call, deadline_ms, &is_lost).await {
-                    Some(CallResponse::StaleFence) if requester.renew_fence().await => {}
+                    // The leader may have admitted an earlier copy, and a renewed fence would let the request run again.
+                    Some(CallResponse::StaleFence) if has_copies => return None,
+                    Some(CallResponse::StaleFence) if requester.renew_fence().await => {
+                        time = this.fences.time_of(node, &requester);
+                    }
                     None if follows_detours && this.runtime.now_ms() < deadline_ms => {
+                        has_copies = true;
                         route.next_hop =
                             Some(this.view.with(|view| view.next_hop(node).filter(|_| !has_moved(view)))?);
                     }
                     response => return response,
                 }
-                call = this.send(node, &requester, sequence, &message).ok()?;
+                call = this.send_fenced(node, &requester, sequence, time, &message).ok()?;
             }
         }))
     }
 
-    /// Sends a request once. Its sequence number is its call id, unless `sequence` is given.
+    /// Sends a request once, with a new fence.
     pub(super) fn send(
         &self,
         to: NodeId,
         requester: &Requester,
-        sequence: Option<u64>,
         message: &BuildMessage,
     ) -> Result<Call, TooManyCalls> {
-        let (connection, time) = (requester.connection(), self.fences.time_of(to, requester));
-        let sends_fences = self.rpc.sends_fences();
+        self.send_fenced(to, requester, None, self.fences.time_of(to, requester), message)
+    }
+
+    /// Sends a request whose fence has `time`. Its sequence number is its call id, unless `sequence` is given.
+    fn send_fenced(
+        &self,
+        to: NodeId,
+        requester: &Requester,
+        sequence: Option<u64>,
+        time: LogicalTime,
+        message: &BuildMessage,
+    ) -> Result<Call, TooManyCalls> {
+        let (connection, sends_fences) = (requester.connection(), self.rpc.sends_fences());
         self.rpc.start_call(to, |call_id| {
             let fence = RequestFence { connection, sequence: sequence.unwrap_or(call_id), time };
             message(call_id, sends_fences.then_some(fence))

@@ -111,7 +111,7 @@ impl PeerRequests {
         request: &Q,
     ) -> Option<PeerRequest<Q>> {
         let message = forward_request(None, encode_request_frame(version, None, request)?);
-        let call = self.leaders.send(to, requester, None, &message).ok()?;
+        let call = self.leaders.send(to, requester, &message).ok()?;
         Some(PeerRequest { call, version, request: PhantomData })
     }
 

@@ -16,7 +16,8 @@
 //! 3. it has become the leader since that time (the fence is stale too).
 //!
 //! Whatever a sender does after giving up reaches the log after the fence's time, so one of the three applies. A sender
-//! that is still waiting renews a stale fence and sends the request again, which costs one round trip. Each client
+//! that is still waiting renews a stale fence and sends the request again, which costs one round trip. It does so only
+//! if it has no other copy of the request without a response, because that copy may have been admitted. Each client
 //! connection is a sender of its own, and counts as waiting only while it is open ([`requester`]).
 //!
 //! The leader checks the fence in the same step in which it queues the request for its log, so requests are applied in
