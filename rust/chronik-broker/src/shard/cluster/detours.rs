@@ -10,8 +10,8 @@
 //!    `NodeMessage::may_be_relayed`).
 //!
 //! Raft messages never take a detour, so each node still counts as down for the replicas of the other. For the same
-//! reason a controller that needs a detour transfers its leadership to C: the node that it cannot reach would receive
-//! no metadata.
+//! reason a controller that needs a detour transfers its leadership to a voter that needs none, preferably C: the node
+//! that it cannot reach would receive no metadata.
 
 use bytes::Bytes;
 use chronik_mutants::{Mutant, is_injected};
@@ -108,14 +108,17 @@ impl Cluster {
 
     fn move_controller_off_cut_link(&self, now_ms: u64) {
         let delay_ms = limits::CONTROLLER_DETOUR_PEER_TIMEOUTS * self.config.peer_timeout_ms;
-        if let Some(successor) =
-            self.view.with(|view| view.well_connected_relay(now_ms.checked_sub(delay_ms)?))
-            && self.hosts.own_host().borrow_mut().transfer_leader(PartitionKey::META, successor).is_ok()
-        {
+        let Some(since_ms) = now_ms.checked_sub(delay_ms) else { return };
+        // Not every peer can take over. In a large cluster, even the relay may have no vote in the metadata group.
+        let successor =
+            self.view.with(|view| view.better_connected_peers(since_ms)).into_iter().find(|peer| {
+                self.hosts.own_host().borrow_mut().transfer_leader(PartitionKey::META, *peer).is_ok()
+            });
+        if let Some(successor) = successor {
             tracing::warn!(
                 node = self.config.node.0,
                 "transferring the controller role to node {successor}, because a peer has been reachable only \
-                 through that node for {delay_ms} ms; the direct link is cut or very slow, so check the network \
+                 through a third node for {delay_ms} ms; the direct link is cut or very slow, so check the network \
                  between the nodes"
             );
         }

@@ -256,13 +256,17 @@ impl ClusterView {
         self.detours.iter().map(|(peer, detour)| (*peer, detour.via)).collect()
     }
 
-    /// Returns the relay of a detour that began by `since_ms`, if that node needs no detour itself.
-    pub(crate) fn well_connected_relay(&self, since_ms: u64) -> Option<NodeId> {
-        let mut relays =
-            self.detours.values().filter(|detour| detour.since_ms <= since_ms).map(|detour| detour.via);
-        relays.find(|relay| {
-            self.is_alive(*relay) && self.peers.get(relay).is_some_and(|state| !state.needs_detour)
-        })
+    /// Returns the live peers that need no detour, if this node has needed one since `since_ms`. The relays come first,
+    /// because their links are known to work.
+    pub(crate) fn better_connected_peers(&self, since_ms: u64) -> Vec<NodeId> {
+        let lasting = || self.detours.values().filter(|detour| detour.since_ms <= since_ms);
+        if lasting().next().is_none() {
+            return Vec::new();
+        }
+        let peers = self.peers.iter().filter(|(peer, state)| self.is_alive(**peer) && !state.needs_detour);
+        let mut peers: Vec<_> = peers.map(|(peer, _)| *peer).collect();
+        peers.sort_by_key(|peer| !lasting().any(|detour| detour.via == *peer));
+        peers
     }
 
     /// Records the levels in a heartbeat from `peer`.
@@ -519,6 +523,16 @@ mod tests {
         view.on_leadership_announcement(NodeId(3), None, 1, 1, &[leader_change(Some(3), 5)]);
         view.on_leadership_announcement(NodeId(2), None, 1, 1, &[leader_change(Some(2), 4)]);
         assert_eq!(view.live_leader(key), Some((NodeId(3), LeaderEpoch(5))));
+    }
+
+    #[test]
+    fn a_lasting_detour_makes_all_peers_without_one_better_connected() {
+        let mut view = ClusterView::new(NodeId(1), (2..=6).map(NodeId));
+        (2..=4).for_each(|peer| _ = view.on_heartbeat(NodeId(peer), 1, 0, 0));
+        view.set_condition(NodeId(3), false, true);
+        view.on_detour_probe(NodeId(5), NodeId(4), 1, 0, 100);
+        assert_eq!(view.better_connected_peers(99), []);
+        assert_eq!(view.better_connected_peers(100), [NodeId(4), NodeId(2)]);
     }
 
     #[test]
