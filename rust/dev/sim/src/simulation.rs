@@ -307,7 +307,9 @@ impl Simulation {
             TimerKind::Tick => node.tick(now_us),
             TimerKind::Heartbeat => {
                 node.on_heartbeat_timer(now_us);
-                if let Some(text) = memory::describe_exceeded_share(&node.broker.node().config.memory) {
+                if let Some(text) =
+                    memory::describe_exceeded_share(&node.broker.node().config.memory, node.shards.len())
+                {
                     self.env.findings.report("memory", format!("node {id} {text}"));
                 }
             }
