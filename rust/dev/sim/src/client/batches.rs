@@ -116,7 +116,9 @@ impl Batch {
         let response = client.send_with_timeout(client_timeout_us, node, pinned, version, &request).await;
         // A response waits for those of the earlier batches on its connection.
         let wait_ms = if self.producer.is_some() { PRODUCE_TIMEOUT_MS } else { timeout_ms };
-        let bound_ms = client.workload.observations.latency_bound_ms(&pending, wait_ms + 1_500);
+        // A large request, and those behind it, can wait for memory before the node reads them and starts their timeouts.
+        let bound_ms = (client.workload.observations.latency_bound_ms(&pending, wait_ms + 1_500))
+            .filter(|_| client.workload.plan.padding_bytes == 0);
         let result = match response {
             Ok(response) => response.responses.into_iter().flat_map(|topic| topic.partition_responses).next(),
             Err(error) => {
