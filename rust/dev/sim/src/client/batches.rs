@@ -41,7 +41,14 @@ pub(super) struct BatchTransaction {
 }
 
 impl Batch {
-    fn to_batch_builder(&self, padding_bytes: u64) -> BatchBuilder {
+    /// Returns the size of the first record's padding, if it has any. The size depends only on the record's value, so
+    /// that a retry is identical.
+    fn padding_bytes(&self, bytes_max: u64) -> Option<usize> {
+        let hash = mix(Trace::digest(self.values.first()?.as_bytes()));
+        (bytes_max > 0 && hash.is_multiple_of(PADDED_ONE_IN)).then(|| (hash % bytes_max) as usize)
+    }
+
+    fn to_batch_builder(&self, padding_bytes: Option<usize>) -> BatchBuilder {
         let mut builder = BatchBuilder::new();
         if let Some(Producer { id, epoch, sequence }) = self.producer {
             builder = builder.producer(id, epoch, sequence.unwrap_or_default());
@@ -50,10 +57,7 @@ impl Batch {
             builder = builder.transactional();
         }
         for (index, value) in self.values.iter().map(|value| value.as_bytes()).enumerate() {
-            // The padding depends only on the value, so that a retry is identical.
-            let hash = mix(Trace::digest(value));
-            let is_padded = padding_bytes > 0 && index == 0 && hash.is_multiple_of(PADDED_ONE_IN);
-            let padding = is_padded.then(|| vec![0; (hash % padding_bytes) as usize]);
+            let padding = padding_bytes.filter(|_| index == 0).map(|bytes| vec![0; bytes]);
             let header = padding.as_deref().map(|padding| ("padding", Some(padding)));
             builder.push(TIMESTAMP_MS, self.keyed.then_some(value), Some(value), header.as_slice());
         }
@@ -96,11 +100,9 @@ impl Batch {
         let pending = client.record_invocation(node, &partition.key, Operation::Send(Call::new(args)));
         let timeout_ms =
             if client.random.chance(200) { 30 + client.random.below(500) } else { PRODUCE_TIMEOUT_MS };
-        let mut request = build_produce_request(
-            partition,
-            self.to_batch_builder(client.workload.plan.padding_bytes),
-            timeout_ms as i32,
-        );
+        let padding_bytes = self.padding_bytes(client.workload.plan.padding_bytes);
+        let mut request =
+            build_produce_request(partition, self.to_batch_builder(padding_bytes), timeout_ms as i32);
         request.acks = acks;
         request.transactional_id = transaction.map(|transaction| transaction.transactional_id.to_string());
         let keeps_epoch = transaction.is_some_and(|transaction| !transaction.uses_transaction_v2);
@@ -113,12 +115,14 @@ impl Batch {
             client.timeout_us()
         };
         let pinned = pinned || client.is_pinned;
+        // A large request, and those behind it, can wait for memory before the node reads them and starts their timeouts.
+        let _padded_send = padding_bytes.map(|_| Rc::clone(&client.padded_sends));
+        let may_wait_for_memory = Rc::strong_count(&client.padded_sends) > 1;
         let response = client.send_with_timeout(client_timeout_us, node, pinned, version, &request).await;
         // A response waits for those of the earlier batches on its connection.
         let wait_ms = if self.producer.is_some() { PRODUCE_TIMEOUT_MS } else { timeout_ms };
-        // A large request, and those behind it, can wait for memory before the node reads them and starts their timeouts.
         let bound_ms = (client.workload.observations.latency_bound_ms(&pending, wait_ms + 1_500))
-            .filter(|_| client.workload.plan.padding_bytes == 0);
+            .filter(|_| !may_wait_for_memory);
         let result = match response {
             Ok(response) => response.responses.into_iter().flat_map(|topic| topic.partition_responses).next(),
             Err(error) => {

@@ -113,6 +113,8 @@ pub(crate) struct Client {
     timeout_us: u64,
     random: SharedRandom,
     connections: Connections,
+    /// Each padded batch in flight holds a clone.
+    padded_sends: Rc<()>,
 }
 
 impl Client {
@@ -127,6 +129,7 @@ impl Client {
             timeout_us: REQUEST_TIMEOUT_US,
             random: SharedRandom::new(random),
             connections,
+            padded_sends: Rc::default(),
         }
     }
 
