@@ -244,6 +244,7 @@ impl Auditor {
         match group.leaders.insert(term, node) {
             None => {
                 self.terms_led += 1;
+                self.durability.on_leader_elected(replica);
                 self.check_leader_completeness(node, key, replica);
                 self.check_leader_is_voter(node, key, replica);
                 Some(term)

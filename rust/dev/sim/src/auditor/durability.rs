@@ -54,6 +54,8 @@ pub(super) struct DurabilityChecker {
     /// Members whose disk was wiped, and which must not vote again. Their nodes may still vote in groups
     /// created later, where they have lost no state.
     wiped: SortedSet<(PartitionKey, MemberId)>,
+    /// For the leader of each term, the last index of each term in its log when it was elected.
+    leader_logs: SortedMap<(PartitionKey, Term), SortedMap<Term, Index>>,
 }
 
 impl DurabilityChecker {
@@ -191,12 +193,24 @@ impl DurabilityChecker {
             .for_each(|(_, expected)| expected.acknowledged = None);
     }
 
-    /// Forgets a stopped replica's acknowledgement of an entry from an earlier term, because its disk may have failed
-    /// while it replaced that entry for a new leader.
+    /// Records which entries a new leader has.
+    pub(super) fn on_leader_elected(&mut self, leader: &Replica) {
+        let log = leader.log();
+        let indexes = (log.first_index().prev().0..=log.last_index().0).map(Index);
+        let term_ends = indexes.filter_map(|index| Some((log.term(index).ok()?, index))).collect();
+        self.leader_logs.insert((leader.key(), leader.term()), term_ends);
+    }
+
+    /// Forgets a stopped replica's acknowledgement of an entry that a later leader lacks, because the disk may have
+    /// failed while the replica removed that entry.
     pub(super) fn on_replica_stopped(&mut self, node: NodeId, replica: &Replica) {
-        if let Some(expected) = self.expected.get_mut(&(replica.key(), node)) {
-            expected.acknowledged.take_if(|(_, term)| *term < replica.term());
-        }
+        let key = replica.key();
+        let Some(expected) = self.expected.get_mut(&(key, node)) else { return };
+        expected.acknowledged.take_if(|(index, term)| {
+            let leaders = self.leader_logs.range((key, Term(0))..=(key, replica.term()));
+            let mut later_leaders = leaders.filter(|((_, leader_term), _)| leader_term > term);
+            later_leaders.any(|(_, term_ends)| term_ends.get(term).is_none_or(|last| last < index))
+        });
     }
 
     /// Marks all members on a node as wiped, and forgets their expected state.
