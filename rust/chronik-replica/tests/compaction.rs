@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use chronik_log::{LogConfig, UnsyncedPolicy};
 use chronik_replica::testing::*;
-use chronik_replica::{Cleanup, CompactionRules, ReadError, ReplicaMessage, TopicSettings};
+use chronik_replica::{Cleanup, CompactionRules, MemoryUse, ReadError, ReplicaMessage, TopicSettings};
 use chronik_sorted::SortedMap;
 use chronik_wire::batch::{BatchBuilder, BatchView};
 use chronik_wire::level::Level;
@@ -95,6 +95,22 @@ fn assert_same_records_on_all_nodes(world: &mut World) {
     for node in 2..=3 {
         assert_eq!(records(world, node), first, "node {node}");
     }
+}
+
+#[test]
+fn a_compaction_gets_its_minimum_of_memory_when_other_shards_hold_the_share() {
+    let mut world = world_with_compacted_topic();
+    for number in 0..80 {
+        world.produce(1, keyed_batch(&format!("key {number}"), Some("value"))).unwrap();
+    }
+    let memory = Arc::clone(&world.host(1).config().memory);
+    let share = memory.share(MemoryUse::Compaction);
+    let _other_shards = memory.charge(MemoryUse::Compaction, share);
+    compact(&mut world, HOUR_MS);
+    assert_eq!(world.counters(1).compactions.get(), 1);
+    assert_eq!(world.counters(1).compaction_passes.get(), 1, "the key map holds all keys");
+    let excess = memory.peak(MemoryUse::Compaction) - share;
+    assert!((1 << 20..=(1 << 20) + share / 16).contains(&excess), "{excess}");
 }
 
 #[test]
