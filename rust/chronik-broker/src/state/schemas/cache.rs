@@ -58,7 +58,8 @@ impl ParsedSchemas {
     /// Sets the size of the cache, and returns the entries that no longer fit.
     pub(super) fn resize(&mut self, bytes_max: usize) -> Vec<CacheEntry> {
         let earlier = std::mem::replace(&mut self.bytes_max, bytes_max.min(limits::PARSED_SCHEMA_BYTES_MAX));
-        // Otherwise, a single entry that exceeds the cache may stay.
+        // `insert` keeps a single entry that exceeds the cache, so that its schema is not parsed for each batch. Each
+        // change of the registry calls this function, which therefore evicts only if the cache has shrunk.
         if self.bytes_max < earlier { self.evict_for(0) } else { Vec::new() }
     }
 
