@@ -81,11 +81,7 @@ impl Cluster {
         let deadline = Instant::now() + limits::DUE_WORK_TIMEOUT;
         run_cleanup(&self.runner, pending, self.context.clock.wall_ms(), deadline)?.ok_or_else(|| {
             let what = format!("the compaction of topic {topic:?}");
-            timeout_error(
-                &what,
-                limits::DUE_WORK_TIMEOUT,
-                "check the links between the nodes and the node logs",
-            )
+            timeout_error(&what, limits::DUE_WORK_TIMEOUT, "check the nodes' disks, links and logs")
         })
     }
 }
