@@ -216,3 +216,18 @@ def test_the_default_retention_deletes_records_only_when_the_clock_advances():
         assert len(cluster.records("default")) == len(cluster.records("compacted")) == 1
         cluster.advance(timedelta(days=8))
         assert cluster.records("default") == []
+
+
+def test_a_producer_expires_at_the_second_advance_beyond_its_period(cluster):
+    def count_producers():
+        with Connection(cluster.leader("orders").bootstrap_servers) as connection:
+            response = connection.ask("DescribeProducers", 0, topics=[{"name": "orders", "partition_indexes": [0]}])
+        return len(response["topics"][0]["partitions"][0]["active_producers"])
+
+    producer = Producer({"bootstrap.servers": cluster.bootstrap_servers, "enable.idempotence": True})
+    producer.produce("orders", b"v")
+    assert producer.flush(SECONDS) == 0
+    assert count_producers() == 1
+    for _ in range(2):
+        cluster.advance(timedelta(hours=25))
+    assert count_producers() == 0
