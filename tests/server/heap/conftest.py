@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import platform
 import re
-import signal
+import sys
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
@@ -28,6 +28,7 @@ BINARY_AND_STACKS_MIB = 24
 BUDGET_MIB = LIMIT_MIB - BINARY_AND_STACKS_MIB
 # An unbounded allocation aborts the server at this size, before it can exhaust the machine's memory.
 RUNAWAY_MIB = 3072
+LAUNCHER = Path(__file__).with_name("launcher.py")
 SETTINGS = BUSY_MACHINE | {
     "log.cleaner.backoff.ms": 100,
     "group.initial.rebalance.delay.ms": 0,
@@ -55,7 +56,8 @@ class MeasuredCluster(ExitStack):
         script = f'ulimit -c 0 && ulimit -d {RUNAWAY_MIB * 1024} && LD_PRELOAD=libmemusage.so exec "$@"'
         for node in self.nodes.values():
             flags = [f"--{name}={node.ports[name]}" for name in listeners]
-            node.command = ["sh", "-c", script, "sh", *node.command, f"--memory-limit={LIMIT_MIB}MiB", *flags]
+            arguments = [*node.command[1:], f"--memory-limit={LIMIT_MIB}MiB", *flags]
+            node.command = ["sh", "-c", script, "sh", sys.executable, LAUNCHER, *arguments]
         self.enter_context(self.nodes)
 
     def connect(self, id: int = 1, port: str = "kafka") -> Connection:
@@ -90,8 +92,7 @@ class MeasuredCluster(ExitStack):
         node = self.nodes[id]
         status = node.terminate()
         peaks = re.findall(r"heap peak: (\d+)", node.log().rpartition(node.ready_text)[2])
-        # After its report, the library no longer removes its header from the blocks that other threads free.
-        if status != 0 and not (status == -signal.SIGABRT and peaks):
+        if status != 0:
             causes = node.log_lines("memory allocation of") + node.log_lines("panicked")
             self._failures.append(f"{activity}: node {id} exited with status {status}: {causes[-1:]}")
             return
