@@ -101,7 +101,8 @@ impl Servers {
 
     /// Whether every group would keep a majority of intact disks without this node, and enough of them for
     /// `min.insync.replicas`. Both the current voters and the target members are checked, because a group
-    /// shrinks when a node leaves and no other node can take its replica.
+    /// shrinks when a node leaves and no other node can take its replica. The replicas from before a reassignment
+    /// are checked too, because they may still be the voters while no other running node hosts the group.
     pub(super) fn can_lose_disk(&self, id: NodeId) -> bool {
         // While all nodes are down or starting, the checks below may see no group at all. Any group could then
         // have a replica on another corrupt disk.
@@ -127,14 +128,16 @@ impl Servers {
                 is_enough(voters.iter().map(|member| member.node).collect())
             })
         });
-        let assignments = image
+        let mut assignments = image
             .iter()
             .flat_map(|image| image.topics())
             .filter(|topic| Some(topic.id) != rebuilt)
             .flat_map(|topic| &topic.partitions);
-        let mut target_members =
-            assignments.map(|assignment| assignment.target_members().map(|member| member.node).collect());
-        current_voters_suffice && target_members.all(is_enough)
+        current_voters_suffice
+            && assignments.all(|assignment| {
+                is_enough(assignment.original_replicas())
+                    && is_enough(assignment.target_members().map(|member| member.node).collect())
+            })
     }
 
     /// Whether any disk has lost or corrupted synced data and has not been repaired.
