@@ -6,12 +6,14 @@ import asyncio
 import contextlib
 import itertools
 import logging
+import sys
 
 import aiokafka
 import confluent_kafka
 import pytest
 
 import chronik
+from chronik._cluster.supervisor import Supervisor
 from chronik._common import clock
 from chronik._explore import limits, report
 from chronik._explore.actions import Kill, Release
@@ -26,6 +28,7 @@ from chronik._explore.tokens import parse_token
 from chronik._explore.trace import Failure
 from chronik.testing import Connection, encode_batch, wait_for
 from tests.support.applications import GROUP_CLIENTS, SECONDS, member, open_transaction
+from tests.support.platforms import needs_socket_owners
 from tests.support.tiers import slow, with_slow
 
 FAST_HEARTBEATS = {"group.consumer.heartbeat.interval.ms": 100, "group.consumer.min.heartbeat.interval.ms": 100}
@@ -424,6 +427,23 @@ def test_librdkafka_reuses_a_sequence_number_after_an_abort(chronik_cluster, inj
     # On a busy machine, the retry can come before the abort. The defect must then not be reported.
     is_lost = values(chronik_cluster) == ["first"]
     assert find_defect(conductor.finish(TIMEOUT), "loss") is (DEFECTS[1] if is_lost else None)
+
+
+@needs_socket_owners
+def test_an_application_that_writes_before_its_start_has_returned_is_killed(chronik_cluster, inject, monkeypatch):
+    spawn = Supervisor._spawn
+
+    def spawn_and_wait_for_the_write(supervisor):
+        process = spawn(supervisor)
+        wait_for(lambda: values(chronik_cluster), SECONDS)
+        return process
+
+    monkeypatch.setattr(Supervisor, "_spawn", spawn_and_wait_for_the_write)
+    inject("kill_after@Produce:orders/0#1")
+    code = "import sys, chronik.testing; chronik.testing.Connection(sys.argv[1]).produce('orders', [b'a'])"
+    application = chronik_cluster.application([sys.executable, "-c", code, chronik_cluster.node(1).bootstrap_servers])
+    assert (application.wait(SECONDS), application.restarts) == (0, 1)
+    assert values(chronik_cluster) == ["a", "a"]
 
 
 @slow("waits to see that stop() does not return")

@@ -80,7 +80,13 @@ class Applications(ClusterBase):
             restart=options.flag("restart", restart),
             engine=None if runtime.is_shared else engine,
         )
+        # The process may connect before `start` returns, and the explorer finds the owner of a connection in this list.
         runtime.applications.append(supervisor)
+        try:
+            supervisor.start()
+        except BaseException:
+            runtime.applications.remove(supervisor)
+            raise
         for callback in hooks.on_application:
             callback(supervisor.stop)
 

@@ -51,7 +51,7 @@ class Supervisor:
         restart: bool,
         engine: _chronik.Cluster | None,
     ) -> None:
-        """Starts the process. With an ``engine``, the group members of each process are evicted when it ends."""
+        """With an ``engine``, the group members of each process are evicted when it ends."""
         self._argv, self._env, self._cwd = argv, env, cwd
         command = shlex.join([os.path.basename(argv[0]), *argv[1:]])
         self.name = repr(command.partition("\n")[0][:_SHOWN_CHARACTERS_MAX])
@@ -64,14 +64,19 @@ class Supervisor:
         self._output = bytearray()
         self._is_killed = self._is_stopping = False
         self._group: processes.ProcessGroup | None = None
+        self._thread: threading.Thread | None = None
         self._members = ProcessMembers(engine, self.owns_port)
+
+    def start(self) -> None:
+        """Starts the first process, and the thread that supervises it."""
         try:
             process = self._spawn()
         except BaseException:
             self._members.close()
             raise
-        self._thread = threading.Thread(target=self._supervise, args=(process,), name="chronik-app", daemon=True)
-        self._thread.start()
+        thread = threading.Thread(target=self._supervise, args=(process,), name="chronik-app", daemon=True)
+        thread.start()
+        self._thread = thread
 
     def output(self) -> str:
         """Returns the end of the output of all starts."""
@@ -111,6 +116,9 @@ class Supervisor:
             self._is_stopping = True
             if self._group is not None:
                 self._group.terminate()
+        if self._thread is None:
+            # Another thread is still in `start`. Its process has received the signal, or will be killed by `_spawn`.
+            return
         try:
             self._thread.join(STOP_SECONDS)
         finally:
