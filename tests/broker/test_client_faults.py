@@ -14,6 +14,7 @@ import pytest
 
 import chronik
 from chronik.testing import wait_for
+from tests.support.readers import stop_aiokafka_consumer
 
 TIMEOUT_SECONDS = 60
 
@@ -113,7 +114,7 @@ class Aiokafka:
     def close(self):
         self.run(self.producer.stop())
         if self.consumer is not None:
-            self.run(self.consumer.stop())
+            self.run(stop_aiokafka_consumer(self.consumer))
         self.loop.call_soon_threadsafe(self.loop.stop)
         self.thread.join()
         self.loop.close()

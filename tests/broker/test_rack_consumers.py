@@ -22,6 +22,7 @@ from kafka import KafkaConsumer, TopicPartition
 
 import chronik
 from chronik.testing import Connection, fetch_at, wait_for
+from tests.support.readers import stop_aiokafka_consumer
 from tests.support.replicas import RETRIABLE, CounterDeltas
 
 # Shorter than the timeouts after which the clients recover on their own. The shortest is the 30 s request timeout.
@@ -82,7 +83,7 @@ def aiokafka(cluster: chronik.Cluster, rack: str, topic: str) -> Generator[Poll]
     try:
         yield poll
     finally:
-        loop.run_until_complete(consumer.stop())
+        loop.run_until_complete(stop_aiokafka_consumer(consumer))
         loop.close()
 
 

@@ -88,7 +88,18 @@ async def _read_with_aiokafka(address: str, topic: str, count: int, options: dic
                 values += [record.value for record in records]
         return values
     finally:
+        await stop_aiokafka_consumer(consumer)
+
+
+async def stop_aiokafka_consumer(consumer: AIOKafkaConsumer) -> None:
+    """Stops a consumer that may be waiting to retry a failed fetch.
+
+    In that state, aiokafka's `stop` raises the `CancelledError` of the fetch, and leaves its connections open.
+    """
+    try:
         await consumer.stop()
+    except asyncio.CancelledError:
+        await consumer._client.close()
 
 
 def old_kafka_python(version: str) -> Path:
