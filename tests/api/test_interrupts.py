@@ -12,7 +12,7 @@ import pytest
 
 import chronik
 from chronik.testing import Connection, wait_for
-from tests.support.platforms import signal_this_process
+from tests.support.platforms import IS_WINDOWS, signal_this_process
 from tests.support.ports import free_ports, is_free
 from tests.support.resources import os_thread_count
 from tests.support.tiers import with_slow
@@ -102,8 +102,8 @@ def test_ctrl_c_at_any_moment_of_a_start_or_stop_leaves_no_cluster(tmp_path: Pat
 
         call_and_interrupt(start_and_stop, after=0.005 * step)
         assert not cluster.is_running
-        if step % 2:
-            # A start waits a bounded time for interrupted ones, so all 24 must not pile up on a slow machine.
+        if IS_WINDOWS:
+            # A start waits only briefly for interrupted ones, which would pile up under Wine.
             start_and_stop(chronik.Cluster(2, ports=ports, data_dir=tmp_path, transport="tcp"))
     with chronik.Cluster(2, ports=ports, data_dir=tmp_path) as cluster:
         cluster.create_topic("t")
