@@ -4,7 +4,7 @@
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
-use chronik_history::{Event, History, Operation, Status, Text};
+use chronik_history::{Call, Event, History, Operation, Status, Text};
 use chronik_sorted::SortedMap;
 use chronik_wire::types::NodeId;
 
@@ -36,6 +36,7 @@ pub(super) struct PendingOperation {
     event_index: usize,
     node: NodeId,
     invoked_us: u64,
+    earlier_memory_waits: u64,
 }
 
 /// The state of the observations at the time of a cluster snapshot.
@@ -73,8 +74,12 @@ impl Observations {
         let mut event =
             Event::new_pending(self.env.next_timestamp_ns(), client.clone(), key.clone(), operation);
         event.node = Some(node.0);
-        let invoked_us = self.env.now_us();
-        PendingOperation { event_index: self.history.borrow_mut().push(event), node, invoked_us }
+        PendingOperation {
+            event_index: self.history.borrow_mut().push(event),
+            node,
+            invoked_us: self.env.now_us(),
+            earlier_memory_waits: self.env.fetch_memory_waits(),
+        }
     }
 
     /// Records the result of an operation.
@@ -91,6 +96,12 @@ impl Observations {
         event.error = error;
         event.status = status;
         set_result(&mut event.operation);
+        // A fetch that waits in vain for memory returns no records. It may have been forwarded, so every node counts.
+        if let Operation::Fetch(Call { result: Some(result), .. }) = &mut event.operation
+            && result.records.is_empty()
+        {
+            result.size_limited |= self.env.fetch_memory_waits() > pending.earlier_memory_waits;
+        }
         self.env.print_operation(|| chronik_history::describe(event));
     }
 
