@@ -23,9 +23,9 @@ OLD_CLIENTS := 2.0.2 2.2.21
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
 
-# Without a network, pip and cargo fail with long output. These messages add a last line with the remedy.
-NO_PACKAGES := { echo "missing: packages from PyPI; connect to the network, or set a mirror: export PIP_INDEX_URL=..." >&2; exit 1; }
-NO_CRATES := { echo "missing: crates from crates.io; connect to the network, or set a mirror in ~/.cargo/config.toml" >&2; exit 1; }
+# pip and cargo fail with long output. These messages add a last line that names the step, which can fail for many causes.
+PIP_FAILED := { echo "error: pip could not download or build a package; its output above gives the cause. To use a mirror of PyPI, export PIP_INDEX_URL." >&2; exit 1; }
+FETCH_FAILED := { echo "error: cargo could not fetch the crates; its output above gives the cause. To use a mirror of crates.io, name it in ~/.cargo/config.toml." >&2; exit 1; }
 HOST_TARGET = $(shell rustc -vV | sed -n 's/^host: //p')
 
 # Hides maturin's harmless warning about the package's custom build backend.
@@ -62,7 +62,7 @@ demo: check-tools $(DEMO)/.ready crates ## build without optimization, read from
 
 $(DEMO)/.ready: tests/requirements.txt Makefile
 	@$(PYTHON) -m venv $(DEMO)
-	@$(DEMO)/bin/python -m pip install --quiet --no-compile --constraint $< maturin pytest kafka-python crc32c || $(NO_PACKAGES)
+	@$(DEMO)/bin/python -m pip install --quiet --no-compile --constraint $< maturin pytest kafka-python crc32c || $(PIP_FAILED)
 	@touch $@
 
 # With STRICT_SKIPS=1, as in CI, a check fails instead of being skipped when a program that it needs is missing.
@@ -178,12 +178,12 @@ docs: $(DOCS_VENV)/.ready ## build the manual as a searchable site in target/sit
 
 $(DOCS_VENV)/.ready: tests/tools/manual/requirements.txt
 	$(PYTHON) -m venv $(DOCS_VENV)
-	$(DOCS_VENV)/bin/python -m pip install --quiet --no-compile --requirement $< || $(NO_PACKAGES)
+	$(DOCS_VENV)/bin/python -m pip install --quiet --no-compile --requirement $< || $(PIP_FAILED)
 	touch $@
 
 .PHONY: crates
 crates: ## download the Rust dependencies
-	@$(CARGO) fetch --locked --quiet --target $(HOST_TARGET) || $(NO_CRATES)
+	@$(CARGO) fetch --locked --quiet --target $(HOST_TARGET) || $(FETCH_FAILED)
 
 .PHONY: check-tools
 check-tools: ## report missing build tools
@@ -196,7 +196,7 @@ venv: $(VENV)/.ready ## create the Python environment with the pinned test requi
 $(VENV)/.ready: tests/requirements.txt
 	@PYTHON="$(PYTHON)" bash .ci/check-tools
 	$(PYTHON) -m venv $(VENV)
-	$(BIN)/python -m pip install --quiet --no-compile --requirement tests/requirements.txt || $(NO_PACKAGES)
+	$(BIN)/python -m pip install --quiet --no-compile --requirement tests/requirements.txt || $(PIP_FAILED)
 	for version in $(OLD_CLIENTS); do \
 	  $(BIN)/python -m pip install --quiet --no-compile --no-deps --upgrade --target "$(VENV)/clients/kafka-python-$$version" \
 	    "kafka-python==$$version"; \
@@ -227,7 +227,7 @@ check-quick-install: venv ## the same for the unoptimized install from a git URL
 
 .PHONY: server
 server: venv ## build the static binary target/server/chronik-server; SERVER_TARGET=aarch64
-	$(BIN)/python -m pip install --quiet cargo-zigbuild==0.24.1 ziglang==0.17.1 || $(NO_PACKAGES)
+	$(BIN)/python -m pip install --quiet cargo-zigbuild==0.24.1 ziglang==0.17.1 || $(PIP_FAILED)
 	PATH="$(CURDIR)/$(BIN):$$PATH" packaging/build-server $(SERVER_TARGET)
 
 LICENSE_TOOLS := target/license-tools
