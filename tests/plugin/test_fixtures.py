@@ -553,10 +553,11 @@ def test_session(chronik_session_cluster):
 
 
 def test_unused_plugin_imports_almost_nothing_and_wraps_no_hook(inner):
-    """A run without chronik fixtures imports neither the cluster, nor a Kafka client, nor asyncio."""
+    """A run without chronik fixtures imports only the plugin's hooks in addition to what it imports anyway."""
     inner.makepyfile(
         """
         import sys
+        from pathlib import Path
         import pytest
 
         @pytest.mark.xfail(strict=True)
@@ -564,10 +565,7 @@ def test_unused_plugin_imports_almost_nothing_and_wraps_no_hook(inner):
             assert False
 
         def test_plain(request):
-            loaded = set(sys.modules)
-            ours = {name for name in loaded if name.startswith("chronik")}
-            assert ours == {"chronik", "chronik.pytest_plugin", "chronik._common", "chronik._common.hooks"}
-            assert not loaded & {"kafka", "asyncio"}
+            Path("modules.txt").write_text(" ".join(sys.modules))
             assert request.fixturenames == ["request"]
             wrappers = [
                 hook.function.__module__
@@ -578,8 +576,13 @@ def test_unused_plugin_imports_almost_nothing_and_wraps_no_hook(inner):
             assert wrappers and not [module for module in wrappers if module.startswith("chronik")]
         """
     )
-    result = inner.runpytest_subprocess("-p", "no:xdist", "-p", "no:timeout")
-    result.assert_outcomes(passed=1, xfailed=1)
+
+    def imported_modules(*options):
+        inner.runpytest_subprocess("-p", "no:xdist", "-p", "no:timeout", *options).assert_outcomes(passed=1, xfailed=1)
+        return set((inner.path / "modules.txt").read_text().split())
+
+    added = imported_modules() - imported_modules("-p", "no:chronik")
+    assert added == {"chronik", "chronik.pytest_plugin", "chronik._common", "chronik._common.hooks"}
 
 
 def test_pytest_does_not_rewrite_the_package(inner):
