@@ -80,7 +80,7 @@ impl ReplicaRegistry {
         let bytes = file.read_at(0, length, length)?;
         let body = bytes.strip_prefix(HEADER).ok_or_else(|| corrupt(0, "the header is invalid"))?;
         let mut replicas = SortedSet::new();
-        for (number, record) in body.chunks_exact(RECORD_BYTES).enumerate() {
+        for (number, record) in body.as_chunks::<RECORD_BYTES>().0.iter().enumerate() {
             match decode(record) {
                 Some((ADDED, replica)) => drop(replicas.insert(replica)),
                 Some((REMOVED, replica)) => drop(replicas.remove(&replica)),

@@ -97,8 +97,8 @@ impl LogState {
         ];
         let mut out = [0; SLOT_BYTES];
         out[..4].copy_from_slice(&MAGIC);
-        for (field, target) in fields.iter().zip(out[FIELDS_START..].chunks_exact_mut(8)) {
-            target.copy_from_slice(&field.to_be_bytes());
+        for (field, target) in fields.iter().zip(out[FIELDS_START..].as_chunks_mut().0) {
+            *target = field.to_be_bytes();
         }
         let crc = slot_crc(slot, &out[FIELDS_START..]);
         out[4..8].copy_from_slice(&crc.to_be_bytes());
@@ -117,8 +117,8 @@ impl LogState {
             return Err("state slot has a CRC mismatch");
         }
         let mut fields = [0_u64; 8];
-        for (field, source) in fields.iter_mut().zip(slot[FIELDS_START..].chunks_exact(8)) {
-            *field = source.iter().fold(0, |value, byte| value << 8 | u64::from(*byte));
+        for (field, source) in fields.iter_mut().zip(slot[FIELDS_START..].as_chunks().0) {
+            *field = u64::from_be_bytes(*source);
         }
         let [sequence, term, vote, commit, log_start, first_index, synced_through, generation] = fields;
         let state = LogState {

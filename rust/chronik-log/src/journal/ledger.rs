@@ -114,7 +114,8 @@ impl Ledger {
     pub(super) fn take_commit(&mut self) -> (Range<u64>, Vec<Bytes>) {
         let first = self.next_commit;
         self.next_commit += format::sectors_for(std::mem::take(&mut self.queued_bytes));
-        (first..self.next_commit, self.queued.drain(..).collect())
+        // Unlike `mem::take`, this keeps the capacity of the queue for the next commit.
+        (first..self.next_commit, self.queued.split_off(0))
     }
 
     /// Whether a replay may find records for a path that starts with `prefix`.

@@ -23,7 +23,7 @@ pub(super) fn start_listeners(
     let memory = Arc::clone(&node.state.config.memory);
     let nodes: LocalNodes = Arc::new(move || vec![Box::new(node.clone())]);
     let start = |address: &HostPort, endpoints| {
-        let bound = Some(&address.host).filter(|_| !address.is_unspecified());
+        let bound = (!address.is_unspecified()).then_some(&address.host);
         let hosts = bound.into_iter().chain([&advertised]).chain(&options.http_hosts).cloned().collect();
         let security = setup.security.for_listener(&ListenerKind::Default);
         let (nodes, memory) = (Arc::clone(&nodes), Arc::clone(&memory));

@@ -44,7 +44,7 @@ impl DescriptorCounter {
     pub(super) fn record_close(&self) {
         let one_less = |open: u64| open.checked_sub(1);
         // The count may already be zero if the simulated process was killed concurrently.
-        let _ = self.open.fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_less);
+        let _ = self.open.try_update(Ordering::Relaxed, Ordering::Relaxed, one_less);
     }
 
     /// Resets the count when the simulated process ends.

@@ -108,7 +108,7 @@ impl PeerSecret {
 
 fn generate_nonce() -> [u8; NONCE_BYTES] {
     let mut nonce = [0; NONCE_BYTES];
-    nonce.chunks_exact_mut(16).for_each(|part| part.copy_from_slice(&secret_random().into_bytes()));
+    nonce.as_chunks_mut().0.fill_with(|| secret_random().into_bytes());
     nonce
 }
 

@@ -27,15 +27,10 @@ impl Trace {
 
     /// Hashes bytes into one word for [`hash_event`](Trace::hash_event).
     pub(crate) fn digest(bytes: &[u8]) -> u64 {
-        let mut chunks = bytes.chunks_exact(8);
-        let mut hash = bytes.len() as u64;
-        for chunk in &mut chunks {
-            let word = chunk.try_into().map_or(0, u64::from_le_bytes);
-            hash = (hash.rotate_left(5) ^ word).wrapping_mul(0x517c_c1b7_2722_0a95);
-        }
-        chunks.remainder().iter().fold(hash, |hash, byte| {
-            (hash.rotate_left(5) ^ u64::from(*byte)).wrapping_mul(0x517c_c1b7_2722_0a95)
-        })
+        let mix = |hash: u64, word: u64| (hash.rotate_left(5) ^ word).wrapping_mul(0x517c_c1b7_2722_0a95);
+        let (words, rest) = bytes.as_chunks();
+        let hash = words.iter().copied().map(u64::from_le_bytes).fold(bytes.len() as u64, mix);
+        rest.iter().copied().map(u64::from).fold(hash, mix)
     }
 
     /// Prints a line with the simulated time, if the output mode includes events.

@@ -104,9 +104,6 @@ fn describe_entry_difference(
         if left.iter().zip(&right).any(|(left, right)| left != right) {
             return Some(format!("{key:?}: entries from {low} differ at node {one} and node {other}"));
         }
-        match left.get(common_len.wrapping_sub(1)) {
-            Some(entry) => low = Index(entry.index.0 + 1),
-            None => return None,
-        }
+        low = Index(left.get(common_len.wrapping_sub(1))?.index.0 + 1);
     }
 }
