@@ -4,8 +4,6 @@ Compiling takes minutes. Without the check, a missing tool would show up halfway
 The backend also builds the source archive outside a git checkout, which maturin cannot.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

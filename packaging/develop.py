@@ -6,8 +6,6 @@ Usage: ``python packaging/develop.py target/debug``
 alone than for the workspace with its tests.
 """
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import sys

@@ -4,8 +4,6 @@ The compiler optimizes code that this workload does not run for size. It must th
 application can spend much time. An embedded cluster with TCP peers and a data directory runs the code of a server.
 """
 
-from __future__ import annotations
-
 import json
 import tempfile
 from collections.abc import Iterator

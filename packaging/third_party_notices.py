@@ -8,8 +8,6 @@ does not come from Cargo.lock, such as the standard library and musl, has a file
 line is its title.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import re

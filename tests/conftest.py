@@ -1,7 +1,5 @@
 """Fixtures that are available to all tests. The cluster fixtures come from chronik's own pytest plugin."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Generator
 

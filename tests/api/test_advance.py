@@ -1,7 +1,5 @@
 """`advance` returns only when the cluster reflects the new time, so no test here waits after calling it."""
 
-from __future__ import annotations
-
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """`Cluster.application`: restarts, output, the eviction of members, and that no process is left behind."""
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 import sys

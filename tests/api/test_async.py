@@ -1,7 +1,5 @@
 """`AsyncCluster` offers the methods of `Cluster` as coroutines, and they do not block the event loop."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import time

@@ -1,7 +1,5 @@
 """Waits use the real time when a test mocks the ``time`` module. ``tests/environments`` covers freezegun."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import time

@@ -1,7 +1,5 @@
 """`compact` returns when every replica has compacted the topic."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from datetime import timedelta
 

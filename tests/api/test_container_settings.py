@@ -1,7 +1,5 @@
 """chronik accepts settings that were written for a Kafka container or for a single broker."""
 
-from __future__ import annotations
-
 import pytest
 
 import chronik

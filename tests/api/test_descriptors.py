@@ -3,8 +3,6 @@
 chronik raises the soft limit at startup. If the hard limit is low too, idle partitions close their files.
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

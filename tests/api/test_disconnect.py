@@ -1,7 +1,5 @@
 """The faults ``disconnect`` and ``unreachable``, as individual client connections observe them."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import socket

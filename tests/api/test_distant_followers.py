@@ -1,7 +1,5 @@
 """Every way to read at a follower works at any lag below the wait of the read gate, and names the fault beyond it."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import subprocess

@@ -1,7 +1,5 @@
 """Without a format, chronik's own dumps and the exports of web consoles load as records, and other dumps warn."""
 
-from __future__ import annotations
-
 import base64
 import csv
 import io

@@ -1,7 +1,5 @@
 """``load`` and ``chronik produce`` read the dumps of other Kafka tools, and ``load`` encodes a file with a schema."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import warnings

@@ -1,7 +1,5 @@
 """Every fault is a `Fault`, and ends with its block, `remove()`, its scope or `recover()`, whatever overlaps it."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 

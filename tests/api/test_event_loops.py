@@ -1,7 +1,5 @@
 """`as_async()` works on any event loop, and a blocking wait that times out says if it has blocked one."""
 
-from __future__ import annotations
-
 import asyncio
 
 import anyio

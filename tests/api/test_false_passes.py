@@ -1,7 +1,5 @@
 """Calls that could let a wrong test pass warn or raise, and stay silent in the correct tests that resemble them."""
 
-from __future__ import annotations
-
 import asyncio
 import datetime
 from contextlib import AbstractContextManager, closing

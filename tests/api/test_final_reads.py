@@ -1,7 +1,5 @@
 """The final reads of a history recording time out on a node that makes no progress, but not on a slow node."""
 
-from __future__ import annotations
-
 import pytest
 
 from chronik.errors import ClusterTimeoutError

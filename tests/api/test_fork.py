@@ -3,8 +3,6 @@
 A child keeps none of the cluster's ports or files open. It can read the cluster's addresses but cannot control it.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

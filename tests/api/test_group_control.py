@@ -1,7 +1,5 @@
 """`rebalance`, `evict` and `coordinator`, and the first requests to the coordinators of a fresh cluster."""
 
-from __future__ import annotations
-
 import asyncio
 from concurrent.futures import ThreadPoolExecutor
 

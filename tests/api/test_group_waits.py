@@ -1,7 +1,5 @@
 """`wait_for_members` waits until a group has its members, and `wait_for_group` until it has consumed all records."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Callable, Generator, Iterator

@@ -1,7 +1,5 @@
 """`Cluster.history` and the consistency checker, which finds anomalies only when the read gate is disabled."""
 
-from __future__ import annotations
-
 import json
 import threading
 import time

@@ -1,7 +1,5 @@
 """`Cluster(topics=...)` creates topics when the cluster starts and after each reset."""
 
-from __future__ import annotations
-
 import pytest
 
 import chronik

@@ -1,7 +1,5 @@
 """`intercept` with real clients: requests are counted, delayed or rejected, and a rejected request has no effect."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 

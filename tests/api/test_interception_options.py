@@ -1,7 +1,5 @@
 """The filters, triggers and actions of ``intercept``, checked request by request."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import time

@@ -1,7 +1,5 @@
 """The internal client behind methods such as `Cluster.produce` uses no socket and is exempt from client faults."""
 
-from __future__ import annotations
-
 import json
 import socket
 

@@ -1,7 +1,5 @@
 """Ctrl-C interrupts every blocking call promptly, and leaves the cluster either usable or fully stopped."""
 
-from __future__ import annotations
-
 import signal
 import threading
 from collections.abc import Callable, Iterator

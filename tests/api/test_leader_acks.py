@@ -1,7 +1,5 @@
 """A test's next step applies to a write with `acks=1`, although its commit is still in flight."""
 
-from __future__ import annotations
-
 import pytest
 
 import chronik

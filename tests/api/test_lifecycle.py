@@ -1,7 +1,5 @@
 """Starting and stopping clusters: leaks of threads, ports, descriptors and memory, forks, and interpreter exit."""
 
-from __future__ import annotations
-
 import copy
 import gc
 import os

@@ -1,7 +1,5 @@
 """``produce`` takes the objects of an application, and messages show records as the application sees them."""
 
-from __future__ import annotations
-
 import dataclasses
 import enum
 from datetime import date, datetime, timezone

@@ -1,7 +1,5 @@
 """An invalid argument raises a ValueError or TypeError that names the argument, its value and the accepted values."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """`node.stop()` shuts a node down as SIGTERM does."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """`wait_for_members` also waits until the members know where to read."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager

@@ -1,7 +1,5 @@
 """``wait_for`` awaits or rejects an asynchronous predicate. It never treats a coroutine object as true."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import warnings

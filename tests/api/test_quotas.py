@@ -1,7 +1,5 @@
 """`set_quota` throttles the selected clients."""
 
-from __future__ import annotations
-
 import time
 
 import pytest

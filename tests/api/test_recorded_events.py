@@ -1,7 +1,5 @@
 """The events that a cluster records for its timeline. web/test_timeline_page.py tests the page that shows them."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

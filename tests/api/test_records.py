@@ -1,7 +1,5 @@
 """Writing and reading records and offsets without a Kafka client."""
 
-from __future__ import annotations
-
 import asyncio
 import dataclasses
 import json

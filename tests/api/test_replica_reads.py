@@ -1,7 +1,5 @@
 """Reading at a chosen replica, with ``node=`` and with ``Node.client_config``."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from concurrent.futures import ThreadPoolExecutor

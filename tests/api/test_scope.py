@@ -1,7 +1,5 @@
 """`Cluster.scope()` shows only later records, and ends only the faults that were injected through it."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """`KafkaContainer` and the variables of a compose file give the security protocol that they ask for."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """`slow_disk`, `stall_disk` and `limit_bandwidth` take effect immediately, and end with their block or `heal()`."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import time

@@ -3,8 +3,6 @@
 server/test_stored_data.py opens the files of earlier releases.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 

@@ -1,7 +1,5 @@
 """`snapshot`, `restore` and `reset`, which capture and replace the state of a whole cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The waits look for a debugger in the stacks of other threads, which must not crash the interpreter."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

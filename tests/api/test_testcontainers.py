@@ -1,7 +1,5 @@
 """`chronik.testcontainers.KafkaContainer` as a replacement for the Testcontainers class of the same name."""
 
-from __future__ import annotations
-
 import gc
 import socket
 import weakref

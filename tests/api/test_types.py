@@ -1,7 +1,5 @@
 """Type checkers detect invalid calls, and at run time such calls raise an error with a suggestion."""
 
-from __future__ import annotations
-
 import inspect
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """Admin operations through kafka-python and confluent-kafka, and their effects as clients see them."""
 
-from __future__ import annotations
-
 from collections.abc import Generator
 
 import pytest

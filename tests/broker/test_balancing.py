@@ -1,7 +1,5 @@
 """Automatic leader balancing, as clients see it."""
 
-from __future__ import annotations
-
 from confluent_kafka import Producer
 
 import chronik

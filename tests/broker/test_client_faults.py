@@ -1,7 +1,5 @@
 """Faults between clients and brokers, as kafka-python, confluent-kafka and aiokafka experience them."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from concurrent.futures import ThreadPoolExecutor

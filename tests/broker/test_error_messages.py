@@ -3,8 +3,6 @@
 The expected texts are those in the sources of Kafka 4.3.1.
 """
 
-from __future__ import annotations
-
 import pytest
 
 import chronik

@@ -3,8 +3,6 @@
 These tests cover the guarantees P1, P5, P6 and P10 in docs/concepts/guarantees.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

@@ -4,8 +4,6 @@ In the main scenario, three nodes run, an admin client creates a topic, a produc
 it from a follower. The nodes' counters show which replica served the fetches.
 """
 
-from __future__ import annotations
-
 import pytest
 from aiokafka import AIOKafkaProducer
 from confluent_kafka import Producer

@@ -1,7 +1,5 @@
 """Consumer groups: members share partitions, and committed offsets survive the loss of any one node."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager

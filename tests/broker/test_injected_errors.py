@@ -3,8 +3,6 @@
 The producers are new to the partition, which is the hard case: the broker has no sequence number to compare with.
 """
 
-from __future__ import annotations
-
 import contextlib
 from typing import get_args
 

@@ -3,8 +3,6 @@
 Each order is counted exactly once while application instances join, shut down and are killed.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 from collections.abc import Callable, Iterator

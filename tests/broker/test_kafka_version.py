@@ -1,7 +1,5 @@
 """`Cluster(kafka_version=...)`: the API versions that are advertised and rejected, and clients negotiating them."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from typing import get_args

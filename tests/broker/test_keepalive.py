@@ -1,7 +1,5 @@
 """Client and peer connections use TCP keepalive, so the kernel closes them if the other end disappears."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

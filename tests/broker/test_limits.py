@@ -3,8 +3,6 @@
 docs/reference/limits.md lists the limits.
 """
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -3,8 +3,6 @@
 These tests cover the guarantee P11 in docs/concepts/guarantees.md.
 """
 
-from __future__ import annotations
-
 import random
 import re
 import resource

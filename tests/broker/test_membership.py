@@ -1,7 +1,5 @@
 """Adding and removing nodes while clients run, and readmitting a node that lost its disk."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest

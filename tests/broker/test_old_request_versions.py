@@ -1,7 +1,5 @@
 """A response never carries an error code that is newer than the request's version."""
 
-from __future__ import annotations
-
 import pytest
 
 import chronik

@@ -3,8 +3,6 @@
 `make parity` runs the comparison against a live Kafka broker.
 """
 
-from __future__ import annotations
-
 import copy
 
 import pytest

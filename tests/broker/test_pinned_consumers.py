@@ -1,7 +1,5 @@
 """A consumer at a pinned address reads the whole topic, including the partitions that its node lacks."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import time

@@ -1,7 +1,5 @@
 """Idempotent and transactional producers that outlive their topic, as a session-scoped test fixture does."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable
 

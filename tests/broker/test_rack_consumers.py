@@ -5,8 +5,6 @@ a dead or isolated follower from Metadata responses and stops naming it as the p
 clients do not otherwise leave it.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Generator
 from contextlib import contextmanager

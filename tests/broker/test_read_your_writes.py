@@ -4,8 +4,6 @@ These tests cover the guarantees P2, P3 and P4 in docs/concepts/guarantees.md. T
 the same checks fail when the read gate is disabled.
 """
 
-from __future__ import annotations
-
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack

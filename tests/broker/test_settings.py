@@ -1,7 +1,5 @@
 """Broker settings that affect clients: listeners, connection limits, size limits and the log cleaner's interval."""
 
-from __future__ import annotations
-
 import socket
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A node reads each byte once, shares syncs among the requests of a connection, and compresses outside its shards."""
 
-from __future__ import annotations
-
 import gzip
 import random
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Fetches of many partitions on nodes with several shards, whose threads the simulator does not cover."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """Details of the Kafka wire protocol that break clients when a broker gets them wrong, with one test for each."""
 
-from __future__ import annotations
-
 import re
 import struct
 import time

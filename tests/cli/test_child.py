@@ -1,7 +1,5 @@
 """`chronik cluster start --child` prints one line of JSON, and runs until its standard input ends."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import subprocess

@@ -1,7 +1,5 @@
 """``chronik cluster`` runs a cluster, or describes its nodes, unhealthy partitions and background tasks."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

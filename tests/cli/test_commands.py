@@ -1,7 +1,5 @@
 """The commands for topics, groups and settings."""
 
-from __future__ import annotations
-
 import contextlib
 
 import pytest

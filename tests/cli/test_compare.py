@@ -1,7 +1,5 @@
 """``chronik cluster compare`` lists what differs between two clusters, and ``chronik acls`` copies ACLs."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 

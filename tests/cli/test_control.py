@@ -1,7 +1,5 @@
 """`--control` offers the methods of a cluster over HTTP, and rejects bad requests without changing anything."""
 
-from __future__ import annotations
-
 import base64
 import json
 import re

@@ -1,7 +1,5 @@
 """``chronik cluster elect`` holds preferred and unclean leader elections."""
 
-from __future__ import annotations
-
 import chronik
 from chronik._cli import terminal
 from chronik.testing import wait_for

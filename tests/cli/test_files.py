@@ -3,8 +3,6 @@
 A malformed file is rejected with the line number and the cause before any record is written.
 """
 
-from __future__ import annotations
-
 import gzip
 import json
 

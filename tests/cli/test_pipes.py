@@ -1,7 +1,5 @@
 """The commands exit without a traceback when their output pipe is closed, as in ``chronik demo | head -1``."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Tab completion in PowerShell, which can be queried without a terminal."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """``chronik cluster rebalance`` spreads replicas and leaders over the nodes, and changes replication factors."""
 
-from __future__ import annotations
-
 import pytest
 
 import chronik

@@ -1,7 +1,5 @@
 """``chronik produce`` and ``chronik consume``: compatibility with other clients, and behaviour under faults."""
 
-from __future__ import annotations
-
 import json
 from datetime import date, datetime, time, timedelta
 

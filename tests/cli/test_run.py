@@ -1,7 +1,5 @@
 """`chronik run` starts a cluster, runs a command against it, and exits with the command's status."""
 
-from __future__ import annotations
-
 import os
 import signal
 import socket

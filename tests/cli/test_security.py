@@ -4,8 +4,6 @@ Commands that must authenticate run in a subprocess, because the test process al
 clusters that it started.
 """
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

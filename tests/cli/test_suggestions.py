@@ -1,7 +1,5 @@
 """Suggestions for users who pass the options of Kafka's scripts or who mistype a name."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.cli import run

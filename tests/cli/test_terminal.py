@@ -1,7 +1,5 @@
 """The commands in a terminal: width, control characters, confirmation prompts, progress bars and tab completion."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import select

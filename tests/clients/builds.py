@@ -5,8 +5,6 @@ build steps change. Manifests next to the sources pin the dependency versions. I
 its clients are skipped with a message that names the missing tool.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Writes the files from which a client program reads a user's settings, based on `Cluster.client_config`."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

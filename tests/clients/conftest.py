@@ -1,7 +1,5 @@
 """Repeats the client scenarios through pinned addresses."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.tiers import slow

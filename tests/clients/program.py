@@ -33,8 +33,6 @@ login folder topics
     or `refused` (error) with the client's error message.
 """
 
-from __future__ import annotations
-
 import json
 import queue
 import subprocess

@@ -4,8 +4,6 @@ Each class covers one client feature. A client's test class inherits from the cl
 client supports, and sets `recipe` to define how its program is built.
 """
 
-from __future__ import annotations
-
 import itertools
 import re
 from pathlib import Path

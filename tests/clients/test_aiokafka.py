@@ -1,7 +1,5 @@
 """The client scenarios with aiokafka."""
 
-from __future__ import annotations
-
 from .builds import python
 from .scenarios import (
     CertificateAuth,

@@ -1,7 +1,5 @@
 """The client scenarios with confluent-kafka and the classic group protocol."""
 
-from __future__ import annotations
-
 from tests.support.tiers import slow
 
 from .builds import python

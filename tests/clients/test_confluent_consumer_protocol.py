@@ -3,8 +3,6 @@
 The scenarios that do not depend on the group protocol run in `test_confluent_classic.py`.
 """
 
-from __future__ import annotations
-
 from tests.support.tiers import slow
 
 from .builds import python

@@ -1,7 +1,5 @@
 """The client scenarios with franz-go, a Go client, using the classic group protocol."""
 
-from __future__ import annotations
-
 import pytest
 
 from .builds import go

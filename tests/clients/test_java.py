@@ -1,7 +1,5 @@
 """The client scenarios with the Java client, for classic groups, KIP-848 groups and share groups."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

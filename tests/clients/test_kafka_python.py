@@ -1,7 +1,5 @@
 """The client scenarios with kafka-python 3."""
 
-from __future__ import annotations
-
 from tests.support.tiers import slow
 
 from .builds import python

@@ -3,8 +3,6 @@
 It is installed in a separate directory, because an environment can hold only one version of a package.
 """
 
-from __future__ import annotations
-
 from tests.support.tiers import slow
 
 from .builds import old_kafka_python

@@ -1,7 +1,5 @@
 """The client scenarios with kafkajs."""
 
-from __future__ import annotations
-
 import pytest
 
 from .builds import kafkajs

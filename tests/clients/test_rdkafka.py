@@ -1,7 +1,5 @@
 """The client scenarios with rdkafka, the Rust binding of librdkafka."""
 
-from __future__ import annotations
-
 import pytest
 
 from .builds import has_openssl, rust

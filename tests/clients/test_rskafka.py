@@ -1,7 +1,5 @@
 """The client scenarios with rskafka, a Rust client that supports neither groups, racks nor transactions."""
 
-from __future__ import annotations
-
 import pytest
 
 from .builds import rust

@@ -1,7 +1,5 @@
 """The client scenarios with sarama, a Go client."""
 
-from __future__ import annotations
-
 import pytest
 
 from .builds import go

@@ -1,7 +1,5 @@
 """The guides and examples teach one solution for each task, and the reference marks the others as alternatives."""
 
-from __future__ import annotations
-
 import inspect
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The benchmark driver writes the manual's tables, and the README and the charts agree with them."""
 
-from __future__ import annotations
-
 import logging
 import os
 import re

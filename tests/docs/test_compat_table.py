@@ -1,7 +1,5 @@
 """docs/reference/clients.md shows the results of `make compat` for the pinned client versions."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.clients.builds import HERE as CLIENTS

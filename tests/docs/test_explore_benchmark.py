@@ -1,7 +1,5 @@
 """The benchmark of `--chronik-explore` counts a published bug only if a finding separates its two releases."""
 
-from __future__ import annotations
-
 import json
 import re
 from unittest.mock import Mock

@@ -1,7 +1,5 @@
 """Runs the framework examples in docs/testing/integrations.md as a reader would, in an environment of their own."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """The generated files under docs/ match their sources, and the docstrings that they show are complete."""
 
-from __future__ import annotations
-
 import ast
 import dataclasses
 import importlib

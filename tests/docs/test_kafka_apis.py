@@ -1,7 +1,5 @@
 """The table of APIs in docs/reference/kafka-apis.md matches the versions that the broker advertises."""
 
-from __future__ import annotations
-
 import re
 from typing import get_args
 

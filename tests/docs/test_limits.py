@@ -1,7 +1,5 @@
 """The values in docs/reference/limits.md are those of the constants in the Rust source."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

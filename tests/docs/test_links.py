@@ -1,7 +1,5 @@
 """Every link to the manual and within it resolves, and every page can be reached."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from pathlib import Path

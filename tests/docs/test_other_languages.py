@@ -1,7 +1,5 @@
 """Runs the examples of docs/testing/other-languages.md with their own test commands, and with `chronik run`."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

@@ -16,8 +16,6 @@
   docs/reference/chronik-server.md must list every flag and environment variable.
 """
 
-from __future__ import annotations
-
 import contextlib
 import io
 import itertools

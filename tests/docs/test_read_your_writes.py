@@ -3,8 +3,6 @@
 `test_pages.py` and the test of the demo check that they pass with it.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

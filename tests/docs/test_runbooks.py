@@ -3,8 +3,6 @@
 A `text` block shows output of the commands in its section. Each of its lines must be printed, apart from its numbers.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

@@ -1,7 +1,5 @@
 """Runs the manual's procedure for copying a Schema Registry, and imports its example of the file."""
 
-from __future__ import annotations
-
 import shlex
 
 import chronik

@@ -3,8 +3,6 @@
 These tests read the sources of the site, because the test environment does not have MkDocs.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Runs small pytest projects in an environment that has gevent, freezegun and the other libraries under test."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

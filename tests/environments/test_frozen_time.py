@@ -1,7 +1,5 @@
 """Timeouts expire, and timelines keep the real time, under freezegun and time-machine."""
 
-from __future__ import annotations
-
 import pytest
 
 pytestmark = [

@@ -1,7 +1,5 @@
 """chronik in a process that gevent or eventlet has monkey-patched."""
 
-from __future__ import annotations
-
 import pytest
 
 pytestmark = [

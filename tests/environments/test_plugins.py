@@ -1,7 +1,5 @@
 """chronik together with other pytest plugins, and under coverage."""
 
-from __future__ import annotations
-
 import pytest
 
 pytestmark = [

@@ -1,7 +1,5 @@
 """`chronik run --explore`, `--replay` and `--application`."""
 
-from __future__ import annotations
-
 import re
 import shlex
 import subprocess

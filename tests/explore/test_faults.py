@@ -1,7 +1,5 @@
 """Each kind of fault, as real clients see it, and the known defects of clients."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import itertools

@@ -1,7 +1,5 @@
 """`pytest --chronik-explore`, `--chronik-replay` and the marker's `faults=`, in nested runs of pytest."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

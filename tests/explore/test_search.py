@@ -1,7 +1,5 @@
 """The search and the diagnosis, on a model of a test whose runs take no time."""
 
-from __future__ import annotations
-
 import dataclasses
 import itertools
 import math

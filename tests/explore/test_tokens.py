@@ -1,7 +1,5 @@
 """Tokens survive a round trip through their text, and a malformed one gets an error that names the remedy."""
 
-from __future__ import annotations
-
 import pytest
 
 import chronik

@@ -4,8 +4,6 @@ The tests need neither a Docker engine nor a running systemd. They replay the la
 and run its entry point there as PID 1 of a new namespace. The nodes of the compose file run on local ports.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

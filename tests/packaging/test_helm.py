@@ -1,7 +1,5 @@
 """The Helm chart passes Helm's checks, and its pods follow the manual's procedures as local processes."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import json

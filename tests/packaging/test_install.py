@@ -1,7 +1,5 @@
 """Installing with pip from the source archive and from a git URL, and the check for missing build tools."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

@@ -1,7 +1,5 @@
 """THIRD-PARTY-NOTICES, which `make notices` generates."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

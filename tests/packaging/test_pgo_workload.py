@@ -1,7 +1,5 @@
 """The workload for profile-guided optimization, which otherwise runs only when a release is built."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

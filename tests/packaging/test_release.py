@@ -1,7 +1,5 @@
 """The scripts and workflows that make a release, as far as they can be checked without building one."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from typing import Any

@@ -1,7 +1,5 @@
 """The contents and size of the release wheel."""
 
-from __future__ import annotations
-
 import re
 import zipfile
 from pathlib import Path

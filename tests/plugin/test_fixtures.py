@@ -1,7 +1,5 @@
 """The fixtures of the pytest plugin, tested with nested pytest runs, and smoke tests of the installed commands."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """`chronik_listen`, `chronik_env`, `chronik_config` and `chronik_topics`, and clusters that outlive the session."""
 
-from __future__ import annotations
-
 import socket
 import sys
 

@@ -1,7 +1,5 @@
 """The options `topics=` and `env=` of `@pytest.mark.chronik`."""
 
-from __future__ import annotations
-
 import chronik
 from chronik.testing import Connection
 

@@ -4,8 +4,6 @@ pytest loads the plugin in every project of an environment, so it must not affec
 Each version has a cached virtual environment under `target/pytest`. A run adds chronik to it through PYTHONPATH.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """The report of a failed test shows the data first, is bounded in size, and never aborts the pytest run."""
 
-from __future__ import annotations
-
 import re
 from types import SimpleNamespace
 

@@ -1,7 +1,5 @@
 """The fixture `chronik_scoped_cluster`, and the failure reports of scopes."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.tiers import slow

@@ -1,7 +1,5 @@
 """pytest-xdist workers have faults, schemas and failure reports on the cluster that they share."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 

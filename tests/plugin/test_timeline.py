@@ -1,7 +1,5 @@
 """The timeline and snapshot files that the plugin saves for tests, checked with nested pytest runs."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from xml.etree import ElementTree
 

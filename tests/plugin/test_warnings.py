@@ -1,7 +1,5 @@
 """The plugin warns about tests that check the wrong cluster, lose options or inject a fault that never fires."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

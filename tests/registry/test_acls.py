@@ -1,7 +1,5 @@
 """The Schema Registry authorizes a subject with the ACLs of its topic."""
 
-from __future__ import annotations
-
 import pytest
 
 import chronik

@@ -1,7 +1,5 @@
 """The rules of the Schema Registry's REST API, on one node."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import uuid

@@ -1,7 +1,5 @@
 """The Schema Registry of an in-process cluster: its URLs under faults, interceptions, and the timeline."""
 
-from __future__ import annotations
-
 import asyncio
 import http.client
 import json

@@ -1,7 +1,5 @@
 """confluent-kafka's registry client, serializers and deserializers, with records that pass through a topic."""
 
-from __future__ import annotations
-
 import asyncio
 import uuid
 

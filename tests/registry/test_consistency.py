@@ -1,7 +1,5 @@
 """The Schema Registry's state: its visibility at every node, its durability, and its topic."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from concurrent.futures import ThreadPoolExecutor

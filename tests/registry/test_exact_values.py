@@ -1,7 +1,5 @@
 """Values and schemas that look alike stay apart: branches of unions, contexts, enumerations and close numbers."""
 
-from __future__ import annotations
-
 import dataclasses
 import enum
 import json

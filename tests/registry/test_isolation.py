@@ -1,7 +1,5 @@
 """Expensive requests and records of one topic or client do not hold up the others."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import select

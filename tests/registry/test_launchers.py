@@ -1,7 +1,5 @@
 """The other ways to start a Schema Registry: the pytest plugin, the command line, testcontainers and the server."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -3,8 +3,6 @@
 The programs are in tests/clients, and report events as `tests.clients.program` describes.
 """
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """`Record.decode()` and `produce(schema=...)`, compared with fastavro and with confluent-kafka's serializers."""
 
-from __future__ import annotations
-
 import asyncio
 import datetime
 import io

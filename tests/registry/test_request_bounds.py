@@ -1,7 +1,5 @@
 """Request bodies that would exceed the stack or the memory of a node are rejected."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

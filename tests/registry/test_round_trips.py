@@ -1,7 +1,5 @@
 """A value that `produce(schema=...)` accepts comes back from `decode()` as it was written."""
 
-from __future__ import annotations
-
 import datetime
 import json
 import math
@@ -151,7 +149,7 @@ def test_values_of_other_types_are_rejected_or_come_back_equal(format):
         for value in values:
             try:
                 decoded = round_trip(schema, value)
-            except (chronik.InvalidValueError, chronik.InvalidTypeError):
+            except chronik.InvalidValueError, chronik.InvalidTypeError:
                 continue
             assert decoded == value, source
 

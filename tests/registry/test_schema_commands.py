@@ -1,7 +1,5 @@
 """`chronik schemas`, and decoding in `chronik consume`."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

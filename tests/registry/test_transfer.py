@@ -1,7 +1,5 @@
 """`chronik schemas export` and `import`, and test clusters that start with an export."""
 
-from __future__ import annotations
-
 import contextlib
 import io
 import json

@@ -1,7 +1,5 @@
 """HTTP at the Schema Registry's port: bodies, connections, authentication, and protection against web pages."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import resource

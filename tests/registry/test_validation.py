@@ -1,7 +1,5 @@
 """Validation of produced records against the Schema Registry."""
 
-from __future__ import annotations
-
 import json
 import uuid
 

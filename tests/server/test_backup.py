@@ -1,7 +1,5 @@
 """`chronik-server backup` and `restore`."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import re

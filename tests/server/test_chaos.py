@@ -1,7 +1,5 @@
 """A short version of `make chaos`: each kind of fault once, and a brief run of each other mode."""
 
-from __future__ import annotations
-
 import json
 import math
 import re

@@ -3,8 +3,6 @@
 The commands themselves are shared with ``chronik cluster``, and tested in ``tests/cli``.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import subprocess

@@ -1,7 +1,5 @@
 """Servers that join or are restored without the cluster's configuration."""
 
-from __future__ import annotations
-
 import contextlib
 
 import pytest

@@ -1,7 +1,5 @@
 """Coordinators charge their state to the node's memory budget, and reject new state when their share is used up."""
 
-from __future__ import annotations
-
 import pytest
 
 import chronik

@@ -1,7 +1,5 @@
 """Files that disappear from a data directory, and copies of the directory of a running node."""
 
-from __future__ import annotations
-
 import itertools
 import os
 import shutil

@@ -1,7 +1,5 @@
 """`chronik-server dump` on the data directory of a running node, a stopped node, a corrupt log and earlier releases."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

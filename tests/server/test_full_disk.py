@@ -1,7 +1,5 @@
 """A server whose volume is filled by other programs: what it rejects, what still works, and how it recovers."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from collections.abc import Generator

@@ -1,7 +1,5 @@
 """`chronik-server health` and the HTTP health checks. The rules of the checks are tested in the broker crate."""
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import subprocess

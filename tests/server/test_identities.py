@@ -1,7 +1,5 @@
 """Which principal a client gets, which credentials are accepted, and what the server logs about both."""
 
-from __future__ import annotations
-
 import http.server
 import json
 import re

@@ -1,7 +1,5 @@
 """The journal of a data directory: its replay after a machine crash, and the commands that read such a directory."""
 
-from __future__ import annotations
-
 import os
 import shutil
 

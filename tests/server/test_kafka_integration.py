@@ -1,7 +1,5 @@
 """A few classes of Apache Kafka's own integration tests pass. `make kafka-tests` runs all of them."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.tools.kafka_tests.__main__ import main

@@ -1,7 +1,5 @@
 """One table of Kafka's variables, which must mean the same to a server and to a test cluster."""
 
-from __future__ import annotations
-
 import socket
 import ssl
 import struct
@@ -52,7 +50,7 @@ def requires_certificate(port):
             with context.wrap_socket(plain) as connection:
                 connection.sendall(struct.pack(">ihhih", 10, 18, 0, 1, -1))  # ApiVersions
                 return not connection.recv(1)
-        except (ssl.SSLError, ConnectionError):
+        except ssl.SSLError, ConnectionError:
             return True
 
 

@@ -70,7 +70,7 @@ def accepts(server, client, trusted=None):
         try:
             connection.socket = context(client, trusted).wrap_socket(connection.socket)
             return bool(connection.metadata().brokers)
-        except (chronik.ChronikError, ssl.SSLError):
+        except chronik.ChronikError, ssl.SSLError:
             return False
 
 

@@ -1,7 +1,5 @@
 """The server's log: the rate of the lines that clients cause, and an output that nothing reads."""
 
-from __future__ import annotations
-
 import re
 import socket
 import subprocess

@@ -1,7 +1,5 @@
 """Servers that start without their volume or after an unclean stop. The tests follow the remedies in the messages."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import shutil

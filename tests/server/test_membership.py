@@ -1,7 +1,5 @@
 """Server processes that join a cluster, are removed from it, or return with another disk or configuration."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from contextlib import closing

@@ -1,7 +1,5 @@
 """A server stays within `--memory-limit` next to careless clients, and continues to serve the others."""
 
-from __future__ import annotations
-
 import re
 import socket
 import sys

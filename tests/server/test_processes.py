@@ -1,7 +1,5 @@
 """Three `chronik-server` processes, configured by the files in `examples/`: follower reads, crashes and membership."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from contextlib import closing

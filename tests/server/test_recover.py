@@ -1,7 +1,5 @@
 """`chronik-server recover`, after a cluster of three servers has lost its majority."""
 
-from __future__ import annotations
-
 import os
 import shutil
 

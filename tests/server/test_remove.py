@@ -1,7 +1,5 @@
 """``chronik-server remove``: rejection, warnings, progress, Ctrl-C and cancellation."""
 
-from __future__ import annotations
-
 import subprocess
 
 import pytest

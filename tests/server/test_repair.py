@@ -1,7 +1,5 @@
 """The consent, selection and permissions of `chronik-server repair`. The tests in `advice/` follow its remedies."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

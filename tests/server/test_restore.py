@@ -1,7 +1,5 @@
 """`chronik-server restore` from data directories that are stale, corrupt or unreadable, and its interruption."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import signal

@@ -1,7 +1,5 @@
 """A server whose data directory is replaced by an older copy."""
 
-from __future__ import annotations
-
 import shutil
 
 from chronik.testing import Connection, wait_for

@@ -1,7 +1,5 @@
 """A restored cluster assigns no schema id that the lost cluster may have assigned."""
 
-from __future__ import annotations
-
 import shutil
 
 import pytest

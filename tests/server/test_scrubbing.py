@@ -1,7 +1,5 @@
 """Scrubbing of real files: corruption is repaired without a read or a restart, and intact logs raise no alarm."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 These tests check that the cluster keeps working. The benchmarks measure how quickly it reacts.
 """
 
-from __future__ import annotations
-
 from contextlib import ExitStack, closing
 from itertools import count
 

@@ -1,7 +1,5 @@
 """A short version of `make soak`, without its timings."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

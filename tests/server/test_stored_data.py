@@ -1,7 +1,5 @@
 """This release can open the data of earlier releases, read all of it and append to it."""
 
-from __future__ import annotations
-
 import json
 import lzma
 import shutil

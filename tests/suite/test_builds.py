@@ -1,7 +1,5 @@
 """The unoptimized builds of the Makefile share their crates, and lint all code while they compile it."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

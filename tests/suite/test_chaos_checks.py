@@ -1,7 +1,5 @@
 """The checks of `make chaos` detect each kind of fault, and distinguish it from an artefact of the client."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from logging import Logger
 

@@ -1,7 +1,5 @@
 """`make compat` rejects every output of a system that violates the system's delivery guarantee."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.tools.compat.systems.pipeline import CheckError, Guarantee, Record

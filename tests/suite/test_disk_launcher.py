@@ -1,7 +1,5 @@
 """The slow disks of the tests and benchmarks recognize every write that is also a sync."""
 
-from __future__ import annotations
-
 import os
 import struct
 

@@ -1,7 +1,5 @@
 """Imports go in one direction: from tests to tools, to the client drivers, to `support`, and inside the package."""
 
-from __future__ import annotations
-
 import ast
 import graphlib
 import importlib.util

@@ -1,7 +1,5 @@
 """`make kafka-tests` fails on every unexpected result, and its lists agree with the manual."""
 
-from __future__ import annotations
-
 import sys
 from collections import Counter
 

@@ -1,7 +1,5 @@
 """The proxy between nodes counts their messages, limits their rate, and delivers delayed bytes in order."""
 
-from __future__ import annotations
-
 import socket
 import time
 from concurrent.futures import ThreadPoolExecutor

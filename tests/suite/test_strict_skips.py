@@ -1,7 +1,5 @@
 """`--strict-skips` fails a run that skips a test which is not listed in support/skips.py."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support import skips

@@ -1,7 +1,5 @@
 """`.ci/run` does not run the GitHub workflows, so these tests check that their jobs run the tests that they claim."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

@@ -3,8 +3,6 @@
 `remedies.py` performs the steps that a remedy gives in prose. The tests are in `tests/server/advice`.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

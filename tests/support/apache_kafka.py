@@ -3,8 +3,6 @@
 The functions format the data directories and return the classes of `servers.py`, which start and stop the processes.
 """
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from collections.abc import Callable, Mapping

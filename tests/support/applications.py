@@ -1,7 +1,5 @@
 """A small producer and consumer for each Python client library, behind one blocking interface."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Helpers for the tests of `chronik-server backup`, `restore` and `recover`."""
 
-from __future__ import annotations
-
 import contextlib
 import subprocess
 from collections.abc import Iterator, Sequence

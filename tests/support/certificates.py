@@ -1,7 +1,5 @@
 """Creates certificates and signed tokens with the `openssl` command, as an operator would."""
 
-from __future__ import annotations
-
 import base64
 import json
 import shutil

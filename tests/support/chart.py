@@ -1,7 +1,5 @@
 """Renders the Helm chart with `helm template`, against given objects instead of an API server."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Runs the `chronik` command, in the test process or in a child process."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import json

@@ -1,7 +1,5 @@
 """A client of the control API, as a program in another language would write it."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 from collections.abc import Iterator

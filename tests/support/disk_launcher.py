@@ -11,8 +11,6 @@ Only positioned reads and writes are selected. The broker uses those for its dat
 A write to a descriptor with O_DSYNC, such as a commit of the journal, also counts as a sync.
 """
 
-from __future__ import annotations
-
 import ctypes
 import errno
 import mmap

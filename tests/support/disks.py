@@ -1,7 +1,5 @@
 """Slow and hanging disks for server processes, on Linux. `disk_launcher.py` has the mechanism."""
 
-from __future__ import annotations
-
 import math
 import subprocess
 import sys

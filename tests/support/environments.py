@@ -1,7 +1,5 @@
 """Virtual environments with other package versions, cached under `target`. They get chronik through PYTHONPATH."""
 
-from __future__ import annotations
-
 import importlib.metadata
 import os
 import shutil

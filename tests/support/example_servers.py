@@ -1,7 +1,5 @@
 """The cluster that the configuration files in `examples/` describe."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from pathlib import Path

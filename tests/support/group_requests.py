@@ -1,7 +1,5 @@
 """Drives members of every group type with raw requests, and reads the events on a cluster's timeline."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from typing import Any

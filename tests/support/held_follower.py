@@ -5,8 +5,6 @@ The example is unchanged. Its short delay would let the follower catch up whenev
 between a write and the read, so this program lengthens the delay to ten minutes.
 """
 
-from __future__ import annotations
-
 import runpy
 import sys
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """An idempotent producer that keeps writing in the background while a test injects faults."""
 
-from __future__ import annotations
-
 import itertools
 import threading
 

@@ -4,8 +4,6 @@ The plugin keeps several of them until the session ends. In an unoptimized build
 as much CPU time in two seconds as the start of a new one.
 """
 
-from __future__ import annotations
-
 import gc
 from collections.abc import Generator
 

@@ -1,7 +1,5 @@
 """Runs Python code in a new interpreter."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import textwrap

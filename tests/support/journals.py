@@ -1,7 +1,5 @@
 """Creates data directories whose newest records are only in the journal."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from chronik.testing import Connection, wait_for

@@ -1,7 +1,5 @@
 """Runs the `helm` and `kubectl` commands of the manual against simulated pods."""
 
-from __future__ import annotations
-
 import shlex
 import shutil
 import subprocess

@@ -5,8 +5,6 @@ a failed connection attempt. The garbage collector would report those sockets du
 `pyproject.toml` turns every ResourceWarning into an error.
 """
 
-from __future__ import annotations
-
 import socket
 import threading
 from collections.abc import Generator

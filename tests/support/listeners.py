@@ -1,7 +1,5 @@
 """Builds and parses the `listeners` setting, which is the same in chronik and Apache Kafka."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from tests.support.ports import free_ports

@@ -1,7 +1,5 @@
 """A lock that is shared between processes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 

@@ -1,7 +1,5 @@
 """Extracts the code blocks, prose and anchors of a Markdown page."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from pathlib import Path

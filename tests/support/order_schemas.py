@@ -1,7 +1,5 @@
 """An order and its customer in each schema format, and confluent-kafka's serializers for them."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 

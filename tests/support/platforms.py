@@ -1,7 +1,5 @@
 """Skip markers and process control for tests that also run on macOS and Windows."""
 
-from __future__ import annotations
-
 import errno
 import os
 import signal

@@ -4,8 +4,6 @@ Each new pod gets a new loopback address. The processes run in mount namespaces 
 cluster's DNS, so they use the rendered host names unchanged.
 """
 
-from __future__ import annotations
-
 import base64
 import itertools
 import os

@@ -1,7 +1,5 @@
 """Waits for conditions that are expensive to check."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """Allocates ports for server processes, which need their ports before they start."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Extracts from the Rust sources the kinds of problems that `describe`, `repair`, `restore` and a start report."""
 
-from __future__ import annotations
-
 import re
 from functools import cache
 

@@ -1,7 +1,5 @@
 """Runs `promtool`, which checks and tests the rules of Prometheus."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from pathlib import Path

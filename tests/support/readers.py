@@ -1,7 +1,5 @@
 """Functions that read a partition with each of the Python clients."""
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 import sys

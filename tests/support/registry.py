@@ -1,7 +1,5 @@
 """A client for the Schema Registry's REST API, and schemas for its tests."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 

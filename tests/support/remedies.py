@@ -1,7 +1,5 @@
 """Performs the steps that a remedy gives in prose. The table is keyed by their wording, so a change fails the tests."""
 
-from __future__ import annotations
-
 import re
 import shutil
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Connections to the replicas of a partition, and checks of which replica served a request."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from types import TracebackType

@@ -1,7 +1,5 @@
 """The threads, file descriptors and memory of the current process, as Linux reports them."""
 
-from __future__ import annotations
-
 import os
 import re
 import sys

@@ -4,8 +4,6 @@ The functions only prepare the processes. A `with` block starts them, waits unti
 end. Use `contextlib.closing` instead to control the start yourself.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

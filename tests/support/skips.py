@@ -4,8 +4,6 @@ A test is skipped when a program that it needs is missing. That suits a develope
 that a test no longer runs.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Mapping

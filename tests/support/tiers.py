@@ -1,7 +1,5 @@
 """Markers for tests that are in the extended tier only because of their duration."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 
 import pytest

@@ -1,7 +1,5 @@
 """A small volume that a test can fill, on Linux."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """An HTTP client for the web UI, JSON API and metrics of a cluster or a server."""
 
-from __future__ import annotations
-
 import base64
 import http.client
 import json

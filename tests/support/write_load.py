@@ -1,7 +1,5 @@
 """Keeps partitions busy with raw Produce requests, and counts every error, which a client library would retry."""
 
-from __future__ import annotations
-
 import threading
 from collections import Counter, deque
 from collections.abc import Mapping

@@ -7,8 +7,6 @@ Maven downloads kafka-clients for each release. To add a release, append it to `
 levels to ``rust/chronik-broker/src/api/features.rs``.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import re

@@ -10,8 +10,6 @@ Each of the four main archives contains the data directories of three nodes, and
 what clients read from the cluster before it was stopped.
 """
 
-from __future__ import annotations
-
 import argparse
 import io
 import json

@@ -4,8 +4,6 @@ Each `write_` function checks that its formats are in the files, and returns the
 Writing needs Linux with user namespaces, because a compaction runs in parts only on a nearly full volume.
 """
 
-from __future__ import annotations
-
 import shutil
 import struct
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Writes a data directory with the confirmed compactions of cluster level 8; see `stored_data`."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from chronik.testing import Connection, wait_for

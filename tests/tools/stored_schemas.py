@@ -1,7 +1,5 @@
 """Writes and reads the Schema Registry's part of a stored data set; see `stored_data`."""
 
-from __future__ import annotations
-
 import json
 import urllib.request
 from typing import Any

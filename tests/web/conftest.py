@@ -3,8 +3,6 @@
 A test fails if one of its pages throws an exception or writes an error to the console.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

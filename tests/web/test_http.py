@@ -1,7 +1,5 @@
 """The HTTP API behind the web UI, and its access control. test_page.py tests the web UI in a browser."""
 
-from __future__ import annotations
-
 import base64
 import http.client
 import socket

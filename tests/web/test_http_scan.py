@@ -1,7 +1,5 @@
 """`/api/scan`, which merges and searches the partitions of a topic, and the record counts of `/api/topics`."""
 
-from __future__ import annotations
-
 import base64
 import json
 import random

@@ -1,7 +1,5 @@
 """`/metrics`, and progress reporting for background tasks in the metrics, the HTTP API, the CLI and the log."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import re

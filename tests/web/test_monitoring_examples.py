@@ -1,7 +1,5 @@
 """The dashboard and alert rules in examples/monitoring pass promtool and use only metrics that a cluster exposes."""
 
-from __future__ import annotations
-
 import json
 import re
 import urllib.request

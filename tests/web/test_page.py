@@ -1,7 +1,5 @@
 """The web UI of a running cluster in Chromium: its views, automatic refresh and access control."""
 
-from __future__ import annotations
-
 import functools
 import http.server
 import re

@@ -1,7 +1,5 @@
 """The records view of the web UI in Chromium: text, JSON, binary data, and Avro written by fastavro."""
 
-from __future__ import annotations
-
 import dataclasses
 import io
 import json

@@ -1,7 +1,5 @@
 """The Schema Registry in the web UI: decoded records and the schema browser, over HTTP and in Chromium."""
 
-from __future__ import annotations
-
 import json
 from uuid import UUID
 

@@ -1,7 +1,5 @@
 """The timeline page in Chromium, with synthetic events at known positions and with the events of a real cluster."""
 
-from __future__ import annotations
-
 import json
 import re
 

@@ -1,7 +1,5 @@
 """The commands on Windows: batch files, console events, job objects, the console and text encodings."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

@@ -1,7 +1,5 @@
 """Windows paths in settings and messages, and the programs that a source installation runs."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

@@ -45,7 +45,7 @@ def fetch_tasks_over_http(url: str, settings: Settings) -> FieldDict:
         return {"total": body["total"], "work": [{name: task[name] for name in _TASK_FIELDS} for task in body["work"]]}
     except OSError as error:
         raise ChronikError(f"cannot reach {url}: {error}; check that the node was started with --http") from None
-    except (http.client.HTTPException, ValueError, LookupError, TypeError):
+    except http.client.HTTPException, ValueError, LookupError, TypeError:
         raise ChronikError(f"{url} is not a chronik node; use the URL of a node's HTTP listener") from None
 
 

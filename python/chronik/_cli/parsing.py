@@ -194,6 +194,6 @@ def parse_encoding(name: str) -> str:
     """Checks that Python knows the text encoding, and returns its name."""
     try:
         "a".encode(name)
-    except (LookupError, ValueError):
+    except LookupError, ValueError:
         raise argparse.ArgumentTypeError(f"{name!r} is not a known encoding; use a name such as windows-1252") from None
     return name

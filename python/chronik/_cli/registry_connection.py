@@ -77,7 +77,7 @@ class _Server:
                 if parts.scheme == "https"
                 else http.client.HTTPConnection(parts.hostname, parts.port, timeout=settings.timeout)
             )
-        except (ValueError, http.client.InvalidURL):
+        except ValueError, http.client.InvalidURL:
             # The URL is not quoted, because it may contain a password.
             raise UsageError(
                 f"--schema-registry or {REGISTRY_VARIABLE} is not a valid URL; expected http://HOST:PORT or "

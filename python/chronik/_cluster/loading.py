@@ -117,7 +117,7 @@ def _validate_options(file_options: InputOptions) -> None:
     if file_options.encoding is not None:
         try:
             "a".encode(file_options.encoding)
-        except (LookupError, ValueError):
+        except LookupError, ValueError:
             raise InvalidValueError(
                 f"encoding={file_options.encoding!r} is unknown; expected a text encoding, such as 'windows-1252'"
             ) from None

@@ -91,7 +91,7 @@ def _decode_parts(records: Sequence[Record]) -> dict[tuple[Record, str], str]:
             continue
         try:
             text = repr(decode(record, part, getattr(record, part), retry=False))
-        except (DecodeError, InvalidValueError, NotFoundError):
+        except DecodeError, InvalidValueError, NotFoundError:
             continue
         except KeyboardInterrupt:
             raise

@@ -109,7 +109,7 @@ def _decode_base64(fields: dict[str, Any], name: str) -> None:
             fields[name] = [base64.b64decode(item, validate=True) for item in encoded]
         else:
             fields[name] = base64.b64decode(encoded, validate=True)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         raise InvalidValueError(f"{encoded_name}={reprlib.repr(encoded)} is not Base64; use {name} for text") from None
 
 

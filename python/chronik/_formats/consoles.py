@@ -43,7 +43,7 @@ def from_row(row: dict[str, str]) -> FieldDict:
         if cell and name.lower() in _JSON_COLUMNS:
             try:
                 fields[name] = json.loads(cell)
-            except (ValueError, RecursionError):
+            except ValueError, RecursionError:
                 raise ValueError(f"the cell {name!r} is not JSON; export the records again") from None
     return fields
 
@@ -215,12 +215,12 @@ def read_akhq(fields: FieldDict) -> FieldDict:
 def _parse_or_keep(text: str) -> Any:
     try:
         return json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return text
 
 
 def _from_base64(name: str, text: Any) -> bytes:
     try:
         return base64.b64decode(text, validate=True)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         raise ValueError(f'"{name}" is not valid Base64; export the records again') from None

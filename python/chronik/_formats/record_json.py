@@ -142,7 +142,7 @@ def from_web_ui(fields: FieldDict) -> FieldDict | None:
     try:
         headers = [{"name": header["name"], **data("value", header)} for header in fields["headers"]]
         parts = data("key", fields) | data("value", fields)
-    except (KeyError, TypeError):
+    except KeyError, TypeError:
         raise ValueError('expected "base64" in each key, value and header; save the records again') from None
     return parts | {"headers": headers, "partition": fields.get("partition"), "timestamp": fields["timestamp"]}
 
@@ -230,7 +230,7 @@ def _decode_field(fields: FieldDict, name: str) -> bytes | None:
         return as_exact_bytes(fields.get(name))
     try:
         return base64.b64decode(fields[f"{name}_base64"], validate=True)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         raise ValueError(f'"{name}_base64" is not valid Base64; use "{name}" for text') from None
 
 

@@ -171,7 +171,7 @@ def _error_message(status: int, response: bytes, request: str, subject: str) -> 
         # chronik's registry has Confluent's message, and adds the remedy in a field of its own.
         parts = (part.rstrip(".") for part in (error["message"], error.get("advice")) if part)
         message = f"{'. '.join(parts)} (Schema Registry error {error['error_code']})"
-    except (ValueError, LookupError, TypeError, AttributeError, RecursionError):
+    except ValueError, LookupError, TypeError, AttributeError, RecursionError:
         remedy = (
             "check the credentials" if status in (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN) else "check the URL"
         )

@@ -48,7 +48,7 @@ def _detect_format(text: str) -> str:
         return "protobuf"
     try:
         return "avro" if _is_avro(json.loads(text)) else "json"
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         # Either parser reports the position of the error.
         return "avro"
 

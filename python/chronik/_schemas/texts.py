@@ -70,7 +70,7 @@ def _parse_cell(cell: str) -> object:
     try:
         # Spreadsheets write TRUE and FALSE.
         return json.loads(cell.lower() if cell.lower() in ("true", "false") else cell)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return cell
 
 

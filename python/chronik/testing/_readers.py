@@ -43,7 +43,7 @@ class Reader(WorkloadClient):
         partition = self.random.choice(self.shared.partitions)
         try:
             self.random.choice((self._probe_last_record, self._probe_end, self._list_offsets, self._consume))(partition)
-        except (AddressError, ClusterTimeoutError):
+        except AddressError, ClusterTimeoutError:
             self.disconnect(self._target)
             raise
 
@@ -127,7 +127,7 @@ def _read_to_end(shared: SharedState, target: Target, partition: int) -> None:
                     position, deadline = reached, clock.monotonic() + STALL_TIMEOUT_SECONDS
                 if position < end and _is_on_other_nodes(plain, shared.topic, partition, target.node):
                     return
-        except (AddressError, ClusterTimeoutError):
+        except AddressError, ClusterTimeoutError:
             clock.sleep(BACKOFF_SECONDS)
 
 

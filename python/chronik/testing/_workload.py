@@ -93,7 +93,7 @@ class WorkloadClient(threading.Thread):
             while not self.shared.stop_requested.is_set():
                 try:
                     self.step()
-                except (AddressError, ClusterTimeoutError):
+                except AddressError, ClusterTimeoutError:
                     self.back_off()
         except Exception as error:
             # A dead client would silently weaken the check, so the recording's waits and `finish` raise this failure.

@@ -59,7 +59,7 @@ class Writer(WorkloadClient):
         queried = self.random.choice(self.shared.targets)
         try:
             topics = self.connection(queried).metadata([self.shared.topic]).topics
-        except (AddressError, ClusterTimeoutError):
+        except AddressError, ClusterTimeoutError:
             self.disconnect(queried)
             raise
         leaders = [part.leader for topic in topics for part in topic.partitions if part.index == partition]
@@ -91,7 +91,7 @@ class PlainWriter(Writer):
             response = connection.produce(
                 self.shared.topic, values, partition=partition, acks=acks, timeout_ms=REQUEST_TIMEOUT_MS
             )
-        except (AddressError, ClusterTimeoutError):
+        except AddressError, ClusterTimeoutError:
             self.invalidate_leader(partition)
             raise
         if response.error_code == 0:
@@ -148,7 +148,7 @@ class IdempotentWriter(Writer):
     def _try_to_send(self, partition: int, batches: list[PendingBatch]) -> None:
         try:
             self._send(partition, batches)
-        except (AddressError, ClusterTimeoutError):
+        except AddressError, ClusterTimeoutError:
             self.invalidate_leader(partition)
             self.back_off()
 
@@ -156,7 +156,7 @@ class IdempotentWriter(Writer):
         target = self.random.choice(self.shared.targets)
         try:
             identity = self.connection(target).init_producer_id()
-        except (AddressError, ClusterTimeoutError):
+        except AddressError, ClusterTimeoutError:
             self.disconnect(target)
             raise
         if identity.error_code == 0:

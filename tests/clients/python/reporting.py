@@ -1,7 +1,5 @@
 """Helpers shared by the Python client programs: arguments, event output, and the signal to stop."""
 
-from __future__ import annotations
-
 import json
 import sys
 import threading

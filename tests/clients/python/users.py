@@ -1,7 +1,5 @@
 """Shared code for the `login` job, which tries to produce and consume with each of several security settings."""
 
-from __future__ import annotations
-
 import json
 import logging
 import multiprocessing

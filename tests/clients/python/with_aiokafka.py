@@ -1,7 +1,5 @@
 """The client program for aiokafka. `tests/clients/program.py` defines its jobs."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

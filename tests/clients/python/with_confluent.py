@@ -3,8 +3,6 @@
 With the environment variable GROUP_PROTOCOL=consumer, its consumers use the group protocol of KIP-848.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from typing import Any

@@ -3,8 +3,6 @@
 It uses the installed version, or the one in the directory that the environment variable KAFKA_PYTHON names.
 """
 
-from __future__ import annotations
-
 import itertools
 import os
 import sys

@@ -4,8 +4,6 @@ Each test lists the kinds of problems that it covers with the marker `covers`. I
 problems and has called `Site.verify`. `test_completeness.py` fails for a kind that no test covers.
 """
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import sys

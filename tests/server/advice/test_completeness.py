@@ -1,7 +1,5 @@
 """Every kind of problem in the sources has a test in this folder that follows its remedy."""
 
-from __future__ import annotations
-
 import ast
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The remedies of `cluster describe` for nodes, disks and settings, and those of the `repair` that they lead to."""
 
-from __future__ import annotations
-
 import re
 import select
 import shutil

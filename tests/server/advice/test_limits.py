@@ -1,7 +1,5 @@
 """The remedies of `cluster describe` for a full disk and for limits that a node has reached."""
 
-from __future__ import annotations
-
 import itertools
 import os
 import socket

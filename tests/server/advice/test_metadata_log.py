@@ -1,7 +1,5 @@
 """The remedies for a corrupt or missing metadata log, which must not cost the replicas that are stored next to it."""
 
-from __future__ import annotations
-
 import re
 import shutil
 

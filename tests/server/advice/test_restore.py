@@ -1,7 +1,5 @@
 """The remedies of `chronik-server restore`. Each test ends with the steps that start the restored cluster."""
 
-from __future__ import annotations
-
 import shutil
 import struct
 import subprocess

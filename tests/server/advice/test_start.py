@@ -1,7 +1,5 @@
 """The remedies of a node that does not start, and those of `repair` on its data directory."""
 
-from __future__ import annotations
-
 import itertools
 import shutil
 import socket

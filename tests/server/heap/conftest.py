@@ -4,8 +4,6 @@ The library counts every `malloc`, including those of C libraries such as zstd, 
 exits normally.
 """
 
-from __future__ import annotations
-
 import platform
 import re
 import sys

@@ -1,7 +1,5 @@
 """The heap stays within the memory limit on every path of the largest and of the most compressible batches."""
 
-from __future__ import annotations
-
 import functools
 import itertools
 import random

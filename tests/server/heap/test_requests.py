@@ -1,7 +1,5 @@
 """The heap stays within the memory limit for the requests of every API that have the most items."""
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor

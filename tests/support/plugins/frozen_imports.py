@@ -4,8 +4,6 @@ They live until the process ends, and scanning them again and again takes a fift
 create are collected as usual. The module has its own folder so that nested runs can have it on PYTHONPATH.
 """
 
-from __future__ import annotations
-
 import gc
 from collections.abc import Generator
 

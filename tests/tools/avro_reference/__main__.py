@@ -6,8 +6,6 @@ Needs a JDK 17 and Maven. `rust/chronik-schema/tests/avro_recorded.rs` compares 
 the files. The same seed gives the same results.
 """
 
-from __future__ import annotations
-
 import argparse
 import gzip
 import json

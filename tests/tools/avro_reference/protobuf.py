@@ -1,7 +1,5 @@
 """Generates random `.proto` files whose declarations are in any order."""
 
-from __future__ import annotations
-
 from random import Random
 
 SCALARS = ("int32", "uint64", "bool", "double", "string", "bytes")

@@ -1,7 +1,5 @@
 """Generates records for a schema, and has fastavro write and read them."""
 
-from __future__ import annotations
-
 import base64
 import datetime as dt
 import decimal
@@ -28,7 +26,7 @@ def round_trip(schema: Any, random: Random) -> tuple[str, Any] | None:
     try:
         parsed = fastavro.parse_schema(schema, named)
         record = _record(parsed, named, random, 0)
-    except (TooDeepError, fastavro.schema.UnknownType, fastavro.schema.SchemaParseException):
+    except TooDeepError, fastavro.schema.UnknownType, fastavro.schema.SchemaParseException:
         return None
     payload = io.BytesIO()
     with decimal.localcontext(decimal.Context(prec=50)):

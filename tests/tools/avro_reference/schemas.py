@@ -1,7 +1,5 @@
 """Generates random Avro schemas, evolves them as their owners might, and corrupts them."""
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Iterator
 from random import Random

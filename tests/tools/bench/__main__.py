@@ -1,7 +1,5 @@
 """Measures chronik and other brokers, and prints tables. docs/reference/benchmarks.md shows some of their rows."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Runs one measurement on chronik and then on Apache Kafka, and builds kfake."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from collections.abc import Callable, Iterable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """Draws pairs of figures as an SVG bar chart."""
 
-from __future__ import annotations
-
 from html import escape
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """The clients that several measurements use. A record that is not delivered raises an error."""
 
-from __future__ import annotations
-
 import math
 import os
 import time

@@ -1,7 +1,5 @@
 """Clusters of chronik and Apache Kafka that run concurrently, and take turns under each load."""
 
-from __future__ import annotations
-
 import shutil
 import tempfile
 from collections.abc import Callable, Iterable, Iterator

@@ -1,7 +1,5 @@
 """Derives the README's figures and the charts from the tables of the benchmarks page, so that each has one source."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -4,8 +4,6 @@ A JVM compiles its code while it runs, for minutes on a small machine. Its throu
 the CPU time of its compiler threads shows when it has finished.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Callable, Iterable

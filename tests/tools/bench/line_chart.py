@@ -1,7 +1,5 @@
 """Draws latency against offered load as an SVG line chart."""
 
-from __future__ import annotations
-
 from html import escape
 from math import ceil, floor, log10
 

@@ -1,7 +1,5 @@
 """Observes and controls the Linux machine under a measurement: its CPUs, its page cache and its disk."""
 
-from __future__ import annotations
-
 import os
 import re
 import time

@@ -1,7 +1,5 @@
 """Three servers whose messages to each other can be counted and delayed, and whose disks can be slowed down."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Reads and replaces the tables of the manual's benchmarks page. A caption above each table gives its name."""
 
-from __future__ import annotations
-
 import re
 from statistics import mode
 from typing import NamedTuple

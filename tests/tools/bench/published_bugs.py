@@ -1,7 +1,5 @@
 """Reads the lists of bugs in `published`, and installs the releases that they pin."""
 
-from __future__ import annotations
-
 import hashlib
 import subprocess
 import sys

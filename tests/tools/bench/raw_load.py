@@ -3,8 +3,6 @@
 Responses are parsed in place, and any error code fails the load.
 """
 
-from __future__ import annotations
-
 import math
 import selectors
 import struct

@@ -1,7 +1,5 @@
 """The parameters that every measurement receives."""
 
-from __future__ import annotations
-
 import os
 import sys
 import time

@@ -1,7 +1,5 @@
 """Runs `pytest --chronik-explore` and `pytest --chronik-replay` on one test, as a user would."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

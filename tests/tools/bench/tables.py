@@ -1,7 +1,5 @@
 """Turns the samples of a measurement into a Markdown table."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from math import inf
 from statistics import median

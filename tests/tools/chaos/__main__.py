@@ -5,8 +5,6 @@ failovers were fast enough. Otherwise it is 1. The directory of a failed run is 
 data directories.
 """
 
-from __future__ import annotations
-
 import argparse
 import random
 import shutil

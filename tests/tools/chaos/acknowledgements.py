@@ -15,8 +15,6 @@ resends the batches of all partitions whose result it does not know. Such a dupl
 shows that cause for the epoch, and an unknown result for the record.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence

@@ -5,8 +5,6 @@ be cut. The history is not checked, because Kafka does not guarantee the lineari
 checker requires.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 from signal import SIGTERM

@@ -1,7 +1,5 @@
 """The kafka-python clients of a run: an idempotent producer, and one consumer in each rack."""
 
-from __future__ import annotations
-
 import itertools
 import threading
 import traceback

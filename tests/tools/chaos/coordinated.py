@@ -3,8 +3,6 @@
 Their requests are not part of the history. Each client checks its own results and writes its own log.
 """
 
-from __future__ import annotations
-
 import random
 import threading
 import time

@@ -4,8 +4,6 @@ Most faults start only after the cluster is healthy again, so that a majority is
 meaningful. The others start without waiting, while the cluster is still recovering from the previous fault.
 """
 
-from __future__ import annotations
-
 import random
 import time
 from collections import Counter

@@ -5,8 +5,6 @@ forward direction of the link "a>b", whose backward direction carries only the h
 through two links: one for its regular address and one for its pinned address, where it serves all reads itself.
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

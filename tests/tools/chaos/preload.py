@@ -3,8 +3,6 @@
 Restarting nodes have to open this data, and a wiped node has to replicate it again. No record may be lost.
 """
 
-from __future__ import annotations
-
 import os
 import random
 from contextlib import suppress

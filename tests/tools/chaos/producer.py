@@ -1,7 +1,5 @@
 """The idempotent confluent-kafka producer of a reassignment run, which keeps its delivery reports and its debug log."""
 
-from __future__ import annotations
-
 import logging
 import time
 from datetime import datetime, timezone

@@ -15,8 +15,6 @@ link. It then reads one command per line and confirms each with one line:
 A held link still accepts connections, so a connect succeeds but no response arrives.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

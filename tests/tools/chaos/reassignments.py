@@ -1,7 +1,5 @@
 """A reassignment run: moves partitions and kills servers, then compares every replica with every acknowledgement."""
 
-from __future__ import annotations
-
 import json
 import random
 import struct

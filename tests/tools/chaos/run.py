@@ -1,7 +1,5 @@
 """One chaos run: starts servers and clients, injects seeded faults, and checks the recorded history."""
 
-from __future__ import annotations
-
 import json
 import random
 import time

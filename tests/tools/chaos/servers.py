@@ -3,8 +3,6 @@
 The nodes reach each other, and the clients under test reach the nodes, only through the proxies.
 """
 
-from __future__ import annotations
-
 import shutil
 import signal
 import threading

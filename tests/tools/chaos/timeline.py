@@ -1,7 +1,5 @@
 """Builds the timeline page of a chaos run from node state changes, server logs and the client history."""
 
-from __future__ import annotations
-
 import json
 import re
 import time

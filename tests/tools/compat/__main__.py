@@ -5,8 +5,6 @@ which the manual also shows. `--only` selects systems, upstream suites, or `clie
 skips that comparison. `--accept` writes the new result to `table.md` and `docs/reference/clients.md`.
 """
 
-from __future__ import annotations
-
 import argparse
 import signal
 import sys

@@ -1,7 +1,5 @@
 """The tests of upstream suites that are not counted, each with the reason. A name may be a glob pattern."""
 
-from __future__ import annotations
-
 EXCEPTIONS: dict[str, dict[str, str]] = {
     "kafka-python": {
         "*::test_kafka_consumer_offsets_for_time_old": "applies to brokers before 0.10 and skips itself",

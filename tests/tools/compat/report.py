@@ -1,7 +1,5 @@
 """Renders the compatibility results as the Markdown tables in docs/reference/clients.md."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 

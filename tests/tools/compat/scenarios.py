@@ -1,7 +1,5 @@
 """Runs the scenarios in `tests/clients` and groups their outcomes by client and scenario class."""
 
-from __future__ import annotations
-
 import importlib
 
 import pytest

@@ -1,7 +1,5 @@
 """A server with a SASL listener and a TLS listener, for the security tests of upstream suites."""
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager

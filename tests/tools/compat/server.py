@@ -1,7 +1,5 @@
 """Runs `chronik-server` for an upstream suite, as a single node with the ID 0, which those suites expect."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager

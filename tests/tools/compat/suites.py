@@ -1,7 +1,5 @@
 """Downloads the test suites of kafka-python, rskafka and rdkafka, and runs them against `chronik-server`."""
 
-from __future__ import annotations
-
 import fnmatch
 import json
 import os

@@ -3,8 +3,6 @@
 The exit status is 0 if exactly the tests in `expected.toml` fail, 1 for other results, and 2 if the tests cannot run.
 """
 
-from __future__ import annotations
-
 import argparse
 import signal
 import sys

@@ -1,7 +1,5 @@
 """Downloads the test jars of a Kafka release, compiles the shim against them and rewrites Kafka's server classes."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import shutil

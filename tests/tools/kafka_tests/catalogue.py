@@ -1,7 +1,5 @@
 """Reads `classes.toml` and `expected.toml`."""
 
-from __future__ import annotations
-
 import sys
 from dataclasses import dataclass
 from fnmatch import fnmatchcase

@@ -1,7 +1,5 @@
 """Runs `shim.Runner` in a JVM that has its own network, with only loopback, and its own process tree."""
 
-from __future__ import annotations
-
 import json
 import queue
 import shutil

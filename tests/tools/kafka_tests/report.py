@@ -1,7 +1,5 @@
 """Renders the results by area as the table in docs/reference/clients.md."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Stores the latest results of every test method, so that a partial run updates those of a complete one."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable
 from dataclasses import asdict, dataclass

@@ -1,7 +1,5 @@
 """Lists the test methods, and distributes them over long-lived JVMs."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Iterator, Sequence

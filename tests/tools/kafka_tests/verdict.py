@@ -1,7 +1,5 @@
 """Compares results with the list of expected failures."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from .catalogue import ExpectedFailure

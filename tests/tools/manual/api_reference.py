@@ -1,7 +1,5 @@
 """Renders the docstrings of the public Python API as the pages of docs/reference/python."""
 
-from __future__ import annotations
-
 import importlib
 import inspect
 from collections.abc import Iterable, Iterator

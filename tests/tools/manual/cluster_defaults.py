@@ -1,7 +1,5 @@
 """Lists the broker defaults that a test cluster changes, as a running cluster reports them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import chronik

@@ -1,7 +1,5 @@
 """Generates the reference of the control API from its table of routes."""
 
-from __future__ import annotations
-
 import inspect
 import json
 import re

@@ -1,7 +1,5 @@
 """Converts signatures and Google-style docstrings to Markdown."""
 
-from __future__ import annotations
-
 import inspect
 import re
 import textwrap

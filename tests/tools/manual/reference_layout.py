@@ -1,7 +1,5 @@
 """The pages of the Python reference, and the order in which they show the public names."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 import chronik.errors

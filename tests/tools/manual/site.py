@@ -4,8 +4,6 @@ docs/README.md is the home page. Every file outside docs/ that a page links to i
 `repository/`: Markdown as it is, and anything else as a page that shows its text.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from pathlib import Path

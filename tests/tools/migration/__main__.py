@@ -1,7 +1,5 @@
 """The command line of the migration test."""
 
-from __future__ import annotations
-
 import shutil
 import sys
 import tempfile

@@ -1,7 +1,5 @@
 """Runs the blocks of the migration guide in one shell, with the addresses of local clusters."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import shlex

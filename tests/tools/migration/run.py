@@ -1,7 +1,5 @@
 """The scenario: a shop moves from one Apache Kafka node to three chronik servers and back, all with SASL and ACLs."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import subprocess

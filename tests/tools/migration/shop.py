@@ -1,7 +1,5 @@
 """The application that is migrated. It authenticates with SCRAM, and depends on its ACLs."""
 
-from __future__ import annotations
-
 import contextlib
 import time
 from collections import defaultdict

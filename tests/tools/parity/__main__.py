@@ -6,8 +6,6 @@ Without a JDK or Maven, the comparison is skipped. `--record` saves Kafka's resu
 broker for the areas that have no settings of their own.
 """
 
-from __future__ import annotations
-
 import argparse
 import shutil
 import sys

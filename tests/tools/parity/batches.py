@@ -1,7 +1,5 @@
 """Builds valid and invalid record batches: kafka-python encodes the records, and header fields are then overridden."""
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterable, Sequence
 from typing import Any

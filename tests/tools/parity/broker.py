@@ -1,7 +1,5 @@
 """A raw connection to one broker. Scenarios use it to send any request in any version, without a client's retries."""
 
-from __future__ import annotations
-
 import itertools
 import socket
 import struct

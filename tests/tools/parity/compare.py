@@ -1,7 +1,5 @@
 """Finds the differences between two brokers' results and checks them against the list of intentional differences."""
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Iterable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """Helpers that describe and alter the configuration of a single resource."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

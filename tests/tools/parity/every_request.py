@@ -4,8 +4,6 @@ A request that is authorized changes as little as possible, so that the other re
 effect. Each request lists the fields of all versions; `Request.ask` drops those that the chosen version lacks.
 """
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Helpers that send the requests of a classic group member, including invalid ones."""
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """Members of groups with broker-side assignment: consumer groups (KIP-848) and share groups (KIP-932)."""
 
-from __future__ import annotations
-
 import uuid
 from typing import Any
 

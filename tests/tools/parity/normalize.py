@@ -1,7 +1,5 @@
 """Converts responses to JSON values that are the same in every run, so that they can be recorded and compared."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Helpers for requests to a single partition. Most return that partition's result instead of the whole response."""
 
-from __future__ import annotations
-
 import time
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Stores Apache Kafka's results in one JSON file per area, so that the comparison can run without a JVM."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The client side of SASL authentication, one token at a time, so that scenarios can also send invalid tokens."""
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import json

@@ -4,8 +4,6 @@ Scenarios get a connection to the PLAINTEXT listener, where they are a super use
 listeners.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum
 from typing import Any
 

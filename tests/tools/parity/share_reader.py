@@ -1,7 +1,5 @@
 """A share group member that fetches records and sends arbitrary acknowledgements, including invalid ones."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

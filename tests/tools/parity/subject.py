@@ -1,7 +1,5 @@
 """Runs chronik, the broker under test, as a single node like the reference broker."""
 
-from __future__ import annotations
-
 import tempfile
 import warnings
 from collections.abc import Iterator, Mapping

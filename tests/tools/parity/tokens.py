@@ -1,7 +1,5 @@
 """Helpers for delegation token requests. Results show timestamps as hours from now."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 from typing import Any
 

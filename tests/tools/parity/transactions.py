@@ -1,7 +1,5 @@
 """A transactional producer that sends exactly the requests that a scenario specifies, including invalid ones."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from kafka.protocol.producer import (

@@ -1,7 +1,5 @@
 """Ages three servers under a memory limit. Exits with 1, and keeps their files, if a target is missed."""
 
-from __future__ import annotations
-
 import argparse
 import shutil
 import sys

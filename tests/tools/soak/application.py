@@ -1,7 +1,5 @@
 """The well-behaved application: the kafka-python clients of the chaos tool, and raw requests that must never fail."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """A client that pipelines raw requests to the three nodes and never retries, so that its user sees every error."""
 
-from __future__ import annotations
-
 import itertools
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """The loads. Each performs `count` operations, and raises an error if the servers break a guarantee."""
 
-from __future__ import annotations
-
 import itertools
 import random
 import socket

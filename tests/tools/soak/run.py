@@ -1,7 +1,5 @@
 """One soak run: applies each load at two sizes to the same servers, prints a table, and checks the targets."""
 
-from __future__ import annotations
-
 import math
 import mmap
 import tempfile

@@ -3,8 +3,6 @@
 Unlike in a chaos run, no proxy forwards the traffic, because it would read the responses that a load leaves unread.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import signal

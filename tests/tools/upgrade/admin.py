@@ -1,7 +1,5 @@
 """Sends every kind of request to a node, and checks that all nodes agree on the resulting metadata."""
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Iterator
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Clients that run throughout the upgrade: an idempotent producer, a transactional producer and a group consumer."""
 
-from __future__ import annotations
-
 import itertools
 import threading
 from collections.abc import Callable

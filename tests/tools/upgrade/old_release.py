@@ -1,7 +1,5 @@
 """Builds the servers of the earlier releases from the git history, once."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import tempfile

@@ -1,7 +1,5 @@
 """The procedure: upgrade, roll back, upgrade again, raise the cluster level, and check the old binary is rejected."""
 
-from __future__ import annotations
-
 import hashlib
 import subprocess
 from contextlib import closing

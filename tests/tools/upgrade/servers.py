@@ -1,7 +1,5 @@
 """Three server processes with TLS and SASL, each of which can run either binary."""
 
-from __future__ import annotations
-
 import secrets
 import ssl
 import subprocess

@@ -1,7 +1,5 @@
 """Selects asyncio for the async tests."""
 
-from __future__ import annotations
-
 import pytest
 
 

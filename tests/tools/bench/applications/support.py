@@ -1,7 +1,5 @@
 """What the applications' tests share: their two versions, and running an application next to the test."""
 
-from __future__ import annotations
-
 import contextlib
 import threading
 from collections.abc import Callable, Iterator

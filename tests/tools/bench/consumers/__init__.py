@@ -5,8 +5,6 @@ many partitions from offset 0 until it is killed. It prints 0 when it starts to 
 records whenever that rises.
 """
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import threading

@@ -1,7 +1,5 @@
 """The consumer program for the Python clients. The name of the client precedes the usual arguments."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """The measurements, by the name of the table that each fills."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple
 

@@ -9,8 +9,6 @@ waits for in sequence: the time that a further delay of 20 ms adds, divided by 2
 connection without waiting for responses.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager

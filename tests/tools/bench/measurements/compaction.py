@@ -4,8 +4,6 @@ All threads of the node share one core with a busy process. A compaction lasts f
 the last obsolete record is gone. Each log has 100 keys.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -11,8 +11,6 @@ consistency. A batch has 1 MB, so each fetch returns one. The time runs from the
 first after 2 s. Throughput counts as 0 if no batch arrives for 3 s.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack, closing

@@ -1,7 +1,5 @@
 """Measures which published bugs `pytest --chronik-explore` finds, whether it blames correct code, and what it costs."""
 
-from __future__ import annotations
-
 import os
 import sys
 import time

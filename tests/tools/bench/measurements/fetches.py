@@ -1,7 +1,5 @@
 """Times Fetch requests that are sent without a client library, on clusters of three processes that take turns."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 from statistics import median
 

@@ -1,7 +1,5 @@
 """Measures what idle nodes cost as a cluster grows."""
 
-from __future__ import annotations
-
 import time
 from functools import partial
 from pathlib import Path

@@ -6,8 +6,6 @@ Three Kafka nodes with `RackAwareReplicaSelector` take turns with chronik, after
 with 10 partitions and those without a consumer precede the others instead of alternating with them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from functools import partial

@@ -6,8 +6,6 @@ a record from every partition, or after a change of the consistency. The idle co
 a part of one topic of 10,000 partitions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial

@@ -8,8 +8,6 @@ Each round starts its in-memory clusters in new processes, because processes dif
 - The scraped node has 10,000 hibernating partitions, and a group with a committed offset in each.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress

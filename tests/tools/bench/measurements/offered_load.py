@@ -1,7 +1,5 @@
 """Measures the latency from a producer to a consumer in an open loop, which sends regardless of responses."""
 
-from __future__ import annotations
-
 import os
 import struct
 import time

@@ -4,8 +4,6 @@ Each session has 5,000 tests that write one record, and the medians of its first
 environment has the installed bytecode and no cache of pytest. The memory includes pytest's own reports.
 """
 
-from __future__ import annotations
-
 import compileall
 import json
 import os

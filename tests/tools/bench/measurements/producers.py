@@ -3,8 +3,6 @@
 All producers are idempotent, wait for `acks=all`, and send batches of 16 KB, as the Java client does.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

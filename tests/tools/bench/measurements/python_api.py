@@ -1,7 +1,5 @@
 """Times the calls that a test makes to a three-node cluster in its own process."""
 
-from __future__ import annotations
-
 import logging
 import os
 import re

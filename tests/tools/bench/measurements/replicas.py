@@ -1,7 +1,5 @@
 """Measures how a cluster of three processes handles the loss of a node and its return."""
 
-from __future__ import annotations
-
 import time
 from contextlib import suppress
 

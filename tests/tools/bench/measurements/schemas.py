@@ -4,8 +4,6 @@ One server runs within the limits of its caches and threads. The shared import i
 pattern matches e-mail addresses in any script. Memory is the growth of the process's resident size.
 """
 
-from __future__ import annotations
-
 import http.client
 import json
 import select

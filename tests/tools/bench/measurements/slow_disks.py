@@ -8,8 +8,6 @@ flight. Then one node is killed, and the disks stay slow. Except in the last col
 for long enough to have a journal, so they sync each partition separately.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Collection, Mapping
 from concurrent.futures import ThreadPoolExecutor

@@ -10,8 +10,6 @@ is a confluent-kafka producer and a consumer in a new group, with one node as th
 writes to all partitions and reads those records within 15 s.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor

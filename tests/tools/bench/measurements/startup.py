@@ -4,8 +4,6 @@ The first round trip writes a record to a new topic and reads it in a new group,
 rebalance delay is set to 0, and the mock keeps its default of 3 s. No broker is warmed up.
 """
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import tempfile

@@ -12,8 +12,6 @@ stalls while the machine returns memory to its host (last row), so deleting cach
 Kafka is configured to delete files immediately.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ProcessPoolExecutor, ThreadPoolExecutor

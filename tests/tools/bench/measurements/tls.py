@@ -5,8 +5,6 @@ syncs. Handshakes are sequential, use TLS 1.3 with X25519 and no resumption, and
 ApiVersions request. A client that prefers P-384 costs more. Both brokers get the warm-up that a JVM needs.
 """
 
-from __future__ import annotations
-
 import itertools
 import socket
 import ssl

@@ -13,8 +13,6 @@
   second to another topic, one at a time with `acks=all`.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from concurrent.futures import ThreadPoolExecutor

@@ -6,8 +6,6 @@
   figure is the process's `write_bytes`, which counts a page each time it becomes dirty.
 """
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 from functools import partial
 

@@ -4,8 +4,6 @@ The plugin runs in the suite's own virtual environment. `suites` passes it the p
 in environment variables.
 """
 
-from __future__ import annotations
-
 import os
 
 from kafka import KafkaAdminClient

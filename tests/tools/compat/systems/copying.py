@@ -1,7 +1,5 @@
 """The pipeline of a program that copies each record of one topic, in upper case, to the same partition of another."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Debezium captures the changes of a PostgreSQL table, in a distributed Connect worker with exactly-once support."""
 
-from __future__ import annotations
-
 import http.client
 import json
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """The scenario: kills the leader of each topic that a system uses while records flow, and verifies the output."""
 
-from __future__ import annotations
-
 import shutil
 import time
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Flink copies a topic with its exactly-once Kafka source and sink. The job is `tests/clients/flink/CopyTopic.java`."""
 
-from __future__ import annotations
-
 from .copying import TOPICS, copying
 from .java import JAVA, build, download, pinned_version
 from .pipeline import Guarantee, System

@@ -1,7 +1,5 @@
 """Installs the systems' jars from Maven Central, at the versions in their POM files."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

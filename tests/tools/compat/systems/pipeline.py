@@ -1,7 +1,5 @@
 """What the failover scenario needs from a system under test."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import AbstractContextManager
 from dataclasses import dataclass

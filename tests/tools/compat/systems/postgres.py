@@ -1,7 +1,5 @@
 """Runs a temporary PostgreSQL server with logical replication, on loopback."""
 
-from __future__ import annotations
-
 import os
 import secrets
 import shutil

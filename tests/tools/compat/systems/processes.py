@@ -1,7 +1,5 @@
 """Runs a system's process, and stops it together with its children."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

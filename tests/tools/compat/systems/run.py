@@ -1,7 +1,5 @@
 """The list of systems, and their results."""
 
-from __future__ import annotations
-
 import subprocess
 
 from confluent_kafka import KafkaException

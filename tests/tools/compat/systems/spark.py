@@ -1,7 +1,5 @@
 """PySpark copies a topic with Structured Streaming. The query is `tests/clients/spark/copy_topic.py`."""
 
-from __future__ import annotations
-
 import os
 import sys
 from contextlib import AbstractContextManager

@@ -1,7 +1,5 @@
 """Compares a system's output with the expected records."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 

@@ -5,8 +5,6 @@ results are recorded in `kafka-VERSION/identities`, and `rust/chronik-security/t
 with them.
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The inputs: known edge cases, followed by combinations from a seeded generator."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator, Sequence
 from ipaddress import ip_address

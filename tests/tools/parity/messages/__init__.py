@@ -1,7 +1,5 @@
 """Requests that kafka-python lacks. Its metaclass generates them from Kafka's JSON definitions in this directory."""
 
-from __future__ import annotations
-
 from kafka.protocol.api_message import ApiMessage
 
 

@@ -7,8 +7,6 @@ The names of the modules and scenarios, and the labels in their results, are key
 and in `on_purpose.toml`. Renaming one requires updating both.
 """
 
-from __future__ import annotations
-
 import importlib
 import pkgutil
 import traceback

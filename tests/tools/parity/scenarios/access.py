@@ -1,7 +1,5 @@
 """Security APIs on a broker without security: ACLs without an authorizer, client quotas, SCRAM credentials and SASL."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from kafka.protocol.admin import (

@@ -1,7 +1,5 @@
 """ACL management on a broker with an authorizer: which ACLs are accepted, and how filters find and delete them."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from kafka.protocol.admin import CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest

@@ -1,7 +1,5 @@
 """Partition assignment by the broker-side assignors, and groups that mix classic and KIP-848 members."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from kafka.protocol.admin import ListGroupsRequest

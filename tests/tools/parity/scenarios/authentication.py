@@ -1,7 +1,5 @@
 """Password authentication: mechanisms, request order, invalid tokens, session expiry and re-authentication."""
 
-from __future__ import annotations
-
 import struct
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Effects of ACLs besides rejections: filtered listings, assignments, authorized operations and precedence."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Every request from users without permissions: the error, where in the response it is, and the ACLs that avoid it."""
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Callable, Iterator, Mapping
 from itertools import groupby

@@ -1,7 +1,5 @@
 """OAUTHBEARER authentication with unsecured JWTs (KIP-255), which Kafka accepts by default."""
 
-from __future__ import annotations
-
 import time
 from typing import Any
 

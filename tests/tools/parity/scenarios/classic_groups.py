@@ -1,7 +1,5 @@
 """The classic group protocol: joining, syncing, heartbeats and leaving, also with wrong member ids and generations."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 

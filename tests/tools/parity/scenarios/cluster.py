@@ -1,7 +1,5 @@
 """Cluster APIs: supported versions, brokers, features, the quorum, log directories, elections and reassignments."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from kafka.protocol.admin import (

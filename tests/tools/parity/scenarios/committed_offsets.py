@@ -1,7 +1,5 @@
 """Committed offsets: which commits are accepted, what is stored, and how offsets are fetched and deleted."""
 
-from __future__ import annotations
-
 import uuid
 from typing import Any
 

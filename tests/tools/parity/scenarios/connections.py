@@ -1,7 +1,5 @@
 """Frames that client libraries do not normally send: unknown APIs and versions, wrong lengths, and mixed pipelines."""
 
-from __future__ import annotations
-
 import struct
 from typing import Any
 

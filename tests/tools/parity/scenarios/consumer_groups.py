@@ -1,7 +1,5 @@
 """Consumer groups (KIP-848): valid and invalid heartbeats, offsets, and classic requests sent to such a group."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from kafka.protocol.admin import DeleteGroupsRequest, DescribeGroupsRequest, ListGroupsRequest

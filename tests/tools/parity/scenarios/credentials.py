@@ -1,7 +1,5 @@
 """SCRAM credentials on a broker with SASL: how changes affect authentication, and several changes in one request."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

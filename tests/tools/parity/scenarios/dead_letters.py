@@ -1,7 +1,5 @@
 """Dead-letter queues of share groups (KIP-1191). They need `share.version` 2, which a new cluster has."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from kafka.record import MemoryRecords

@@ -1,7 +1,5 @@
 """Delegation token requests to a broker without `delegation.token.secret.key`, where tokens are disabled."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from ..broker import Broker

@@ -1,7 +1,5 @@
 """Delegation tokens (KIP-48, KIP-373): who may create, describe, renew and expire them, and token authentication."""
 
-from __future__ import annotations
-
 import hmac
 from contextlib import ExitStack
 from typing import Any

@@ -1,7 +1,5 @@
 """Timeouts: of group sessions and rebalances, of record locks in share groups, and of transactions."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 

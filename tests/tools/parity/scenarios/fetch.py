@@ -1,7 +1,5 @@
 """Fetch: offsets, size limits, unknown partitions and replicas, leader epochs, isolation levels and fetch sessions."""
 
-from __future__ import annotations
-
 import uuid
 from typing import Any
 

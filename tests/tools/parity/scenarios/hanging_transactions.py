@@ -1,7 +1,5 @@
 """What other clients see while a transaction stays open, and how an administrator aborts it with WriteTxnMarkers."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from kafka.protocol.admin import DeleteGroupsRequest

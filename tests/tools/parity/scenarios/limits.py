@@ -1,7 +1,5 @@
 """Limits from the broker configuration: on connections, request and response sizes, group sizes and offset metadata."""
 
-from __future__ import annotations
-
 import struct
 from contextlib import ExitStack
 from typing import Any

@@ -1,7 +1,5 @@
 """Log offsets: lookups by timestamp and by leader epoch, and the log start offset, which DeleteRecords advances."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from kafka.protocol.admin import DeleteRecordsRequest

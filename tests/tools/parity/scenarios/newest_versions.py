@@ -1,7 +1,5 @@
 """Versions that are newer than kafka-python's definition of their API. chronik's own codec encodes them."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from chronik.testing import Connection, wait_for

@@ -1,7 +1,5 @@
 """With `allow.everyone.if.no.acl.found`, which ACLs on a resource deny access to a user without a matching ACL."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from kafka.protocol.admin import DescribeClusterRequest

@@ -1,7 +1,5 @@
 """The configuration of brokers, groups, loggers and client metrics, and requests with unknown resource types."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from kafka.protocol.admin import ListConfigResourcesRequest

@@ -1,7 +1,5 @@
 """Produce with valid record batches, and with the malformed ones that faulty clients write."""
 
-from __future__ import annotations
-
 import gzip
 import time
 from typing import Any

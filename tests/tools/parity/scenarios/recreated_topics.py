@@ -1,7 +1,5 @@
 """A topic is deleted and recreated with the same name while producers and groups keep using it."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from kafka.protocol.admin import DeleteTopicsRequest

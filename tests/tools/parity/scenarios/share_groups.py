@@ -1,7 +1,5 @@
 """Share groups (KIP-932): heartbeats, acquiring and acknowledging records, and start offsets."""
 
-from __future__ import annotations
-
 import uuid
 from typing import Any
 

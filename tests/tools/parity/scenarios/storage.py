@@ -1,7 +1,5 @@
 """The contents of a log after compaction and retention, which both brokers check every second in this area."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from kafka.record import MemoryRecords

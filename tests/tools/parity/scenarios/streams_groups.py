@@ -1,7 +1,5 @@
 """Streams groups (KIP-1071): topologies, internal topics, task assignment and invalid requests."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from kafka.protocol.admin import DeleteGroupsRequest, DescribeGroupsRequest, ListGroupsRequest

@@ -1,7 +1,5 @@
 """Clients that exceed their quota, and the throttle time in their responses."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from kafka.protocol.admin import AlterClientQuotasRequest

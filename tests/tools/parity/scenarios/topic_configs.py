@@ -1,7 +1,5 @@
 """Topic configuration: every key, the values that it accepts, and how it is altered."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from ..broker import Broker, error_name

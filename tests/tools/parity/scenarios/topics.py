@@ -1,7 +1,5 @@
 """Topics: creating them, adding partitions, deleting them, and how Metadata describes them."""
 
-from __future__ import annotations
-
 import uuid
 from typing import Any
 

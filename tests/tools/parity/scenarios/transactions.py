@@ -1,7 +1,5 @@
 """Transactions: producer ids and epochs, adding partitions, writing, committing offsets, ending and fencing."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from kafka.protocol.admin import DescribeProducersRequest, DescribeTransactionsRequest, ListTransactionsRequest

@@ -3,8 +3,6 @@
 Each request lists the fields of all versions; those that a version lacks are dropped before sending.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from itertools import groupby
 from typing import Any
