@@ -3,7 +3,7 @@
 import itertools
 import json
 import warnings
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import pytest
 
@@ -276,7 +276,7 @@ def test_a_dump_is_encoded_again_with_the_ids_of_this_cluster(load):
     ]
     records = load(concatenated(dump), schema=schema, key_schema='"int"')
     assert [(record.decode(key=True), record.decode()) for record in records] == [
-        (7, datetime(2026, 3, 1, tzinfo=timezone.utc)),
+        (7, datetime(2026, 3, 1, tzinfo=UTC)),
         (7, None),
     ]
 

@@ -17,7 +17,7 @@ pytestmark = [
     pytest.mark.filterwarnings("error::chronik.ChronikWarning"),
     pytest.mark.chronik(nodes=1, topics=["orders"]),
 ]
-OLD_DATE = datetime.datetime(2024, 1, 1, tzinfo=datetime.timezone.utc)
+OLD_DATE = datetime.datetime(2024, 1, 1, tzinfo=datetime.UTC)
 
 
 def warns(pattern: str) -> AbstractContextManager[pytest.WarningsRecorder]:

@@ -2,7 +2,7 @@
 
 import dataclasses
 import enum
-from datetime import date, datetime, timezone
+from datetime import UTC, date, datetime
 from decimal import Decimal
 from uuid import UUID
 
@@ -16,7 +16,7 @@ from chronik._schemas.registry import Registry
 pytestmark = pytest.mark.chronik(nodes=1, schema_registry=True)
 
 ID = UUID(int=7)
-NOON = datetime(2026, 3, 1, 12, tzinfo=timezone.utc)
+NOON = datetime(2026, 3, 1, 12, tzinfo=UTC)
 
 
 class State(enum.Enum):

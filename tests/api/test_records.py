@@ -7,7 +7,7 @@ import pickle
 import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
@@ -77,7 +77,7 @@ def test_produce_many_writes_to_a_chosen_partition(chronik_cluster, item):
 
 
 def test_a_record_is_read_back_as_it_was_written(cluster):
-    timestamp = datetime.now(timezone.utc).replace(microsecond=0) - timedelta(hours=1)
+    timestamp = datetime.now(UTC).replace(microsecond=0) - timedelta(hours=1)
     headers = [("hop", "a"), ("hop", b"b"), ("empty", None)]
     written = cluster.produce("orders", {"city": "Köln"}, key="alice", headers=headers, timestamp=timestamp)
 

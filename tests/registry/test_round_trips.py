@@ -14,7 +14,7 @@ import pytest
 import chronik
 from chronik import _chronik
 
-EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.timezone.utc)
+EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.UTC)
 PROTO_MAP = 'syntax = "proto3"; message M { map<sint64, bytes> by_id = 1; map<bool, string> by_flag = 2; }'
 
 

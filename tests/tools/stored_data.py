@@ -21,7 +21,7 @@ from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
 from itertools import chain
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource, ConfigSource, NewTopic, ResourceType
@@ -39,7 +39,6 @@ from tests.tools.stored_schemas import call, read_schemas, write_schemas
 
 PartitionId = tuple[str, int]
 """A topic name and a partition index."""
-ResponseT = TypeVar("ResponseT", FetchResult, ListOffsetsResult, ProduceResult)
 
 DATA_DIR = ROOT / "tests" / "data"
 ARCHIVES = sorted(DATA_DIR.glob("*/*.tar.xz"))
@@ -142,8 +141,6 @@ def archive_id(path: Path) -> str:
 def unpack(archive: Path, folder: Path) -> dict[str, Any]:
     """Extracts an archive into `folder` and returns the contents of its `expected.json`."""
     with tarfile.open(archive) as tar:
-        # Early releases of Python 3.10 have no extraction filters, and Python 3.12 warns if none is set.
-        tar.extraction_filter = getattr(tarfile, "data_filter", lambda member, path: member)
         tar.extractall(folder)
     expected: dict[str, Any] = json.loads((folder / "expected.json").read_text())
     return expected
@@ -237,7 +234,9 @@ def _consumer(address: str, settings: dict[str, Any] | None = None) -> Consumer:
     return Consumer({"bootstrap.servers": address, "group.id": GROUP, "enable.auto.commit": False} | (settings or {}))
 
 
-def retry_until_ok(send: Callable[[], ResponseT]) -> ResponseT:
+def retry_until_ok[ResponseT: (FetchResult, ListOffsetsResult, ProduceResult)](
+    send: Callable[[], ResponseT],
+) -> ResponseT:
     """Repeats a request until its response has no error. Shortly after a start, an election may be in progress."""
     responses: list[ResponseT] = []
 

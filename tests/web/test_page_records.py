@@ -3,7 +3,7 @@
 import dataclasses
 import io
 import json
-from datetime import date, datetime, time, timezone
+from datetime import UTC, date, datetime, time
 from decimal import Decimal
 
 import fastavro
@@ -32,7 +32,7 @@ FIELDS = [
     (
         "at",
         {"type": "long", "logicalType": "timestamp-micros"},
-        datetime(1969, 12, 31, 23, 59, 59, 42, timezone.utc),
+        datetime(1969, 12, 31, 23, 59, 59, 42, UTC),
         "1969-12-31T23:59:59.000042Z",
     ),
 ]

@@ -4,7 +4,6 @@ import shutil
 import subprocess
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import Path
-from typing import TypeVar
 
 from chronik.testing import Connection
 from tests.support import apache_kafka
@@ -26,7 +25,6 @@ JOURNAL_WRITES = 1_500
 
 # The samples of one broker, each as its row, its value and its unit.
 Column = Iterator[tuple[str, float, str]]
-Broker = TypeVar("Broker", Server, Servers)
 
 
 def has_kafka(run: Run) -> bool:
@@ -61,7 +59,7 @@ def on_three_nodes(measure: Callable[[Run, Servers], Column]) -> Callable[[Run],
     return _compare(measure, server_cluster, apache_kafka.kafka_cluster)
 
 
-def _compare(
+def _compare[Broker: (Server, Servers)](
     measure: Callable[[Run, Broker], Column], chronik: Callable[[Path], Broker], kafka: Callable[[Path], Broker]
 ) -> Callable[[Run], Samples]:
     def compare(run: Run) -> Samples:

@@ -9,7 +9,6 @@ import time
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from pathlib import Path
-from typing import TypeVar
 
 from .run import Run
 
@@ -20,7 +19,6 @@ COMPILER_CORES_MAX = 0.1
 # A warm-up needs a longer window than a round, because the compiler also pauses before it has finished.
 WINDOW_SECONDS, COMPILATION_SECONDS_MAX = 15, 1_200
 
-Result = TypeVar("Result")
 # The latest CPU time of each compiler thread, by process. A JVM ends surplus threads, whose time must still count.
 _seen: dict[int, dict[str, float]] = {}
 
@@ -46,7 +44,7 @@ def warm_up(run: Run, pids: Iterable[int], load: Callable[[], object]) -> None:
     without_compilation(run, pids, window)
 
 
-def without_compilation(run: Run, pids: Iterable[int], measure: Callable[[], Result]) -> Result:
+def without_compilation[Result](run: Run, pids: Iterable[int], measure: Callable[[], Result]) -> Result:
     """Returns the result of the first call during which the compiler threads stayed below their limit."""
     pids, deadline = list(pids), time.monotonic() + COMPILATION_SECONDS_MAX
     while True:

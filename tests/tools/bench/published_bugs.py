@@ -5,15 +5,11 @@ import subprocess
 import sys
 import sysconfig
 import tempfile
+import tomllib
 from pathlib import Path
 from typing import NamedTuple
 
 from tests.support.paths import ROOT
-
-if sys.version_info >= (3, 11):
-    import tomllib
-else:
-    import tomli as tomllib
 
 PUBLISHED = Path(__file__).parent / "published"
 RELEASES = ROOT / "target" / "bench-releases"

@@ -18,7 +18,7 @@ shows that cause for the epoch, and an unknown result for the record.
 import re
 from collections import defaultdict
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
-from enum import Enum
+from enum import StrEnum
 from itertools import zip_longest
 from typing import NamedTuple
 
@@ -48,7 +48,7 @@ class Stored(NamedTuple):
     leader_epoch: int = 0
 
 
-class Kind(str, Enum):
+class Kind(StrEnum):
     """A kind of difference. All but the `ARTEFACTS` fail a run."""
 
     DIVERGED = "broker: replicas differ from each other"

@@ -1,17 +1,12 @@
 """Finds the differences between two brokers' results and checks them against the list of intentional differences."""
 
 import json
-import sys
+import tomllib
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import Any
-
-if sys.version_info >= (3, 11):
-    import tomllib
-else:
-    import tomli as tomllib
 
 HERE = Path(__file__).resolve().parent
 ABSENT = "(nothing)"

@@ -4,10 +4,9 @@ import json
 from collections.abc import Callable, Iterator, Sequence
 from ipaddress import ip_address
 from random import Random
-from typing import Any, TypeVar
+from typing import Any
 
 Case = dict[str, Any]
-T = TypeVar("T")
 
 
 class Generator:
@@ -16,7 +15,7 @@ class Generator:
     def __init__(self) -> None:
         self._random = Random(1)
 
-    def choice(self, choices: Sequence[T]) -> T:
+    def choice[T](self, choices: Sequence[T]) -> T:
         return choices[int(self._random.random() * len(choices))]
 
     def text(self, parts: Sequence[str], max_parts: int, min_parts: int = 0) -> str:
