@@ -227,7 +227,7 @@ check-quick-install: venv ## the same for the unoptimized install from a git URL
 
 .PHONY: server
 server: venv ## build the static binary target/server/chronik-server; SERVER_TARGET=aarch64
-	$(BIN)/python -m pip install --quiet cargo-zigbuild==0.24.1 ziglang==0.17.1 || $(PIP_FAILED)
+	$(BIN)/python -m pip install --quiet cargo-zigbuild==0.25.1 ziglang==0.17.1 || $(PIP_FAILED)
 	PATH="$(CURDIR)/$(BIN):$$PATH" packaging/build-server $(SERVER_TARGET)
 
 LICENSE_TOOLS := target/license-tools

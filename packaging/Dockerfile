@@ -10,7 +10,7 @@ FROM --platform=$BUILDPLATFORM rust:1.95.0-slim-bookworm AS build
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends python3-pip \
     && rm -rf /var/lib/apt/lists/* \
-    && pip install --no-cache-dir --break-system-packages cargo-zigbuild==0.24.1 ziglang==0.17.1 \
+    && pip install --no-cache-dir --break-system-packages cargo-zigbuild==0.25.1 ziglang==0.17.1 \
     && rustup target add x86_64-unknown-linux-musl aarch64-unknown-linux-musl
 WORKDIR /src
 COPY . .
