@@ -1,7 +1,7 @@
 # Builds, checks and measures chronik. `make help` lists the targets; CONTRIBUTING.md explains them.
 #
 # All output stays in this folder: .venv (Python) and target (Rust). `make demo` and `make test` need a C compiler, Rust
-# and Python 3.10 or newer, and no root access.
+# and Python 3.15 or newer, and no root access.
 
 SHELL := bash
 .SHELLFLAGS := -eu -o pipefail -c
