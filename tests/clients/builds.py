@@ -14,6 +14,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from tests.support import jdk
 from tests.support.locks import locked
 from tests.support.paths import ROOT
 
@@ -36,6 +37,7 @@ class Recipe:
     command: tuple[str, ...]
     language: str = ""
     tools: tuple[str, ...] = ()
+    needs_jdk: bool = False
     steps: tuple[tuple[str, ...], ...] = ()
     environment: dict[str, str] = field(default_factory=dict)
 
@@ -44,6 +46,8 @@ class Recipe:
         for tool in self.tools:
             if shutil.which(tool) is None:
                 raise ToolMissingError(f"{tool} is not installed")
+        if self.needs_jdk and (missing := jdk.missing_tool()):
+            raise ToolMissingError(f"{missing} is not installed")
         if self.steps:
             with locked(self.language):
                 self._build_if_outdated()
@@ -103,10 +107,10 @@ def java(group_protocol: str = "classic") -> Recipe:
             *("-cp", f"{folder / 'client.jar'}:{folder / 'jars' / '*'}", "Client"),
         ),
         language="java",
-        tools=("java", "javac", "mvn"),
+        needs_jdk=True,
         steps=(
-            ("mvn", "--quiet", "--batch-mode", "dependency:copy-dependencies", "-DoutputDirectory=jars"),
-            ("javac", "-d", "classes", "-cp", "jars/*", "Client.java"),
+            jdk.copy_dependencies("jars"),
+            (*jdk.JAVAC, "-d", "classes", "-cp", "jars/*", "Client.java"),
             # Class data sharing supports only jars.
             ("jar", "--create", "--file", "client.jar", "-C", "classes", "."),
         ),
@@ -122,10 +126,10 @@ def java_registry() -> Recipe:
             *("-cp", f"{folder / 'classes'}:{folder / 'jars' / '*'}", "Registry"),
         ),
         language="java-registry",
-        tools=("java", "javac", "mvn"),
+        needs_jdk=True,
         steps=(
-            ("mvn", "--quiet", "--batch-mode", "dependency:copy-dependencies", "-DoutputDirectory=jars"),
-            ("javac", "-d", "classes", "-cp", "jars/*", "Registry.java"),
+            jdk.copy_dependencies("jars"),
+            (*jdk.JAVAC, "-d", "classes", "-cp", "jars/*", "Registry.java"),
         ),
     )
 
@@ -138,8 +142,8 @@ def junit() -> Recipe:
             *("-cp", f".:{JUNIT_JARS}", "org.junit.platform.console.ConsoleLauncher", "execute"),
         ),
         language="junit",
-        tools=("java", "javac", "mvn"),
-        steps=(("mvn", "--quiet", "--batch-mode", "dependency:copy-dependencies", "-DoutputDirectory=jars"),),
+        needs_jdk=True,
+        steps=(jdk.copy_dependencies("jars"),),
     )
 
 
@@ -151,10 +155,10 @@ def streams(application: str = "Billing") -> Recipe:
             *("-cp", f"{BUILD_DIR / 'streams' / 'billing.jar'}:{BUILD_DIR / 'streams' / 'lib' / '*'}", application),
         ),
         language="streams",
-        tools=("java", "javac", "mvn"),
+        needs_jdk=True,
         steps=(
-            ("mvn", "--quiet", "--batch-mode", "dependency:copy-dependencies", "-DoutputDirectory=lib"),
-            ("javac", "-d", "classes", "-cp", "lib/*", "Billing.java", "Shop.java"),
+            jdk.copy_dependencies("lib"),
+            (*jdk.JAVAC, "-d", "classes", "-cp", "lib/*", "Billing.java", "Shop.java"),
             ("jar", "--create", "--file", "billing.jar", "-C", "classes", "."),
         ),
     )
@@ -175,7 +179,7 @@ def kafkajs(script: str = "client.js") -> Recipe:
         command=("node", str(BUILD_DIR / "kafkajs" / script)),
         language="kafkajs",
         tools=("node", "npm"),
-        steps=(("npm", "ci", "--no-audit", "--no-fund", "--ignore-scripts"),),
+        steps=(("npm", "ci", "--engine-strict", "--no-audit", "--no-fund", "--ignore-scripts"),),
     )
 
 

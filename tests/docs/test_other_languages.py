@@ -12,6 +12,7 @@ import pytest
 
 from tests.clients import builds
 from tests.support.cli import CHRONIK, ENVIRONMENT
+from tests.support.jdk import JAVAC
 from tests.support.markdown import code_blocks
 from tests.support.paths import DOCS
 
@@ -57,7 +58,7 @@ def explore_and_replay(folder: Path, *command: str) -> tuple[str, str]:
 def compile_java(folder: Path, **sources: str) -> None:
     for name, text in sources.items():
         (folder / f"{name}.java").write_text(text)
-    compiler = ["javac", *(f"-J{option}" for option in builds.JVM_OPTIONS)]
+    compiler = [*JAVAC, *(f"-J{option}" for option in builds.JVM_OPTIONS)]
     subprocess.run([*compiler, "-cp", builds.JUNIT_JARS, *(f"{name}.java" for name in sources)], cwd=folder, check=True)
 
 

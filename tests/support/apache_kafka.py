@@ -8,6 +8,7 @@ import subprocess
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
+from tests.support.jdk import copy_dependencies
 from tests.support.listeners import HOST, listener_ports, with_listeners
 from tests.support.paths import ROOT
 from tests.support.ports import free_ports
@@ -52,11 +53,6 @@ POM = """<project xmlns="http://maven.apache.org/POM/4.0.0">
   </dependencies>
 </project>
 """
-
-
-def missing_tool() -> str | None:
-    """Returns the first of `java` and `mvn` that is not installed, or None."""
-    return next((tool for tool in ("java", "mvn") if shutil.which(tool) is None), None)
 
 
 def java(*arguments: str, heap: str = HEAP, jars: Path = JARS) -> list[str]:
@@ -137,6 +133,6 @@ def _download_jars(jars: Path) -> None:
     shutil.rmtree(download, ignore_errors=True)
     download.mkdir(parents=True)
     (download / "pom.xml").write_text(POM.format("".join(DEPENDENCY.format(name, VERSION) for name in ARTIFACTS[jars])))
-    command = ("mvn", "--quiet", "--batch-mode", "dependency:copy-dependencies", "-DoutputDirectory=jars")
+    command = copy_dependencies("jars")
     subprocess.run(command, cwd=download, check=True, timeout=TIMEOUT_SECONDS, stdin=subprocess.DEVNULL)
     (download / "jars").rename(jars)

@@ -15,6 +15,7 @@ import zipfile
 from collections.abc import Iterator
 from pathlib import Path
 
+from tests.support.jdk import DEPENDENCY_PLUGIN, MAVEN
 from tests.support.paths import ROOT
 
 RELEASES = (
@@ -53,7 +54,7 @@ def fetch_jar(release: str, directory: Path, *, sources: bool) -> Path:
     jar = directory / f"kafka-clients-{release}{'-sources' if sources else ''}.jar"
     if not jar.exists():
         artifact = f"-Dartifact=org.apache.kafka:kafka-clients:{release}:jar{':sources' if sources else ''}"
-        command = ["mvn", "--batch-mode", "--quiet", "dependency:copy", artifact, f"-DoutputDirectory={directory}"]
+        command = [*MAVEN, f"{DEPENDENCY_PLUGIN}:copy", artifact, f"-DoutputDirectory={directory}"]
         subprocess.run(command, check=True, timeout=DOWNLOAD_SECONDS)
     return jar
 

@@ -2,20 +2,20 @@
 
     python -m tests.tools.avro_reference [--seed N]
 
-Needs a JDK 17 and Maven. `rust/chronik-schema/tests/avro_recorded.rs` compares chronik with the results, and describes
+Needs a JDK and Maven. `rust/chronik-schema/tests/avro_recorded.rs` compares chronik with the results, and describes
 the files. The same seed gives the same results.
 """
 
 import argparse
 import gzip
 import json
-import shutil
 import subprocess
 import sys
 from pathlib import Path
 from random import Random
 from typing import Any
 
+from tests.support import jdk
 from tests.support.paths import ROOT
 from tests.tools.avro_reference.protobuf import FileGenerator
 from tests.tools.avro_reference.records import round_trip
@@ -47,7 +47,7 @@ def run_java(cases: list[list[Any]], format: str = "AVRO") -> list[Any]:
     if not (FOLDER / "jars").is_dir():
         FOLDER.mkdir(parents=True, exist_ok=True)
         (FOLDER / "pom.xml").write_text(POM)
-        download = ("mvn", "--quiet", "--batch-mode", "dependency:copy-dependencies", "-DoutputDirectory=download")
+        download = jdk.copy_dependencies("download")
         subprocess.run(download, cwd=FOLDER, check=True, timeout=TIMEOUT_SECONDS, stdin=subprocess.DEVNULL)
         (FOLDER / "download").rename(FOLDER / "jars")
     java = (
@@ -75,8 +75,8 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--seed", type=int, default=1)
     random = Random(parser.parse_args().seed)
-    if not (shutil.which("java") and shutil.which("mvn")):
-        parser.error("java or mvn is missing; install a JDK and Maven")
+    if tool := jdk.missing_tool():
+        parser.error(f"{tool} is not installed")
 
     def generate(count: int) -> list[tuple[Generator, Any]]:
         return [(generator, generator.root()) for generator in (Generator(random) for _ in range(count))]

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import Path
 
 from chronik.testing import Connection
-from tests.support import apache_kafka
+from tests.support import apache_kafka, jdk
 from tests.support.paths import ROOT
 from tests.support.servers import SERVER, Server, Servers, server_cluster, single_server
 
@@ -28,7 +28,7 @@ Column = Iterator[tuple[str, float, str]]
 
 
 def has_kafka(run: Run) -> bool:
-    if run.with_kafka and (tool := apache_kafka.missing_tool()):
+    if run.with_kafka and (tool := jdk.missing_tool()):
         run.skip(KAFKA, f"{tool} is not installed")
         return False
     return run.with_kafka

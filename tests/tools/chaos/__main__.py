@@ -13,8 +13,8 @@ import tempfile
 from itertools import cycle, islice
 from pathlib import Path
 
-from tests.support.apache_kafka import missing_tool
 from tests.support.disks import NO_DISK_FAULTS, can_delay_disks
+from tests.support.jdk import missing_tool
 
 from .apache_kafka import run_kafka
 from .preload import PreloadedData
@@ -127,7 +127,7 @@ def parse_arguments() -> argparse.Namespace:
         if options.mode == REASSIGNMENTS and getattr(options, name):
             parser.error(f"--mode {REASSIGNMENTS} does not support --{name.replace('_', '-')}; omit one of them")
     if options.kafka and (tool := missing_tool()):
-        parser.error(f"{tool} is missing; --kafka needs a JDK and Maven")
+        parser.error(f"--kafka needs {tool}, which is not installed")
     return options
 
 

@@ -7,6 +7,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
+from tests.support import jdk
 from tests.support.paths import ROOT
 
 FOLDER = ROOT / "target" / "kafka-tests"
@@ -67,7 +68,7 @@ def class_path(version: str) -> str:
         print(f"compiling the shim for Kafka {version}", flush=True)
         with tempfile.TemporaryDirectory(dir=jars.parent) as scratch:
             launcher = [f"-J{option}" for option in FRUGAL_JVM]
-            _run(scratch, "javac", *launcher, "-proc:none", "-cp", jars / "*", "-d", "classes", *SHIM.glob("*.java"))
+            _run(scratch, *jdk.JAVAC, *launcher, "-cp", jars / "*", "-d", "classes", *SHIM.glob("*.java"))
             _run(scratch, "java", *FRUGAL_JVM, "-cp", f"classes{os.pathsep}{jars}/*", "shim.Patcher", "classes")
             shutil.copy(SHIM / "log4j2.properties", f"{scratch}/classes")
             Path(shutil.make_archive(f"{scratch}/shim", "zip", f"{scratch}/classes")).rename(shim)
@@ -89,7 +90,7 @@ def _download(version: str) -> Path:
                 "<project><modelVersion>4.0.0</modelVersion><groupId>chronik</groupId><artifactId>tests</artifactId>"
                 f"<version>1</version><dependencies>{dependencies}</dependencies></project>"
             )
-            _run(scratch, "mvn", "--quiet", "--batch-mode", "dependency:copy-dependencies", "-DoutputDirectory=jars")
+            _run(scratch, *jdk.copy_dependencies("jars"))
             Path(scratch, "jars").rename(jars)
     return jars
 

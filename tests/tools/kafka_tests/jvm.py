@@ -12,6 +12,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
+from tests.support import jdk
+
 from .build import FRUGAL_JVM
 
 # When the first process of a PID namespace ends, the kernel kills the others, so no server outlives its JVM.
@@ -39,15 +41,14 @@ class JvmLostError(Exception):
 
 def missing_requirement() -> str | None:
     """Returns why the tests cannot run on this machine, or None."""
-    for tool in ("java", "javac", "mvn"):
-        if shutil.which(tool) is None:
-            return f"{tool} is not installed"
     if shutil.which("unshare") is None:
         return "cannot create a network namespace: unshare is not installed"
     probe = subprocess.run(
         [*ISOLATED, "true"], capture_output=True, text=True, timeout=PROCESS_TIMEOUT_SECONDS, check=False
     )
-    return f"cannot create a network namespace: {probe.stderr.strip()}" if probe.returncode else None
+    if probe.returncode:
+        return f"cannot create a network namespace: {probe.stderr.strip()}"
+    return f"{tool} is not installed" if (tool := jdk.missing_tool()) else None
 
 
 class Jvm:

@@ -5,14 +5,14 @@ import sys
 import tempfile
 from pathlib import Path
 
-from tests.support import apache_kafka
+from tests.support import jdk
 
 from .run import run
 
 
 def main() -> None:
-    if tool := apache_kafka.missing_tool():
-        sys.exit(f"missing: {tool}; install a JDK 17 or newer and Maven, with which this test downloads Apache Kafka")
+    if tool := jdk.missing_tool():
+        sys.exit(f"{tool} is not installed; this test needs it for Apache Kafka")
     folder = Path(tempfile.mkdtemp(prefix="chronik-migration-"))
     print(f"the logs are in {folder}, which is kept after a failure", flush=True)
     run(folder)

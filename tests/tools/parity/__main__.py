@@ -14,7 +14,8 @@ from contextlib import ExitStack, contextmanager
 from itertools import groupby
 from typing import Any
 
-from tests.support.apache_kafka import missing_tool, single_kafka
+from tests.support.apache_kafka import single_kafka
+from tests.support.jdk import missing_tool
 from tests.support.paths import ROOT
 
 from . import identities, recording
@@ -35,7 +36,7 @@ def main() -> int:
     parser.add_argument("--kafka", metavar="HOST:PORT", help="use this Kafka broker instead of starting one")
     options = parser.parse_args()
     if not (options.recorded or options.kafka) and (tool := missing_tool()):
-        print(f"parity: skipped, because {tool} is not installed; install a JDK 17 or newer and Maven")
+        print(f"parity: skipped, because {tool} is not installed")
         return 0
     intentional, problems, count = IntentionalDifferences.read(), [], 0
     if identities.NAME in options.only and not (options.recorded or options.kafka):

@@ -13,6 +13,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from tests.support.apache_kafka import JARS, java
+from tests.support.jdk import JAVAC
 
 from ..brokers import has_kafka
 from ..clients import TIMEOUT_SECONDS
@@ -30,7 +31,7 @@ def consumer_programs(run: Run) -> dict[str, list[str]]:
     if has_kafka(run):
         # The last class path applies.
         programs[JAVA] = java("-cp", f"{JARS}/*:{run.folder}", "Counting")
-        compiler = ["javac", "-proc:none", "-cp", f"{JARS}/*", "-d", str(run.folder), str(FOLDER / "Counting.java")]
+        compiler = [*JAVAC, "-cp", f"{JARS}/*", "-d", str(run.folder), str(FOLDER / "Counting.java")]
         subprocess.run(compiler, check=True, timeout=TIMEOUT_SECONDS)
     return programs
 

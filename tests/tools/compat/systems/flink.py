@@ -1,5 +1,7 @@
 """Flink copies a topic with its exactly-once Kafka source and sink. The job is `tests/clients/flink/CopyTopic.java`."""
 
+from tests.support.jdk import JAVAC
+
 from .copying import TOPICS, copying
 from .java import JAVA, build, download, pinned_version
 from .pipeline import Guarantee, System
@@ -9,7 +11,7 @@ CONNECTOR_VERSION = pinned_version("flink/pom.xml", "flink-connector-kafka")
 
 
 def install() -> list[str]:
-    folder = build("flink", *download("jars"), ("javac", "-d", "classes", "-cp", "jars/*", "CopyTopic.java"))
+    folder = build("flink", *download("jars"), (*JAVAC, "-d", "classes", "-cp", "jars/*", "CopyTopic.java"))
     return [*JAVA, "-Djava.io.tmpdir=.", "-cp", f"{folder / 'classes'}:{folder / 'jars' / '*'}", "CopyTopic"]
 
 

@@ -1,17 +1,13 @@
 """Installs the systems' jars from Maven Central, at the versions in their POM files."""
 
-import re
-import shutil
-import subprocess
 from pathlib import Path
 from xml.etree import ElementTree
 
 from tests.clients.builds import BUILD_DIR, HERE, Recipe
+from tests.support import jdk
 
 from .pipeline import CheckError
 
-JAVA_VERSION_MIN = 17
-TOOLS = ("java", "javac", "mvn")
 HEAP = "768m"
 # These make a short run cheap.
 JVM_OPTIONS = ("-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC")
@@ -28,19 +24,12 @@ def pinned_version(pom: str, artifact: str) -> str:
 
 def download(folder: str, *options: str) -> list[tuple[str, ...]]:
     """Returns the build steps that replace the contents of `folder` with the dependencies in a POM file."""
-    maven = ("mvn", "--quiet", "--batch-mode", "dependency:copy-dependencies", "-DincludeScope=runtime")
-    return [("rm", "-rf", folder), (*maven, f"-DoutputDirectory={folder}", *options)]
+    return [("rm", "-rf", folder), (*jdk.copy_dependencies(folder), "-DincludeScope=runtime", *options)]
 
 
 def build(program: str, *steps: tuple[str, ...]) -> Path:
     """Builds `tests/clients/<program>` unless it is up to date, and returns the folder of the build."""
-    remedy = f"install Maven and a JDK of version {JAVA_VERSION_MIN} or newer"
-    for tool in TOOLS:
-        if shutil.which(tool) is None:
-            raise CheckError(f"`{tool}` is not on PATH; {remedy}")
-    banner = subprocess.run(["java", "-version"], capture_output=True, text=True, check=False).stderr
-    version = re.search(r'version "(\d+)', banner)
-    if version is None or int(version[1]) < JAVA_VERSION_MIN:
-        raise CheckError(f"`java -version` prints {banner.strip()!r}; {remedy}")
+    if tool := jdk.missing_tool():
+        raise CheckError(f"{tool} is not installed")
     Recipe(command=(), language=program, steps=steps).build()
     return BUILD_DIR / program
