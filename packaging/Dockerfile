@@ -4,7 +4,7 @@
 
 # The build stage runs on the builder's architecture and cross-compiles for the target. The version of Rust is the one
 # in .github/actions/rust.
-FROM --platform=$BUILDPLATFORM rust:1.95.0-slim-bookworm AS build
+FROM --platform=$BUILDPLATFORM rust:1.100.1-slim-bookworm AS build
 # Debian keeps only the latest version of each package, so versions cannot be pinned.
 # hadolint ignore=DL3008
 RUN apt-get update \

@@ -149,7 +149,7 @@ class StubToolchain:
         for name in ("bash", "dirname", "sed", "uname"):
             (folder / name).symlink_to(shutil.which(name) or "")
         self.add_stub("cargo", "exit 99")
-        self.add_stub("rustc", "echo 'rustc 1.95.0 (59807616e 2026-04-14)'")
+        self.add_stub("rustc", "echo 'rustc 1.100.1 (20ddd0171 2026-11-25)'")
         self.add_stub("cc", "exit 99")
         self.environment = {"PATH": str(folder), "HOME": str(folder), "PYTHON": sys.executable}
 
@@ -183,9 +183,9 @@ def test_missing_c_compiler_is_reported_in_one_line_with_the_install_command(too
 
 
 def test_outdated_rust_is_reported_in_one_line_with_the_update_command(tools):
-    tools.add_stub("rustc", "echo 'rustc 1.75.0 (82e1608df 2023-12-21)'")
+    tools.add_stub("rustc", "echo 'rustc 1.99.0'")
     [line] = tools.build_errors()
-    assert line.startswith("missing: Rust 1.89 or newer; rustc 1.75.0")
+    assert line.startswith("missing: Rust 1.100 or newer; rustc 1.99.0")
     assert line.endswith("rustup update stable")
 
 
@@ -196,11 +196,11 @@ def test_unwritable_cargo_home_is_reported_in_one_line_with_an_alternative(tools
 
 
 def test_outdated_python_is_reported_in_one_line_with_how_to_select_another(tools):
-    tools.add_stub("python3.9", "if [ \"$1\" = --version ]; then echo 'Python 3.9.1'; else exit 1; fi")
+    tools.add_stub("python3.14", "if [ \"$1\" = --version ]; then echo 'Python 3.14.8'; else exit 1; fi")
     command = ["bash", str(ROOT / ".ci" / "check-tools")]
-    environment = tools.environment | {"PYTHON": "python3.9"}
+    environment = tools.environment | {"PYTHON": "python3.14"}
     result = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
     assert result.returncode == 1
     assert result.stderr == (
-        "missing: Python 3.10 or newer; Python 3.9.1 is too old; name another: make PYTHON=python3.12\n"
+        "missing: Python 3.15 or newer; Python 3.14.8 is too old; name another: make PYTHON=python3.15\n"
     )

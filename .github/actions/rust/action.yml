@@ -8,7 +8,7 @@ runs:
   steps:
     - shell: bash
       env:
-        RUST_VERSION: 1.95.0
+        RUST_VERSION: 1.100.1
       run: |
         rustup toolchain install "$RUST_VERSION" --no-self-update --profile minimal --component clippy,rustfmt
         rustup default "$RUST_VERSION"
