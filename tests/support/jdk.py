@@ -39,5 +39,5 @@ def _installed_version(path: str) -> tuple[int, ...]:
 
 def _parse_version(text: str) -> tuple[int, ...]:
     """Returns the first version in `text`, or an empty tuple, which is lower than every version."""
-    version = re.search(r"(?<= )\d+(\.\d+)*", text)
+    version = re.search(r"(?<!\S)\d+(\.\d+)*", text)
     return tuple(map(int, version[0].split("."))) if version else ()
