@@ -1,4 +1,4 @@
-"""The pytest plugin under pytest versions from 6.2 to 9.
+"""The pytest plugin under pytest versions from 7.3.2, the oldest that runs on Python 3.15, to the latest.
 
 pytest loads the plugin in every project of an environment, so it must not affect projects that do not use chronik.
 Each version has a cached virtual environment under `target/pytest`. A run adds chronik to it through PYTHONPATH.
@@ -7,7 +7,6 @@ Each version has a cached virtual environment under `target/pytest`. A run adds 
 import os
 import re
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
@@ -20,19 +19,17 @@ pytestmark = [
     pytest.mark.timeout(900),  # the first test of a version may install it
 ]
 
-SHARED = "attrs==26.1.0 execnet==2.1.2 iniconfig==2.3.1 packaging==26.3 Pygments==2.21.0 typing_extensions==4.16.0"
-OLD = "py==1.11.0 pytest-forked==1.6.0 pytest-xdist==2.5.0 toml==0.10.2 tomli==2.4.0"
-NEW = "exceptiongroup==1.3.1 pluggy==1.7.0 tomli==2.4.0"
+SHARED = "execnet==2.1.2 iniconfig==2.3.1 packaging==26.4 Pygments==2.21.1"
+LATEST = "pluggy==1.7.0 pytest-xdist==3.9.0"
 VERSIONS = {
-    "6.2.5": f"pluggy==0.13.1 {OLD}",
-    "7.1.3": f"pluggy==1.0.0 {OLD}",
-    "7.4.4": f"pytest-xdist==3.5.0 {NEW}",
-    "8.4.2": f"pytest-xdist==3.8.0 {NEW}",
-    "9.2.0": f"pytest-xdist==3.8.0 {NEW}",
+    # The releases of that time, because a project that pins an old pytest usually pins these too.
+    "7.3.2": "pluggy==1.0.0 pytest-xdist==3.3.1",
+    "7.4.4": LATEST,
+    "8.4.2": LATEST,
+    "9.2.0": LATEST,
 }
-# pytest before 7.4 uses standard library names that Python 3.12 deprecates and Python 3.14 removes.
-BEFORE_3_14 = ("6.2.5", "7.1.3")
-OLD_PYTEST_WARNINGS = ("ast.", "Attribute s is deprecated", "'importlib.abc.")
+# Python warns about this when it compiles pluggy 1.0.
+IGNORED_WARNINGS = {"7.3.2": "ignore:'return' in a 'finally' block:SyntaxWarning"}
 
 WITHOUT_CHRONIK = """
 import warnings
@@ -94,8 +91,9 @@ def test_logs_an_error(chronik_cluster, monkeypatch):
 class PytestRunner:
     """Runs one version of pytest, with or without the chronik plugin."""
 
-    def __init__(self, python: Path, folder: Path) -> None:
+    def __init__(self, python: Path, folder: Path, warning_filters: str) -> None:
         self._python = python
+        self._warning_filters = warning_filters
         self._folder = folder
         self._package = link_chronik(folder / "package")
 
@@ -104,8 +102,7 @@ class PytestRunner:
         (self._folder / "tests").mkdir(exist_ok=True)
         (self._folder / "tests" / "test_it.py").write_text(tests)
         environment = {name: value for name, value in os.environ.items() if not name.startswith(("PYTEST", "PYTHON"))}
-        ignored = [f"ignore:{text}:DeprecationWarning" for text in OLD_PYTEST_WARNINGS]
-        environment["PYTHONWARNINGS"] = ",".join(["error", *ignored])
+        environment["PYTHONWARNINGS"] = self._warning_filters
         if plugin:
             environment["PYTHONPATH"] = str(self._package)
         return subprocess.run(
@@ -121,10 +118,9 @@ class PytestRunner:
 
 @pytest.fixture(params=VERSIONS)
 def runner(request: pytest.FixtureRequest, tmp_path: Path) -> PytestRunner:
-    if request.param in BEFORE_3_14 and sys.version_info >= (3, 14):
-        pytest.skip(f"pytest {request.param} does not run on Python 3.14 and newer")
     requirements = [f"pytest=={request.param}", *SHARED.split(), *VERSIONS[request.param].split()]
-    return PytestRunner(ensure_environment(requirements, f"pytest/{request.param}"), tmp_path)
+    python = ensure_environment(requirements, f"pytest/{request.param}")
+    return PytestRunner(python, tmp_path, f"error,{IGNORED_WARNINGS.get(request.param, '')}")
 
 
 def _without_plugins_and_times(output: str) -> str:
