@@ -1,6 +1,8 @@
 """Servers secured with an operator's own certificates, keys and OAuth identity provider."""
 
+import base64
 import contextlib
+import hashlib
 import http.server
 import os
 import ssl
@@ -12,7 +14,7 @@ from confluent_kafka import Consumer, Producer
 
 import chronik
 from chronik.testing import Connection, fetch_at, wait_for
-from tests.support.certificates import CertificateAuthority, TokenKey, needs_openssl
+from tests.support.certificates import CertificateAuthority, TokenKey, needs_openssl, openssl
 from tests.support.idempotent import BackgroundProducer
 from tests.support.ports import free_ports
 from tests.support.servers import SERVER, set_flags
@@ -22,6 +24,12 @@ TIMEOUT = 60
 PASSWORD = "tiger-lily"
 ENCRYPT = f"pkcs8 -topk8 -passout pass:{PASSWORD}"
 KEY_SET = "sasl.oauthbearer.jwks.endpoint"
+# ASN.1 tags, and object identifiers in DER.
+INTEGER, OCTETS, SEQUENCE = 0x02, 0x04, 0x30
+PBES2 = bytes.fromhex("06092a864886f70d01050d")
+PBKDF2 = bytes.fromhex("06092a864886f70d01050c")
+SCRYPT = bytes.fromhex("06092b06010401da47040b")
+AES_256_CBC = bytes.fromhex("060960864801650304012a")
 
 
 @pytest.fixture
@@ -160,7 +168,19 @@ def ssl_listener_config(store):
     return {"listeners": "SSL://127.0.0.1:9093", "ssl.keystore.location": store}
 
 
-@pytest.mark.parametrize("cipher", ["-v2 aes256", "-v2 des3", "-v1 PBE-SHA1-3DES"])
+@pytest.mark.parametrize(
+    "cipher",
+    [
+        "-v2 aes256",
+        "-v2 des3",
+        "-v2 aes128 -v2prf hmacWithSHA1",
+        "-v2 aes192 -v2prf hmacWithSHA224",
+        "-v2 aes256 -v2prf hmacWithSHA384",
+        "-v2 aes256 -v2prf hmacWithSHA512",
+        "-scrypt -scrypt_N 256",
+        "-v1 PBE-SHA1-3DES",
+    ],
+)
 def test_an_encrypted_key_needs_its_password(authority, cipher):
     store = authority.issue("node", convert=f"{ENCRYPT} {cipher}")
     assert "the key is encrypted; set ssl.key.password" in check(ssl_listener_config(store))
@@ -168,6 +188,39 @@ def test_an_encrypted_key_needs_its_password(authority, cipher):
     assert check(ssl_listener_config(store) | {"ssl.key.password": PASSWORD}) == ""
     store.write_text(store.read_text(), encoding="utf-8-sig", newline="\r\n")
     assert check(ssl_listener_config(store) | {"ssl.key.password": PASSWORD}) == ""
+
+
+def der(tag, *parts):
+    body = b"".join(parts)
+    length = len(body).to_bytes(1 if len(body) < 256 else 2)
+    return bytes([tag] if len(body) < 128 else [tag, 0x80 + len(length)]) + length + body
+
+
+def write_pbes2_key(store, kdf, key):
+    """Replaces the key of a PEM store with a PBES2 key. OpenSSL's own command cannot choose every parameter."""
+    iv = bytes(16)
+    plain = openssl(store.parent, f"pkcs8 -topk8 -nocrypt -outform DER -in {store.name}")
+    encrypted = openssl(store.parent, f"enc -aes-256-cbc -K {key.hex()} -iv {iv.hex()}", plain)
+    scheme = der(SEQUENCE, PBES2, der(SEQUENCE, kdf, der(SEQUENCE, AES_256_CBC, der(OCTETS, iv))))
+    text = base64.b64encode(der(SEQUENCE, scheme, der(OCTETS, encrypted))).decode()
+    certificate = openssl(store.parent, f"x509 -in {store.name}").decode()
+    store.write_text(
+        f"-----BEGIN ENCRYPTED PRIVATE KEY-----\n{text}\n-----END ENCRYPTED PRIVATE KEY-----\n{certificate}"
+    )
+
+
+def test_a_key_can_have_a_long_salt(authority):
+    store, salt = authority.issue("node"), os.urandom(64)
+    kdf = der(SEQUENCE, PBKDF2, der(SEQUENCE, der(OCTETS, salt), der(INTEGER, bytes([100]))))
+    write_pbes2_key(store, kdf, hashlib.pbkdf2_hmac("sha1", PASSWORD.encode(), salt, 100, 32))
+    assert check(ssl_listener_config(store) | {"ssl.key.password": PASSWORD}) == ""
+
+
+def test_a_key_whose_derivation_needs_a_terabyte_is_rejected(authority):
+    store, numbers = authority.issue("node"), [(1 << 30).to_bytes(4), bytes([8]), bytes([1])]
+    kdf = der(SEQUENCE, SCRYPT, der(SEQUENCE, der(OCTETS, b"salt"), *(der(INTEGER, number) for number in numbers)))
+    write_pbes2_key(store, kdf, bytes(32))
+    assert "unsupported format" in check(ssl_listener_config(store) | {"ssl.key.password": PASSWORD})
 
 
 def test_each_security_config_error_is_reported_in_one_line(authority, tmp_path):

@@ -72,8 +72,7 @@ fn every_subject_keeps_the_principal_of_release_0_1() {
             ["3", "6", "7", "8", "9", "10", "11"].contains(&oid.trim_start_matches("2.5.4."))
                 || oid.starts_with("0.9.")
         };
-        let mut attributes = before.0.iter().flat_map(|rdn| rdn.0.iter());
-        if attributes.any(|attribute| {
+        if before.iter().any(|attribute| {
             has_keyword(&attribute.oid.to_string()) && attribute.to_string().starts_with(char::is_numeric)
         }) {
             continue;

@@ -24,25 +24,25 @@ impl Certificate {
     /// Returns `None` if the encoding violates RFC 5280. rustls is more tolerant, so callers then leave the
     /// decision to rustls.
     pub(super) fn parse(der: &[u8]) -> Option<Certificate> {
-        x509_cert::Certificate::from_der(der).ok().map(|parsed| Certificate(parsed.tbs_certificate))
+        x509_cert::Certificate::from_der(der).ok().map(|parsed| Certificate(parsed.tbs_certificate().clone()))
     }
 
     /// Returns the subject, quoted and escaped for use in a message.
     pub(super) fn quoted_subject(&self) -> String {
-        format!("{:?}", self.0.subject.to_string())
+        format!("{:?}", self.0.subject().to_string())
     }
 
     pub(super) fn public_key(&self) -> &SubjectPublicKeyInfoOwned {
-        &self.0.subject_public_key_info
+        self.0.subject_public_key_info()
     }
 
     pub(super) fn validity(&self) -> Validity {
-        self.0.validity
+        *self.0.validity()
     }
 
     /// Whether this certificate's issuer name is the subject of `other`. The signature is not verified.
     pub(super) fn is_issued_by(&self, other: &Certificate) -> bool {
-        self.0.issuer == other.0.subject
+        self.0.issuer() == other.0.subject()
     }
 
     pub(super) fn is_self_issued(&self) -> bool {
@@ -50,26 +50,26 @@ impl Certificate {
     }
 
     pub(super) fn has_ca_flag(&self) -> bool {
-        matches!(self.0.get::<BasicConstraints>(), Ok(Some((_, constraints))) if constraints.ca)
+        matches!(self.0.get_extension::<BasicConstraints>(), Ok(Some((_, constraints))) if constraints.ca)
     }
 
     /// Whether this certificate may sign others. Certificates before version 3 have no extensions and so
     /// cannot carry the CA flag; they are all allowed to.
     pub(super) fn may_sign_certificates(&self) -> bool {
-        self.has_ca_flag() || self.0.version != Version::V3
+        self.has_ca_flag() || self.0.version() != Version::V3
     }
 
     /// Whether the extended key usage permits `purpose`. A certificate without that extension permits any
     /// purpose (RFC 5280, section 4.2.1.12).
     pub(super) fn allows_key_usage(&self, purpose: ObjectIdentifier) -> bool {
-        let usage = self.0.get::<ExtendedKeyUsage>();
+        let usage = self.0.get_extension::<ExtendedKeyUsage>();
         usage.is_ok_and(|usage| usage.is_none_or(|(_, purposes)| purposes.0.contains(&purpose)))
     }
 
     /// Checks that this is an X.509 version 3 certificate, the only version that rustls accepts for servers
     /// and clients.
     pub(super) fn check_version(&self) -> Result<(), String> {
-        if self.0.version == Version::V3 {
+        if self.0.version() == Version::V3 {
             return Ok(());
         }
         Err(format!(
@@ -77,7 +77,7 @@ impl Certificate {
              subjectAltName=DNS:HOST to a file EXTENSIONS and sign its request again with: openssl x509 -req \
              -in REQUEST -CA CA_CERT -CAkey CA_KEY -CAcreateserial -days 365 -extfile EXTENSIONS -out FILE",
             self.quoted_subject(),
-            self.0.version as u8 + 1
+            self.0.version() as u8 + 1
         ))
     }
 }

@@ -2,21 +2,30 @@
 //!
 //! Current tools use PBES2 (RFC 8018). Java 8 and OpenSSL 1.1 use the schemes of RFC 7292, appendix C.
 
+use aes::{Aes128, Aes192, Aes256};
 use cbc::cipher::block_padding::Pkcs7;
-use cbc::cipher::{BlockCipher, BlockDecryptMut, InnerIvInit, KeyInit};
+use cbc::cipher::{BlockCipherDecrypt, BlockModeDecrypt, InnerIvInit, KeyInit};
 use chronik_broker::security::Secret;
 use des::{TdesEde2, TdesEde3};
-use pkcs8::PrivateKeyInfo;
-use pkcs8::pkcs5::pbes2;
+use pbkdf2::pbkdf2_hmac;
+use pkcs8::PrivateKeyInfoRef;
 use pkcs12::kdf::{Pkcs12KeyType, derive_key};
-use pkcs12::pbe_params::{EncryptedPrivateKeyInfo, Pkcs12PbeParams};
+use pkcs12::pbe_params::{EncryptedPrivateKeyInfo, Pbes2Params, Pkcs12PbeParams};
 use rc2::Rc2;
 use rustls::pki_types::PrivateKeyDer;
 use sha1::Sha1;
-use x509_cert::der::asn1::AnyRef;
-use x509_cert::spki::AlgorithmIdentifierOwned;
+use sha2::{Sha224, Sha256, Sha384, Sha512};
+use x509_cert::der::asn1::{AnyRef, OctetStringRef};
+use x509_cert::der::oid::ObjectIdentifier;
+use x509_cert::der::oid::db::{rfc5911, rfc6268};
+use x509_cert::der::{self, Reader};
+use x509_cert::spki::{AlgorithmIdentifierOwned, AlgorithmIdentifierRef};
 
 use crate::limits;
+
+const PBES2: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.113549.1.5.13");
+const SCRYPT: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.6.1.4.1.11591.4.11");
+const HMAC_WITH_SHA_1: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.113549.2.7");
 
 /// The block size of DES and RC2.
 const LEGACY_IV_BYTES: usize = 8;
@@ -27,6 +36,13 @@ pub(super) enum DecryptError {
     WrongPassword,
     /// The algorithm or its parameters are unknown, or the iteration count is too high.
     Unsupported,
+}
+
+/// Any encoding error means an unsupported or a corrupt key or store.
+impl From<der::Error> for DecryptError {
+    fn from(_: der::Error) -> DecryptError {
+        DecryptError::Unsupported
+    }
 }
 
 /// An optional password, and the name of the setting that provides it.
@@ -71,7 +87,7 @@ impl Password {
     ) -> Result<PrivateKeyDer<'static>, DecryptError> {
         let plain = self.decrypt(&key.encryption_algorithm, key.encrypted_data.as_bytes())?;
         // One wrong password in 256 yields valid padding, so check that the result parses as a key.
-        PrivateKeyInfo::try_from(plain.as_slice()).map_err(|_| DecryptError::WrongPassword)?;
+        PrivateKeyInfoRef::try_from(plain.as_slice()).map_err(|_| DecryptError::WrongPassword)?;
         Ok(PrivateKeyDer::Pkcs8(plain.into()))
     }
 
@@ -80,16 +96,9 @@ impl Password {
         algorithm: &AlgorithmIdentifierOwned,
         data: &[u8],
     ) -> Result<Vec<u8>, DecryptError> {
-        let parameters = AnyRef::from(algorithm.parameters.as_ref().ok_or(DecryptError::Unsupported)?);
+        let parameters = parameters_of(algorithm)?;
         match algorithm.oid {
-            pbes2::PBES2_OID => {
-                let scheme =
-                    pbes2::Parameters::try_from(parameters).map_err(|_| DecryptError::Unsupported)?;
-                if let Some(kdf) = scheme.kdf.pbkdf2() {
-                    check_iterations(kdf.iteration_count.into())?;
-                }
-                scheme.decrypt(self.reveal_or_empty(), data).map_err(|_| DecryptError::WrongPassword)
-            }
+            PBES2 => self.decrypt_pbes2(&parameters.decode_as()?, data),
             pkcs12::PKCS_12_PBE_WITH_SHAAND3_KEY_TRIPLE_DES_CBC => {
                 self.decrypt_legacy::<TdesEde3>(24, parameters, data)
             }
@@ -104,24 +113,92 @@ impl Password {
         }
     }
 
-    fn decrypt_legacy<C: BlockCipher + BlockDecryptMut + KeyInit>(
+    /// The `pkcs5` crate implements PBES2 too, but rejects salts of more than 32 bytes, which RFC 8018 allows.
+    fn decrypt_pbes2(&self, scheme: &Pbes2Params, data: &[u8]) -> Result<Vec<u8>, DecryptError> {
+        type Decrypt = fn(&[u8], &[u8], &[u8]) -> Result<Vec<u8>, DecryptError>;
+        let (key_bytes, decrypt): (usize, Decrypt) = match scheme.encryption.oid {
+            rfc5911::ID_AES_128_CBC => (16, decrypt_cbc::<Aes128>),
+            rfc5911::ID_AES_192_CBC => (24, decrypt_cbc::<Aes192>),
+            rfc5911::ID_AES_256_CBC => (32, decrypt_cbc::<Aes256>),
+            rfc5911::DES_EDE_3_CBC => (24, decrypt_cbc::<TdesEde3>),
+            _ => return Err(DecryptError::Unsupported),
+        };
+        let derive = match scheme.kdf.oid {
+            rfc5911::ID_PBKDF_2 => derive_with_pbkdf2,
+            SCRYPT => derive_with_scrypt,
+            _ => return Err(DecryptError::Unsupported),
+        };
+        let iv: &OctetStringRef = parameters_of(&scheme.encryption)?.decode_as()?;
+        let mut key = vec![0; key_bytes];
+        derive(self.reveal_or_empty().as_bytes(), parameters_of(&scheme.kdf)?, &mut key)?;
+        decrypt(&key, iv.as_bytes(), data)
+    }
+
+    fn decrypt_legacy<C: BlockCipherDecrypt + KeyInit>(
         &self,
         key_bytes: usize,
         parameters: AnyRef<'_>,
         data: &[u8],
     ) -> Result<Vec<u8>, DecryptError> {
-        let Pkcs12PbeParams { salt, iterations } =
-            parameters.decode_as().map_err(|_| DecryptError::Unsupported)?;
+        let Pkcs12PbeParams { salt, iterations } = parameters.decode_as()?;
         check_iterations(iterations.into())?;
         let password = self.bmp_string();
         let derive = |kind, bytes| derive_key::<Sha1>(&password, salt.as_bytes(), kind, iterations, bytes);
-        let iv = derive(Pkcs12KeyType::Iv, LEGACY_IV_BYTES);
-        C::new_from_slice(&derive(Pkcs12KeyType::EncryptionKey, key_bytes))
-            .and_then(|cipher| cbc::Decryptor::inner_iv_slice_init(cipher, &iv))
-            .map_err(|_| DecryptError::Unsupported)?
-            .decrypt_padded_vec_mut::<Pkcs7>(data)
-            .map_err(|_| DecryptError::WrongPassword)
+        let key = derive(Pkcs12KeyType::EncryptionKey, key_bytes)?;
+        decrypt_cbc::<C>(&key, &derive(Pkcs12KeyType::Iv, LEGACY_IV_BYTES)?, data)
     }
+}
+
+fn parameters_of(algorithm: &AlgorithmIdentifierOwned) -> Result<AnyRef<'_>, DecryptError> {
+    algorithm.parameters.as_ref().map(AnyRef::from).ok_or(DecryptError::Unsupported)
+}
+
+/// Fills `key` according to `PBKDF2-params` (RFC 8018, appendix A.2).
+fn derive_with_pbkdf2(password: &[u8], parameters: AnyRef<'_>, key: &mut [u8]) -> Result<(), DecryptError> {
+    parameters.sequence(|fields| {
+        let (salt, iterations): (&OctetStringRef, u32) = (fields.decode()?, fields.decode()?);
+        let _key_length: Option<u32> = fields.decode()?;
+        let function: Option<AlgorithmIdentifierRef<'_>> = fields.decode()?;
+        check_iterations(iterations.into())?;
+        let derive = match function.map_or(HMAC_WITH_SHA_1, |function| function.oid) {
+            HMAC_WITH_SHA_1 => pbkdf2_hmac::<Sha1>,
+            rfc6268::ID_HMAC_WITH_SHA_224 => pbkdf2_hmac::<Sha224>,
+            rfc6268::ID_HMAC_WITH_SHA_256 => pbkdf2_hmac::<Sha256>,
+            rfc6268::ID_HMAC_WITH_SHA_384 => pbkdf2_hmac::<Sha384>,
+            rfc6268::ID_HMAC_WITH_SHA_512 => pbkdf2_hmac::<Sha512>,
+            _ => return Err(DecryptError::Unsupported),
+        };
+        derive(password, salt.as_bytes(), iterations, key);
+        Ok(())
+    })
+}
+
+/// Fills `key` according to `scrypt-params` (RFC 7914, section 7.1).
+fn derive_with_scrypt(password: &[u8], parameters: AnyRef<'_>, key: &mut [u8]) -> Result<(), DecryptError> {
+    parameters.sequence(|fields| {
+        let (salt, cost): (&OctetStringRef, u32) = (fields.decode()?, fields.decode()?);
+        let (block_size, parallelism): (u32, u32) = (fields.decode()?, fields.decode()?);
+        let _key_length: Option<u32> = fields.decode()?;
+        // This product bounds both the time and the memory, which is up to 128 bytes for each unit.
+        check_iterations(
+            [cost, block_size, parallelism].map(i64::from).into_iter().fold(1, i64::saturating_mul),
+        )?;
+        let parameters = scrypt::Params::new(cost.ilog2() as u8, block_size, parallelism)
+            .map_err(|_| DecryptError::Unsupported)?;
+        scrypt::scrypt(password, salt.as_bytes(), &parameters, key).map_err(|_| DecryptError::Unsupported)
+    })
+}
+
+fn decrypt_cbc<C: BlockCipherDecrypt + KeyInit>(
+    key: &[u8],
+    iv: &[u8],
+    data: &[u8],
+) -> Result<Vec<u8>, DecryptError> {
+    C::new_from_slice(key)
+        .and_then(|cipher| cbc::Decryptor::inner_iv_slice_init(cipher, iv))
+        .map_err(|_| DecryptError::Unsupported)?
+        .decrypt_padded_vec::<Pkcs7>(data)
+        .map_err(|_| DecryptError::WrongPassword)
 }
 
 /// Checks the iteration count of a key derivation. A corrupt count could otherwise block the thread that

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use pkcs8::PrivateKeyInfo;
+use pkcs8::PrivateKeyInfoRef;
 use rustls::pki_types::PrivateKeyDer;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use x509_cert::der::asn1::Any;
@@ -86,14 +86,16 @@ fn add_ec_public_key(key: &PrivateKeyDer<'_>, leaf: &Certificate) -> Option<Priv
         return None;
     }
     let encoded = match key {
-        PrivateKeyDer::Pkcs8(key) => PrivateKeyInfo::try_from(key.secret_pkcs8_der()).ok()?.private_key,
+        PrivateKeyDer::Pkcs8(key) => {
+            PrivateKeyInfoRef::try_from(key.secret_pkcs8_der()).ok()?.private_key.as_bytes()
+        }
         PrivateKeyDer::Sec1(key) => key.secret_sec1_der(),
         _ => return None,
     };
     let mut fields = Vec::<Any>::from_der(encoded).ok()?;
     // Keep only the version and the private key.
     fields.truncate(2);
-    let tag = Tag::ContextSpecific { constructed: true, number: TagNumber::N1 };
+    let tag = Tag::ContextSpecific { constructed: true, number: TagNumber(1) };
     fields.push(Any::new(tag, public.subject_public_key.to_der().ok()?).ok()?);
     Some(PrivateKeyDer::Sec1(fields.to_der().ok()?.into()))
 }

@@ -2,15 +2,13 @@
 
 use cms::content_info::ContentInfo;
 use cms::encrypted_data::EncryptedData;
-use hmac::digest::core_api::BlockSizeUser;
+use hmac::digest::block_api::BlockSizeUser;
 use hmac::digest::{Digest, FixedOutputReset};
-use hmac::{Mac, SimpleHmac};
-use pkcs12::cert_type::CertBag;
+use hmac::{KeyInit, Mac, SimpleHmac};
 use pkcs12::kdf::{Pkcs12KeyType, derive_key};
-use pkcs12::mac_data::MacData;
 use pkcs12::pfx::Pfx;
 use pkcs12::safe_bag::{SafeBag, SafeContents};
-use pkcs12::{PKCS_12_CERT_BAG_OID, PKCS_12_KEY_BAG_OID, PKCS_12_PKCS8_KEY_BAG_OID};
+use pkcs12::{CertBag, MacData, PKCS_12_CERT_BAG_OID, PKCS_12_KEY_BAG_OID, PKCS_12_PKCS8_KEY_BAG_OID};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use x509_cert::der::asn1::{Any, AnyRef, OctetStringRef};
 use x509_cert::der::oid::ObjectIdentifier;
@@ -33,13 +31,6 @@ const TRUSTED_KEY_USAGE: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.16.8
 const UNREADABLE: &str = "neither PEM nor a supported PKCS #12 store; if it is an intact PKCS #12 store, \
      convert it to PEM with: openssl pkcs12 -in STORE -legacy -nodes -out FILE";
 
-/// Any encoding error means an unsupported or a corrupt store.
-impl From<der::Error> for DecryptError {
-    fn from(_: der::Error) -> DecryptError {
-        DecryptError::Unsupported
-    }
-}
-
 /// The contents of a store. Private keys are still encrypted, because a trust store needs none of them.
 pub(super) struct Pkcs12 {
     keys: Vec<SafeBag>,
@@ -59,7 +50,7 @@ impl Pkcs12 {
 
     fn decode(bytes: &[u8], password: &Password) -> Result<Pkcs12, DecryptError> {
         let pfx = Pfx::from_der(bytes)?;
-        let content = pfx.auth_safe.content.decode_as::<OctetStringRef<'_>>()?.as_bytes();
+        let content = pfx.auth_safe.content.decode_as::<&OctetStringRef>()?.as_bytes();
         if let Some(mac) = &pfx.mac_data {
             verify_mac(mac, password, content)?;
         }
@@ -69,7 +60,7 @@ impl Pkcs12 {
                 match bag.bag_id {
                     PKCS_12_KEY_BAG_OID | PKCS_12_PKCS8_KEY_BAG_OID => store.keys.push(bag),
                     PKCS_12_CERT_BAG_OID => store.certificates.push(StoredCertificate {
-                        der: CertBag::from_der(bag_value(&bag)?)?.cert_value.into_bytes().into(),
+                        der: CertBag::from_der(bag_value(&bag)?)?.cert_value.as_bytes().to_vec().into(),
                         key_id: find_attribute(&bag, LOCAL_KEY_ID).cloned(),
                         is_trusted_entry: find_attribute(&bag, TRUSTED_KEY_USAGE).is_some(),
                     }),
@@ -149,8 +140,8 @@ fn verify_mac(mac: &MacData, password: &Password, content: &[u8]) -> Result<(), 
     ) -> bool {
         let (salt, bytes) = (mac.mac_salt.as_bytes(), <D as Digest>::output_size());
         let key = derive_key::<D>(password, salt, Pkcs12KeyType::Mac, mac.iterations, bytes);
-        SimpleHmac::<D>::new_from_slice(&key)
-            .is_ok_and(|hmac| hmac.chain_update(content).verify_slice(mac.mac.digest.as_bytes()).is_ok())
+        let hmac = key.ok().and_then(|key| SimpleHmac::<D>::new_from_slice(&key).ok());
+        hmac.is_some_and(|hmac| hmac.chain_update(content).verify_slice(mac.mac.digest.as_bytes()).is_ok())
     }
     check_iterations(mac.iterations.into())?;
     let matches = match mac.mac.algorithm.oid {
@@ -165,7 +156,7 @@ fn verify_mac(mac: &MacData, password: &Password, content: &[u8]) -> Result<(), 
 
 fn decode_bags(safe: &ContentInfo, password: &Password) -> Result<SafeContents, DecryptError> {
     match safe.content_type {
-        DATA => Ok(SafeContents::from_der(safe.content.decode_as::<OctetStringRef<'_>>()?.as_bytes())?),
+        DATA => Ok(SafeContents::from_der(safe.content.decode_as::<&OctetStringRef>()?.as_bytes())?),
         ENCRYPTED_DATA => {
             let info = safe.content.decode_as::<EncryptedData>()?.enc_content_info;
             let Some(data) = info.encrypted_content else { return Ok(Vec::new()) };

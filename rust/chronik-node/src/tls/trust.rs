@@ -76,7 +76,9 @@ impl Trust {
             all.extend(lists);
         }
         all.sort_by_cached_key(|list| {
-            CertificateList::from_der(list).ok().map(|list| list.tbs_cert_list.this_update.to_unix_duration())
+            <CertificateList>::from_der(list)
+                .ok()
+                .map(|list| list.tbs_cert_list.this_update.to_unix_duration())
         });
         all.reverse();
         Ok(all)
