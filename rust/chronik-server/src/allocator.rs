@@ -11,21 +11,15 @@ const PURGE_INTERVAL: Duration = Duration::from_secs(1);
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-// SAFETY: this is the signature in `mimalloc.h`. The function is thread-safe, and changes no allocated memory.
-#[expect(unsafe_code, reason = "the mimalloc crate does not wrap mi_collect")]
-unsafe extern "C" {
-    safe fn mi_collect(force: bool);
-}
-
 /// Starts a thread that returns free memory to the operating system. By itself, mimalloc does that only
 /// when a thread allocates or exits, so an idle server would return the memory of its last load late.
 pub(crate) fn return_free_memory_periodically() {
     let purge = || {
         loop {
             thread::sleep(PURGE_INTERVAL);
-            // `mi_collect` does nothing on a thread that has never allocated.
+            // `collect` does nothing on a thread that has never allocated.
             drop(std::hint::black_box(Box::new(0_u8)));
-            mi_collect(false);
+            mimalloc::collect(false);
         }
     };
     // The server also works without this thread, and reports the error if it cannot start its own threads.
