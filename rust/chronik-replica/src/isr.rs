@@ -48,7 +48,7 @@ impl FollowerState {
 /// Tracks which followers are in the ISR. The leader itself is always in sync and is not stored.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct IsrTracker {
-    members: SmallVec<[FollowerState; 2]>,
+    members: SmallVec<FollowerState, 2>,
     /// Set while the group hibernates. Followers send no responses then, so elapsed time does not count as
     /// lag.
     paused: bool,

@@ -21,7 +21,7 @@ pub struct Witnesses {
     /// The leader, unless it is on this node.
     leader: Option<NodeId>,
     /// The other voters, of which `needed` complete the majority. Empty if none is needed.
-    voters: SmallVec<[NodeId; 4]>,
+    voters: SmallVec<NodeId, 4>,
     needed: usize,
 }
 
@@ -207,7 +207,7 @@ impl NodeStatuses {
             return Some(Witnesses { leader, ..Witnesses::default() });
         }
         let others = own.voters.iter().filter(|member| !is_counted(member));
-        let voters: SmallVec<_> = others.filter_map(|member| witness(*member)).collect();
+        let voters: SmallVec<_, _> = others.filter_map(|member| witness(*member)).collect();
         (voters.len() >= needed).then_some(Witnesses { leader, voters, needed })
     }
 }

@@ -16,7 +16,7 @@ struct Entry {
     version: u64,
     /// The nodes that are sent this entry. A node that leaves the group stays listed, because its copy would
     /// otherwise keep an outdated status.
-    receivers: SmallVec<[NodeId; 4]>,
+    receivers: SmallVec<NodeId, 4>,
 }
 
 /// The statuses of this node's replicas.

@@ -44,7 +44,7 @@ pub struct ReplicaStatus {
     /// The Raft id of the leader of `term`.
     pub leader: u64,
     /// The Raft ids of the voters, according to the entries that the replica has applied. Sorted.
-    pub voters: SmallVec<[u64; 3]>,
+    pub voters: SmallVec<u64, 3>,
     /// Only a leader that has committed an entry of its own term states this.
     pub read_index: Option<ReadIndex>,
     /// The leader's log checksum at or shortly before its commit index.

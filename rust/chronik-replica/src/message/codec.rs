@@ -71,7 +71,7 @@ coded_struct!(ReplicaStatus {
     member: u64 as Varint,
     term: Term as Varint,
     leader: u64 as Varint,
-    voters: SmallVec<[u64; 3]> as RaftIds,
+    voters: SmallVec<u64, 3> as RaftIds,
     read_index: Option<ReadIndex> as Tagged,
     checkpoint: Option<Checkpoint>,
 });
@@ -91,15 +91,15 @@ impl Format<Ticket> for Varint {
 /// A count, followed by that many Raft ids as varints.
 struct RaftIds;
 
-impl Format<SmallVec<[u64; 3]>> for RaftIds {
+impl Format<SmallVec<u64, 3>> for RaftIds {
     const BYTES_MIN: usize = 1;
 
-    fn put(ids: &SmallVec<[u64; 3]>, out: &mut Vec<u8>) {
+    fn put(ids: &SmallVec<u64, 3>, out: &mut Vec<u8>) {
         MemberCount::put(&ids.len(), out);
         ids.iter().for_each(|id| Varint::put(id, out));
     }
 
-    fn get(from: &mut Reader) -> Result<SmallVec<[u64; 3]>, DecodeError> {
+    fn get(from: &mut Reader) -> Result<SmallVec<u64, 3>, DecodeError> {
         let count: usize = MemberCount::get(from)?;
         (0..count).map(|_| <Varint as Format<u64>>::get(from)).collect()
     }

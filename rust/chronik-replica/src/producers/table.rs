@@ -15,7 +15,7 @@ pub(super) struct ProducerEntry {
     pub(super) status: ProducerStatus,
     /// The most recent batches of the current epoch, oldest first. They are inline, because a snapshot and the deletion of
     /// a topic visit all producers in one turn.
-    pub(super) batches: SmallVec<[AcceptedBatch; limits::PRODUCER_BATCHES_MAX]>,
+    pub(super) batches: SmallVec<AcceptedBatch, { limits::PRODUCER_BATCHES_MAX }>,
     /// Largest timestamp in the producer's latest batch or marker, in milliseconds.
     pub(super) timestamp_ms: i64,
     /// Index of the producer's latest batch or marker. The producer with the lowest one is evicted when the

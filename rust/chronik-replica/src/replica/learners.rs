@@ -29,7 +29,7 @@ struct Learner {
 
 /// The learners that have responded to this leader.
 #[derive(Debug, Default)]
-pub(super) struct Learners(SmallVec<[Learner; 1]>);
+pub(super) struct Learners(SmallVec<Learner, 1>);
 
 impl Learners {
     /// Returns the last index that `node` has acknowledged, or `None` if it is not a learner.

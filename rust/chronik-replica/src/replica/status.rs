@@ -41,7 +41,7 @@ impl Replica {
             return false;
         }
         self.published = inputs;
-        let members: SmallVec<[NodeId; 4]> = self.member.other_members().collect();
+        let members: SmallVec<NodeId, 4> = self.member.other_members().collect();
         env.board.publish(self.key(), inputs.and_then(|inputs| self.status(inputs)), &members);
         true
     }
@@ -74,7 +74,7 @@ impl Replica {
             member: inputs.member,
             term: inputs.term,
             leader: inputs.leader,
-            voters: SmallVec::from_slice(voters),
+            voters: SmallVec::from(voters),
             read_index,
             checkpoint: read_index.and_then(|index| member.checksum.checkpoint(index.committed)),
         })

@@ -33,7 +33,7 @@ impl Replica {
                 && if member.is_voter(*node) { lacks_voters } else { is_below_min_isr };
             !is_needed && !isr.contains(*node, lag_max_ms, env.now_ms)
         };
-        let candidates: SmallVec<[NodeId; 4]> = member.other_members().filter(may_throttle).collect();
+        let candidates: SmallVec<NodeId, 4> = member.other_members().filter(may_throttle).collect();
         let is_repairing = self.reassignment.is_repairing(&self.member);
         self.member.set_throttled_followers(&candidates, is_repairing, env);
     }

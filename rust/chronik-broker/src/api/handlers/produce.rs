@@ -207,7 +207,7 @@ async fn start_appends(
     records: &mut [Option<Bytes>],
     options: &AppendOptions,
 ) -> (Vec<PendingBatch>, Option<Charge>) {
-    let positions: SmallVec<[Option<BatchPosition>; 4]> = (partitions.iter().zip(&*records))
+    let positions: SmallVec<Option<BatchPosition>, 4> = (partitions.iter().zip(&*records))
         .map(|((topic, partition), batch)| BatchPosition::read(topic, *partition, batch.as_deref()?))
         .collect();
     let (mut deferred, mut cost) = (Vec::new(), 0);

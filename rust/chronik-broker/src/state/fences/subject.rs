@@ -87,9 +87,9 @@ impl Subject<'_> {
 /// The hashes of a request's subjects. A collision only causes a needless rejection, which the sender retries.
 #[derive(Default)]
 pub(crate) struct Subjects {
-    pub(super) changed: SmallVec<[u64; 2]>,
+    pub(super) changed: SmallVec<u64, 2>,
     /// Subjects that the request does not change, but whose changes fence it.
-    pub(super) preconditions: SmallVec<[u64; 2]>,
+    pub(super) preconditions: SmallVec<u64, 2>,
     /// A subject that the request changes, but in any order with other such requests.
     pub(super) shared: Option<u64>,
 }

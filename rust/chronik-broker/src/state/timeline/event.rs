@@ -60,7 +60,7 @@ pub(super) struct Request {
     pub(super) registry_error: Option<u32>,
     /// The reason why the connection closed without a response, if it did.
     pub(super) closed: Option<String>,
-    pub(super) steps: SmallVec<[(u64, &'static str); 2]>,
+    pub(super) steps: SmallVec<(u64, &'static str), 2>,
 }
 
 /// The fields that are kept of a request and its response.
@@ -68,9 +68,9 @@ pub(super) struct Request {
 pub(super) struct RequestDetails {
     pub(super) group: Option<Box<str>>,
     pub(super) transaction: Option<Box<str>>,
-    pub(super) numbers: SmallVec<[(&'static str, i64); 4]>,
+    pub(super) numbers: SmallVec<(&'static str, i64), 4>,
     pub(super) texts: Vec<(&'static str, Box<str>)>,
-    pub(super) partitions: SmallVec<[Partition; 1]>,
+    pub(super) partitions: SmallVec<Partition, 1>,
     pub(super) partitions_left_out: usize,
 }
 
@@ -128,11 +128,11 @@ impl RequestDetails {
 
 /// A client id or topic name. Names of up to 32 bytes are stored without a heap allocation.
 #[derive(Debug, Clone)]
-pub(super) struct InlineName(SmallVec<[u8; 32]>);
+pub(super) struct InlineName(SmallVec<u8, 32>);
 
 impl InlineName {
     pub(super) fn new(name: &str) -> InlineName {
-        InlineName(SmallVec::from_slice(truncate_name(name).as_bytes()))
+        InlineName(SmallVec::from(truncate_name(name).as_bytes()))
     }
 
     pub(super) fn as_str(&self) -> &str {

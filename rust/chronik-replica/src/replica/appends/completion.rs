@@ -21,7 +21,7 @@ use crate::shared::Environment;
 pub(in crate::replica) struct LeaderAcks {
     /// The last of their entries.
     pub(in crate::replica) last: LogPosition,
-    waiters: SmallVec<[(AppendWaiter, Appended); 1]>,
+    waiters: SmallVec<(AppendWaiter, Appended), 1>,
 }
 
 impl LeaderAcks {
@@ -115,7 +115,7 @@ impl Appends {
                 let appended = Appended::at(proposal.base_offset, member);
                 let (done, remaining) = std::mem::take(&mut proposal.waiters)
                     .into_iter()
-                    .partition::<SmallVec<[AppendWaiter; 1]>, _>(is_due);
+                    .partition::<SmallVec<AppendWaiter, 1>, _>(is_due);
                 proposal.waiters = remaining;
                 waiters.extend(done.into_iter().map(|waiter| (waiter, appended)));
                 last = Some(LogPosition { term, index: proposal.index });

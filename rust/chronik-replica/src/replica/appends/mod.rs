@@ -119,7 +119,7 @@ struct Proposal {
     term: Term,
     base_offset: Offset,
     bytes: usize,
-    waiters: SmallVec<[AppendWaiter; 1]>,
+    waiters: SmallVec<AppendWaiter, 1>,
 }
 
 /// The appends of one replica that have not completed yet.

@@ -12,7 +12,7 @@ use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::batch::stamp_offset_and_epoch;
 use chronik_wire::types::Offset;
 use raft::eraftpb::Entry;
-use smallvec::smallvec;
+use smallvec::SmallVec;
 
 use super::{Acks, AppendCondition, AppendWaiter, Appended, Appends, Proposal, QueuedAppend};
 use crate::batch::{self, ProducerEffect};
@@ -159,9 +159,9 @@ impl Appends {
         let bytes = entry.data.len();
         let waiters = if waiter.acks == Acks::None {
             waiter.complete(Ok(Appended::at(base_offset, context.member)));
-            smallvec![]
+            SmallVec::new()
         } else {
-            smallvec![waiter]
+            SmallVec::from([waiter])
         };
         Some((entry, Proposal { index, term, base_offset, bytes, waiters }))
     }
@@ -363,7 +363,7 @@ fn prepare_confirmation(
     context: &ProposalContext<'_>,
 ) -> (Entry, Proposal) {
     let (term, base_offset) = (context.member.term(), Offset::UNKNOWN);
-    (Entry::default(), Proposal { index, term, base_offset, bytes: 0, waiters: smallvec![waiter] })
+    (Entry::default(), Proposal { index, term, base_offset, bytes: 0, waiters: SmallVec::from([waiter]) })
 }
 
 fn decision_for_failed_check(failure: BatchRejection, batch: &ProducerBatch) -> AppendDecision {

@@ -15,7 +15,7 @@ use crate::ids::node_of;
 use crate::shared::Environment;
 
 /// The members whose latest report was not [`DiskSpace::Available`].
-pub(super) type SpaceReports = SmallVec<[(NodeId, DiskSpace); 1]>;
+pub(super) type SpaceReports = SmallVec<(NodeId, DiskSpace), 1>;
 
 impl RaftMember {
     /// Returns the disk space that the member on `node` last reported, or `Available` if it has reported
