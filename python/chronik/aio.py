@@ -11,7 +11,7 @@ from collections.abc import Awaitable, Callable, Generator, Iterable, Mapping, S
 from contextlib import AbstractContextManager
 from datetime import timedelta
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
+from typing import Any, Concatenate, ParamSpec, Self, TypeVar, Unpack
 
 from ._cluster.async_records import AsyncRecords
 from ._cluster.group_waits import GroupWait, create_commit_wait, create_members_wait
@@ -35,13 +35,9 @@ from .cluster_options import ClusterOptions, OpenOptions
 from .fault import Fault, note_faults
 from .interception import InterceptedRequest, Interception, waiting_for
 from .node import Node
-
-if TYPE_CHECKING:
-    from typing_extensions import Self, Unpack
-
-    from ._cluster.kafka_names import ApiName, ErrorName
-    from .testing.cluster_recording import ClusterRecording
-    from .verdict import Verdict
+lazy from ._cluster.kafka_names import ApiName, ErrorName
+lazy from .testing.cluster_recording import ClusterRecording
+lazy from .verdict import Verdict
 
 _Handle = TypeVar("_Handle", bound=Fault)
 _Blocking = TypeVar("_Blocking")

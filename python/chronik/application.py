@@ -4,13 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from types import TracebackType
-from typing import TYPE_CHECKING
 
 from ._common.durations import Duration
 from ._waiting.blocking import wait_for
-
-if TYPE_CHECKING:
-    from ._cluster.supervisor import Supervisor
+lazy from ._cluster.supervisor import Supervisor
 
 
 class Application:

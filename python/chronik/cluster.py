@@ -8,7 +8,7 @@ import warnings
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from types import TracebackType
-from typing import TYPE_CHECKING, Literal
+from typing import Literal, Unpack
 
 from . import _chronik
 from ._chronik import Snapshot
@@ -39,13 +39,9 @@ from ._waiting.blocking import wait_for
 from .acl import Acl, validate_acls
 from .errors import ChronikError, ChronikWarning, ClusterStateError, InvalidTypeError, InvalidValueError
 from .node import LogLine, Node
-
-if TYPE_CHECKING:
-    from typing_extensions import Unpack
-
-    from ._schemas.registry import Registry
-    from .cluster_options import OpenOptions
-    from .testing.cluster_recording import ClusterRecording
+lazy from ._schemas.registry import Registry
+lazy from .cluster_options import OpenOptions
+lazy from .testing.cluster_recording import ClusterRecording
 
 HISTORY_WRITERS_MAX = 64
 _REPR_LEADERS_MAX = 8

@@ -7,10 +7,7 @@ too.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from .verdict import Verdict
+lazy from .verdict import Verdict
 
 __all__ = [
     "AddressError",

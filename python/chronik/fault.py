@@ -3,16 +3,12 @@
 from __future__ import annotations
 
 from types import TracebackType
-from typing import TYPE_CHECKING
+from typing import Self
 
 from ._cluster import faults
 from ._cluster.fault_table import Kind
-
-if TYPE_CHECKING:
-    from typing_extensions import Self
-
-    from ._cluster.fault_table import Entry
-    from ._cluster.runtime import Runtime
+lazy from ._cluster.fault_table import Entry
+lazy from ._cluster.runtime import Runtime
 
 
 class Fault:

@@ -3,13 +3,10 @@
 from __future__ import annotations
 
 import os
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol, Unpack
 
-if TYPE_CHECKING:
-    from typing_extensions import Unpack
-
-    from .cluster import Cluster
-    from .cluster_options import ClusterOptions
+lazy from .cluster import Cluster
+lazy from .cluster_options import ClusterOptions
 
 
 class ClusterFactory(Protocol):

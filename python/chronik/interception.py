@@ -6,7 +6,7 @@ import os
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager
 from types import TracebackType
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from ._cluster import lifetime, options
 from ._cluster.fault_table import Entry, Kind, Part
@@ -16,11 +16,9 @@ from ._common.suggestions import did_you_mean
 from ._waiting.blocking import Condition, wait_for
 from .errors import ClusterTimeoutError, NotFoundError
 from .fault import Fault, note_faults
-
-if TYPE_CHECKING:
-    from . import _chronik
-    from ._cluster.runtime import Runtime
-    from ._cluster.steps import FaultSpan
+lazy from . import _chronik
+lazy from ._cluster.runtime import Runtime
+lazy from ._cluster.steps import FaultSpan
 
 REQUESTS_MAX = 2**63 - 1
 _CLIENT_IDS_LISTED_MAX = 10

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, NamedTuple, get_args
+from typing import Any, NamedTuple, get_args
 
 from ._cluster import faults, options
 from ._cluster.base import RuntimeHandle
@@ -11,9 +11,7 @@ from ._cluster.option_types import ClientCertificate, ClientLibrary, SaslMechani
 from ._cluster.runtime import Runtime, require_schema_registry
 from ._common.durations import Duration, duration
 from .fault import Fault
-
-if TYPE_CHECKING:
-    from ._chronik import NodeInfo
+lazy from ._chronik import NodeInfo
 
 UNSYNCED = get_args(Unsynced)
 SYNC_DELAY_SECONDS_MIN = 0.001

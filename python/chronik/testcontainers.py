@@ -21,7 +21,7 @@ from dataclasses import dataclass
 from datetime import timedelta
 from pathlib import Path
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import Any, NoReturn, Self
 from urllib.parse import urlsplit
 
 from ._chronik import listener_protocol, setting_name, translate_settings
@@ -33,9 +33,6 @@ from ._formats.lines import LineError
 from ._kafka.protocol.security import PROTOCOLS
 from .cluster import Cluster
 from .errors import AddressError, ChronikWarning, ClusterStateError, InvalidValueError, NotFoundError
-
-if TYPE_CHECKING:
-    from typing_extensions import Self
 
 __all__ = ["KafkaContainer", "RedpandaContainer", "kafka_config"]
 

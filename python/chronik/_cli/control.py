@@ -5,13 +5,10 @@ from __future__ import annotations
 import contextlib
 import warnings
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
 from ..errors import ChronikWarning
 from .terminal import print_notice
-
-if TYPE_CHECKING:
-    from ..cluster import Cluster
+lazy from ..cluster import Cluster
 
 CONTROL_VARIABLE = "CHRONIK_CONTROL_URL"
 

@@ -10,7 +10,7 @@ import threading
 import warnings
 from argparse import Namespace
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from .. import _chronik
 from .._cluster import launch
@@ -20,9 +20,7 @@ from ..errors import AddressError, ChronikWarning, InvalidValueError
 from .control import CONTROL_VARIABLE, serving_control
 from .failures import UsageError
 from .terminal import is_file, print_lines, print_notice, print_result
-
-if TYPE_CHECKING:
-    from ..cluster import Cluster
+lazy from ..cluster import Cluster
 
 _DEFAULT_NODES = 3
 _DISCARDED_BYTES = 4096

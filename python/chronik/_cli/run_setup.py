@@ -7,7 +7,7 @@ import os
 import shlex
 from argparse import Namespace
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from .._cluster import launch
 from .._cluster.base import runtime_of
@@ -18,9 +18,7 @@ from .failures import UsageError
 from .properties import SERVER_VARIABLE
 from .run_cluster import create_cluster, start_options
 from .terminal import print_notice
-
-if TYPE_CHECKING:
-    from ..cluster import Cluster
+lazy from ..cluster import Cluster
 
 DEFAULT_PORT = "9092"
 DEFAULT_REGISTRY_PORT = 8081

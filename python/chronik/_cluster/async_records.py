@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import TYPE_CHECKING, Literal
+from typing import Literal
 
 from .._common.durations import Duration
 from .._waiting.asynchronous import AsyncWrapper, as_coroutine, on_thread
@@ -12,9 +12,7 @@ from ..record import Record
 from ..schema import SchemaLike
 from .records import Records, V, create_record_wait, select_records
 from .serialization import Data
-
-if TYPE_CHECKING:
-    from ..cluster import Cluster  # noqa: F401
+lazy from ..cluster import Cluster  # noqa: F401
 
 
 class AsyncRecords(AsyncWrapper["Cluster"]):

@@ -8,16 +8,13 @@ import os
 import re
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple
+lazy import ssl
 
 from .._common import clock
 from .._kafka.protocol.security import OAUTHBEARER
 from ..errors import InvalidValueError
-
-if TYPE_CHECKING:
-    import ssl
-
-    from .._chronik import CertifiedKey
+lazy from .._chronik import CertifiedKey
 
 # pytest shows the arguments of frames that are not hidden, and these may contain passwords.
 __tracebackhide__ = True

@@ -2,12 +2,8 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from .unknown_names import SuggestsAttributes
-
-if TYPE_CHECKING:
-    from .runtime import Runtime
+lazy from .runtime import Runtime
 
 
 class RuntimeHandle(SuggestsAttributes):

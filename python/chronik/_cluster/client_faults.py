@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-from typing import TYPE_CHECKING
 
 from .. import _chronik
 from .._common import clock
@@ -15,9 +14,7 @@ from ..node import Node
 from . import options
 from .mixin import ClusterBase
 from .options import InterceptOptions
-
-if TYPE_CHECKING:
-    from .kafka_names import ApiName, ErrorName
+lazy from .kafka_names import ApiName, ErrorName
 
 DELAY_SECONDS_MAX = 600
 _REGISTRY_API = "SchemaRegistry"

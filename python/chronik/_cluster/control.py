@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, TypedDict
+from typing import TypedDict, Unpack
 
 from .._common.durations import Duration, duration
 from .._common.false_passes import warn_of_false_pass
@@ -15,10 +15,6 @@ from .fault_table import Kind
 from .listeners import default_protocol
 from .mixin import ClusterBase
 from .summaries import printable
-
-if TYPE_CHECKING:
-    from typing_extensions import Unpack
-
 
 # Ten years, which is longer than any realistic retention time or timeout.
 ADVANCE_SECONDS_MAX = 10 * 365 * 86_400.0

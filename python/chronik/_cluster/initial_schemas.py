@@ -6,13 +6,10 @@ The modules of an import are loaded only if the option is used, because imports 
 from __future__ import annotations
 
 import os
-from typing import TYPE_CHECKING
 
 from ..errors import InvalidTypeError
-
-if TYPE_CHECKING:
-    from .._schemas.export_file import Export
-    from .._schemas.registry import Registry
+lazy from .._schemas.export_file import Export
+lazy from .._schemas.registry import Registry
 
 
 def read(path: object) -> Export | None:

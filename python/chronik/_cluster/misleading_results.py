@@ -6,7 +6,7 @@ Each check sends requests only in the rare case that it is about. A failure of t
 from __future__ import annotations
 
 import contextlib
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from .._common.counts import format_count
 from .._common.false_passes import warn_of_false_pass
@@ -16,10 +16,8 @@ from .._kafka.client.reader import TopicReader
 from .._kafka.protocol.messages import EARLIEST
 from ..errors import ChronikError
 from .summaries import offset_ranges
-
-if TYPE_CHECKING:
-    from .._kafka.client.coordinator import GroupState
-    from .._kafka.client.progress import Progress
+lazy from .._kafka.client.coordinator import GroupState
+lazy from .._kafka.client.progress import Progress
 
 __tracebackhide__ = True
 

@@ -8,7 +8,7 @@ import os
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Final, Literal, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Literal, Self, TypeVar
 
 from .._common.durations import Duration, duration
 from .._kafka.client.brokers import Brokers, select_partitions
@@ -28,12 +28,8 @@ from .internal_client import CALL_SECONDS, WAIT_RESPONSE_SECONDS
 from .record_waits import RecordWait, Selection
 from .scope import Scopes, open_scope
 from .serialization import Data, Headers
-
-if TYPE_CHECKING:
-    from typing_extensions import Self
-
-    from .._schemas.registry import Registry
-    from ..aio import AsyncCluster
+lazy from .._schemas.registry import Registry
+lazy from ..aio import AsyncCluster
 
 V = TypeVar("V", bound=Data)
 

@@ -8,7 +8,7 @@ from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from .. import _chronik
 from .._common import clock
@@ -20,12 +20,10 @@ from .fault_table import FaultTable
 from .kafka_version import SETTING as KAFKA_VERSION
 from .options import Options
 from .steps import StepLog
-
-if TYPE_CHECKING:
-    from .._schemas.registry import Registry
-    from .client_files import ClientFiles
-    from .event_log import EventLog
-    from .supervisor import Supervisor
+lazy from .._schemas.registry import Registry
+lazy from .client_files import ClientFiles
+lazy from .event_log import EventLog
+lazy from .supervisor import Supervisor
 
 FAULT_CHECKS_MAX = 1024
 SEEDS_MAX = 20

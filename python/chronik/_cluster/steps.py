@@ -5,13 +5,11 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from .._common import clock
 from ..errors import ChronikError
-
-if TYPE_CHECKING:
-    from .._chronik import LogRecord
+lazy from .._chronik import LogRecord
 
 STEPS_MAX = 4096
 TEXT_CHARACTERS_MAX = 1000

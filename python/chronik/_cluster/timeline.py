@@ -6,14 +6,12 @@ import json
 import os
 from collections.abc import Iterable, Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from .. import _chronik
 from ..errors import ClusterStateError, InvalidTypeError, SystemRefusedError
 from .base import RuntimeHandle, runtime_of
-
-if TYPE_CHECKING:
-    from .event_log import EventLog
+lazy from .event_log import EventLog
 
 Note = tuple[int, Mapping[str, Any]]
 """A ``clock.monotonic_ns()`` timestamp and an event from outside the cluster, such as the failure of a test."""

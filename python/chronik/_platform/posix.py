@@ -9,10 +9,8 @@ import signal
 import sys
 import threading
 from collections.abc import Callable, Iterator, Mapping
-from typing import TYPE_CHECKING, TextIO
-
-if TYPE_CHECKING:
-    import socket
+from typing import TextIO
+lazy import socket
 
 assert sys.platform != "win32"
 

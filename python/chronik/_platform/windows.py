@@ -13,13 +13,11 @@ import sys
 import threading
 from collections.abc import Callable, Iterator, Mapping
 from ctypes import wintypes
-from typing import TYPE_CHECKING, TextIO
+from typing import TextIO
+lazy import socket
 
 from .._common import clock
 from . import limits
-
-if TYPE_CHECKING:
-    import socket
 
 assert sys.platform == "win32"
 

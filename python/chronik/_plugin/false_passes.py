@@ -13,20 +13,18 @@ import contextlib
 import functools
 import inspect
 from collections.abc import Callable, Iterable, Sequence
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+import pytest
 
 from .._cluster.base import runtime_of
 from .._cluster.internal_client import WAIT_RESPONSE_SECONDS
 from .._cluster.records import scopes_of
 from ..errors import ChronikError
 from .report import Section, section
-
-if TYPE_CHECKING:
-    import pytest
-
-    from .._kafka.connection.groups import Group
-    from ..cluster import Cluster
-    from .pool import Pool
+lazy from .._kafka.connection.groups import Group
+lazy from ..cluster import Cluster
+lazy from .pool import Pool
 
 NAMES_SHOWN_MAX: Final = 5
 _POOL_REMEDY: Final = (

@@ -12,7 +12,7 @@ import contextlib
 import os
 from collections import OrderedDict, deque
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 from weakref import WeakKeyDictionary
 
 from .._cluster import initial_topics, launch
@@ -22,10 +22,8 @@ from .._cluster.listeners import LISTENER_SETTINGS
 from .._cluster.records import Records, connect_function
 from ..cluster import Cluster
 from ..errors import AddressError, ChronikError, ClusterTimeoutError
-
-if TYPE_CHECKING:
-    from .._kafka.connection.groups import Group
-    from .external import ExternalCluster
+lazy from .._kafka.connection.groups import Group
+lazy from .external import ExternalCluster
 
 # pytest shows the arguments of frames that are not hidden, and these may contain passwords.
 __tracebackhide__ = True

@@ -6,7 +6,9 @@ import functools
 import re
 import time
 from collections.abc import Callable, Collection, Sequence
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+import pytest
 
 from .._cluster.base import runtime_of
 from .._cluster.fault_table import noted_faults
@@ -14,11 +16,7 @@ from .._common import clock
 from .._common.counts import format_count
 from ..cluster import Cluster
 from ..node import LogLine
-
-if TYPE_CHECKING:
-    import pytest
-
-    from .timelines import Timelines
+lazy from .timelines import Timelines
 
 LINES_PER_NODE_MAX: Final = 40
 # A line gets its time before it is stored, so a check also reads the lines from shortly before the previous check.

@@ -8,8 +8,9 @@ from __future__ import annotations
 import contextlib
 import os
 from collections.abc import Callable, Generator
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
+import pluggy
 import pytest
 
 from .._cluster import launch
@@ -23,12 +24,8 @@ from .defaults import with_defaults
 from .false_passes import FalsePassCheck
 from .report import ClusterWatch, add_sections
 from .timelines import Timelines
-
-if TYPE_CHECKING:
-    import pluggy
-
-    from ..fixture_types import ClusterFactory
-    from .external import ExternalCluster
+lazy from ..fixture_types import ClusterFactory
+lazy from .external import ExternalCluster
 
 # pytest shows the arguments of frames that are not hidden, and these may contain passwords.
 __tracebackhide__ = True

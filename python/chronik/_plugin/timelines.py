@@ -7,16 +7,14 @@ import weakref
 from collections import deque
 from functools import cache, cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+import pytest
 
 from .._cluster.base import runtime_of
 from .._common import clock
-
-if TYPE_CHECKING:
-    import pytest
-
-    from .._cluster.timeline import Note
-    from ..cluster import Cluster
+lazy from .._cluster.timeline import Note
+lazy from ..cluster import Cluster
 
 CLUSTERS_PER_TEST_MAX: Final = 8
 FILES_LISTED_MAX: Final = 20

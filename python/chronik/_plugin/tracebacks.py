@@ -4,12 +4,10 @@ from __future__ import annotations
 
 import sys
 from types import TracebackType
-from typing import TYPE_CHECKING
+
+import pytest
 
 from ..errors import ChronikError, InternalError
-
-if TYPE_CHECKING:
-    import pytest
 
 
 def hide_own_frames(failure: pytest.ExceptionInfo[BaseException]) -> None:

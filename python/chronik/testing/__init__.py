@@ -12,7 +12,6 @@ Import all names from this package, not from its modules.
 from __future__ import annotations
 
 from datetime import timedelta
-from typing import TYPE_CHECKING
 
 from .._common.durations import Duration
 from .._kafka.protocol.batch import decode_records, encode_batch
@@ -25,9 +24,7 @@ from .history import History
 from .operation import Operation
 from .recording import Recording
 from .responses import FetchPartition, FetchResult, ListOffsetsResult, MetadataResult, ProduceResult, ProducerIdentity
-
-if TYPE_CHECKING:
-    from ..node import Node
+lazy from ..node import Node
 
 __all__ = [
     "ClusterRecording",

@@ -2,16 +2,12 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from .._cluster.base import runtime_of
 from .._waiting.blocking import wait_for
 from .connection import Connection
 from .recording import Recording
 from .responses import TopicInfo
-
-if TYPE_CHECKING:
-    from .._cluster.mixin import ClusterBase
+lazy from .._cluster.mixin import ClusterBase
 
 UNKNOWN_TOPIC = 3
 

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Iterable, Mapping
-from typing import TYPE_CHECKING
 
 from .._cluster import lifetime
 from .._common import clock
@@ -21,9 +20,7 @@ from ._readers import Reader, run_final_reads
 from ._workload import SharedState, Target, WorkloadClient
 from ._writers import IdempotentWriter, PlainWriter
 from .history import History
-
-if TYPE_CHECKING:
-    from ..node import Node
+lazy from ..node import Node
 
 DRAIN_SECONDS = 60.0
 STOP_SECONDS = 10.0

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import selectors
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from typing import TYPE_CHECKING, Any, TypeAlias, TypeVar
+from typing import Any, TypeAlias, TypeVar
 
 from ... import _chronik
 from ..._common import clock
@@ -17,10 +17,8 @@ from ..connection.settings import Settings
 from ..exceptions import raise_for_error
 from ..protocol.messages import FieldDict
 from .retry import Backoff
-
-if TYPE_CHECKING:
-    from ..connection.groups import Group
-    from ..connection.negotiated import NegotiatedConnection
+lazy from ..connection.groups import Group
+lazy from ..connection.negotiated import NegotiatedConnection
 
 T = TypeVar("T")
 BrokerConnection: TypeAlias = "NegotiatedConnection | InProcessConnection"

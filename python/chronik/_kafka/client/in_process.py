@@ -3,16 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING
 
 from ... import _chronik
 from ..connection.in_process import InProcessConnection, first_response
 from ..connection.settings import Settings
 from ..protocol.messages import FieldDict
 from .brokers import Brokers
-
-if TYPE_CHECKING:
-    from ..connection.groups import Group
+lazy from ..connection.groups import Group
 
 
 class InProcessBrokers(Brokers):

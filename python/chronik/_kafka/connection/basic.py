@@ -6,7 +6,7 @@ import contextlib
 import socket
 import struct
 from datetime import timedelta
-from typing import TYPE_CHECKING
+lazy import ssl
 
 from ... import _chronik
 from ..._common.durations import Duration, duration
@@ -18,9 +18,6 @@ from ..protocol.messages import FieldDict
 from ..protocol.versions import VERSIONS
 from . import sasl
 from .credential_registry import Credentials, credentials_for
-
-if TYPE_CHECKING:
-    import ssl
 
 _FRAME_BYTES_MAX = 100 << 20
 

@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple
-
-if TYPE_CHECKING:
-    import ssl
+from typing import NamedTuple
+lazy import ssl
 
 
 class Credentials(NamedTuple):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+lazy import ssl
 
 from ... import _chronik
 from ...errors import AddressError, ChronikError, DecodeError
@@ -12,9 +12,6 @@ from ..protocol.versions import VERSIONS
 from . import sasl
 from .basic import SocketConnection
 from .settings import Settings
-
-if TYPE_CHECKING:
-    import ssl
 
 
 class NegotiatedConnection(SocketConnection):

@@ -9,15 +9,12 @@ import os
 import re
 from collections.abc import Iterable
 from pathlib import Path
-from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
+lazy import ssl
 
 from .. import limits
 from ..exceptions import Hints, SettingsError
 from ..protocol.security import MECHANISMS, OAUTHBEARER, PROTOCOLS
-
-if TYPE_CHECKING:
-    import ssl
 
 _DEFAULT_PORT = 9092
 _ALIASES = {

@@ -15,8 +15,9 @@ import traceback
 import warnings
 from collections.abc import Callable, Generator, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Final, NoReturn
+from typing import Final, NoReturn
 
+import pluggy
 import pytest
 from _pytest.runner import runtestprotocol
 
@@ -31,9 +32,6 @@ from . import coverage_data, failures, jobs
 from .interruption import Interrupter
 from .jobs import Details, Job
 from .replay import ReplayPlugin
-
-if TYPE_CHECKING:
-    import pluggy
 
 _WARNINGS_MAX: Final = 100
 _FAILURES_MAX: Final = 100

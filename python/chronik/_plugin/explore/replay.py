@@ -6,8 +6,9 @@ import contextlib
 import os
 import threading
 from collections.abc import Callable, Generator
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
+import pluggy
 import pytest
 
 from ..._cluster.base import runtime_of
@@ -20,9 +21,6 @@ from ...errors import ChronikError
 from ..marker import combine_markers
 from . import failures
 from .crashes import CrashWatch
-
-if TYPE_CHECKING:
-    import pluggy
 
 _POLL_SECONDS: Final = 0.1
 
