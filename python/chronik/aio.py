@@ -11,7 +11,7 @@ from collections.abc import Awaitable, Callable, Generator, Iterable, Mapping, S
 from contextlib import AbstractContextManager
 from datetime import timedelta
 from types import TracebackType
-from typing import Any, Concatenate, ParamSpec, Self, TypeVar, Unpack
+from typing import Any, Concatenate, Self, Unpack
 
 from ._cluster.async_records import AsyncRecords
 from ._cluster.group_waits import GroupWait, create_commit_wait, create_members_wait
@@ -38,10 +38,6 @@ from .node import Node
 lazy from ._cluster.kafka_names import ApiName, ErrorName
 lazy from .testing.cluster_recording import ClusterRecording
 lazy from .verdict import Verdict
-
-_Handle = TypeVar("_Handle", bound=Fault)
-_Blocking = TypeVar("_Blocking")
-_Arguments = ParamSpec("_Arguments")
 
 
 class AsyncFault:
@@ -73,9 +69,9 @@ class AsyncFault:
         return repr(self._fault)
 
 
-async def _inject(inject: Callable[[], _Handle]) -> _Handle:
+async def _inject[Handle: Fault](inject: Callable[[], Handle]) -> Handle:
     """Injects a fault. It ends again if the caller is cancelled, because that caller never gets the handle."""
-    handles: list[_Handle] = []
+    handles: list[Handle] = []
 
     def undo() -> None:
         handles[0].remove()
@@ -84,13 +80,13 @@ async def _inject(inject: Callable[[], _Handle]) -> _Handle:
     return handles[0]
 
 
-def _as_fault(
-    method: Callable[Concatenate[_Blocking, _Arguments], Fault],
-) -> Callable[Concatenate[AsyncWrapper[_Blocking], _Arguments], Opening[AsyncFault]]:
+def _as_fault[Blocking, **Arguments](
+    method: Callable[Concatenate[Blocking, Arguments], Fault],
+) -> Callable[Concatenate[AsyncWrapper[Blocking], Arguments], Opening[AsyncFault]]:
     """Like ``as_coroutine``, for a method that injects a fault."""
 
     @functools.wraps(method)
-    async def run(self: AsyncWrapper[_Blocking], /, *args: _Arguments.args, **kwargs: _Arguments.kwargs) -> AsyncFault:
+    async def run(self: AsyncWrapper[Blocking], /, *args: Arguments.args, **kwargs: Arguments.kwargs) -> AsyncFault:
         return AsyncFault(await _inject(lambda: getattr(self._blocking, method.__name__)(*args, **kwargs)))
 
     return opening(run)

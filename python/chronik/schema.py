@@ -6,7 +6,7 @@ import os
 import reprlib
 from collections.abc import Mapping
 from dataclasses import KW_ONLY, dataclass
-from typing import Any, Final, Literal, TypeAlias
+from typing import Any, Final, Literal
 
 from .errors import InvalidTypeError, InvalidValueError
 
@@ -63,7 +63,7 @@ class Schema:
             )
 
 
-SchemaLike: TypeAlias = Schema | str | dict[str, Any] | list[Any] | os.PathLike[str] | int
+SchemaLike = Schema | str | dict[str, Any] | list[Any] | os.PathLike[str] | int
 """A schema: its text, a dict, the ``Path`` of its file, a registered subject or id, or a ``Schema``."""
 
 

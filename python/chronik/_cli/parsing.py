@@ -8,15 +8,13 @@ import os
 import re
 import textwrap
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, NoReturn, TypeVar
+from typing import TYPE_CHECKING, NoReturn
 
 from . import limits
 from .terminal import escape_unprintable, ignoring_broken_pipe
 
 if TYPE_CHECKING:
     from _typeshed import SupportsWrite
-
-T = TypeVar("T")
 
 
 class Parser(argparse.ArgumentParser):
@@ -116,7 +114,7 @@ class Parser(argparse.ArgumentParser):
             super()._print_message(message, file)
 
 
-def show_value_errors(convert: Callable[[str], T]) -> Callable[[str], T]:
+def show_value_errors[T](convert: Callable[[str], T]) -> Callable[[str], T]:
     """Wraps a converter so that its ValueError is shown instead of argparse's generic message."""
 
     def converted(text: str) -> T:

@@ -10,7 +10,7 @@ from .._waiting.asynchronous import AsyncWrapper, as_coroutine, on_thread
 from ..node import Node
 from ..record import Record
 from ..schema import SchemaLike
-from .records import Records, V, create_record_wait, select_records
+from .records import Records, create_record_wait, select_records
 from .serialization import Data
 lazy from ..cluster import Cluster  # noqa: F401
 
@@ -24,7 +24,7 @@ class AsyncRecords(AsyncWrapper["Cluster"]):
     committed = as_coroutine(Records.committed)
     lag = as_coroutine(Records.lag)
 
-    async def produce_many(
+    async def produce_many[V: Data](
         self,
         topic: str,
         values: Iterable[V],

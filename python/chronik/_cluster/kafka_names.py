@@ -1,8 +1,8 @@
 """Kafka's names of APIs and errors, for type checkers. A test compares them with the lists in the extension."""
 
-from typing import Literal, TypeAlias
+from typing import Literal
 
-ApiName: TypeAlias = Literal[
+ApiName = Literal[
     "Produce",
     "Fetch",
     "ListOffsets",
@@ -80,7 +80,7 @@ ApiName: TypeAlias = Literal[
 ]
 """The name of a Kafka API, for ``Cluster.intercept(api=...)``."""
 
-ErrorName: TypeAlias = Literal[
+ErrorName = Literal[
     "UNKNOWN_SERVER_ERROR",
     "OFFSET_OUT_OF_RANGE",
     "CORRUPT_MESSAGE",

@@ -1,14 +1,17 @@
-"""The types of the options of ``chronik.Cluster`` and of its methods. ``chronik`` exports them."""
+"""The types of the options of ``chronik.Cluster`` and of its methods. ``chronik`` exports them.
+
+Exported aliases are assignments, because ``typing.get_args`` and ``isinstance`` do not work on a ``type`` alias.
+"""
 
 from __future__ import annotations
 
-from typing import Literal, TypeAlias
+from typing import Literal
 
-Durability: TypeAlias = Literal["fsync", "os"]
+Durability = Literal["fsync", "os"]
 """When a replica acknowledges a record: once it has synced it to disk, or has written it to the OS page cache."""
-Transport: TypeAlias = Literal["inproc", "tcp"]
+Transport = Literal["inproc", "tcp"]
 """How nodes communicate with each other: through in-process queues or over TCP."""
-KafkaVersion: TypeAlias = Literal[
+KafkaVersion = Literal[
     "2.1",
     "2.2",
     "2.3",
@@ -34,19 +37,19 @@ KafkaVersion: TypeAlias = Literal[
     "4.4",
 ]
 """An Apache Kafka release whose API versions and feature levels a cluster can offer to its clients."""
-SecurityProtocol: TypeAlias = Literal["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]
+SecurityProtocol = Literal["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]
 """A value of Kafka's ``security.protocol``."""
-SaslMechanism: TypeAlias = Literal["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"]
+SaslMechanism = Literal["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"]
 """A value of Kafka's ``sasl.mechanism``."""
-ClientLibrary: TypeAlias = Literal["confluent-kafka", "kafka-python", "aiokafka", "java"]
+ClientLibrary = Literal["confluent-kafka", "kafka-python", "aiokafka", "java"]
 """A client library for which ``Cluster.client_config`` returns settings."""
-ClientCertificate: TypeAlias = Literal["valid", "expired", "revoked"]
+ClientCertificate = Literal["valid", "expired", "revoked"]
 """The kind of certificate that a client presents."""
-ServerCertificate: TypeAlias = Literal["valid", "expired", "wrong-host", "revoked"]
+ServerCertificate = Literal["valid", "expired", "wrong-host", "revoked"]
 """The kind of certificate that the nodes present."""
-Unsynced: TypeAlias = Literal["drop", "torn", "keep"]
+Unsynced = Literal["drop", "torn", "keep"]
 """What a crash does to data that was written but not synced."""
-AclOperation: TypeAlias = Literal[
+AclOperation = Literal[
     "all",
     "read",
     "write",

@@ -8,7 +8,7 @@ import os
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Final, Literal, Self, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Literal, Self
 
 from .._common.durations import Duration, duration
 from .._kafka.client.brokers import Brokers, select_partitions
@@ -30,8 +30,6 @@ from .scope import Scopes, open_scope
 from .serialization import Data, Headers
 lazy from .._schemas.registry import Registry
 lazy from ..aio import AsyncCluster
-
-V = TypeVar("V", bound=Data)
 
 _ISOLATION_LEVELS: Final = {"read_committed": READ_COMMITTED, "read_uncommitted": READ_UNCOMMITTED}
 _INT32_MAX: Final = (1 << 31) - 1
@@ -155,7 +153,7 @@ class Records:
         with self._writer(topic) as writer:
             return enable_decoding(writer.write([record]), _decode_function(self._registry(), topic))[0]
 
-    def produce_many(
+    def produce_many[V: Data](
         self,
         topic: str,
         values: Iterable[V],

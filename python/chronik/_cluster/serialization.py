@@ -7,7 +7,7 @@ import reprlib
 from collections.abc import Iterable, Mapping
 from datetime import date, datetime, time
 from enum import Enum
-from typing import TYPE_CHECKING, Any, ClassVar, Final, NewType, Protocol, TypeAlias
+from typing import TYPE_CHECKING, Any, ClassVar, Final, NewType, Protocol
 
 from .._common import objects
 from .._common.timestamps import epoch_seconds
@@ -38,10 +38,10 @@ class PydanticModel(Protocol):
 
 
 # A TypedDict is a Mapping for type checkers, but not a dict.
-_Plain: TypeAlias = bytes | bytearray | memoryview | str | int | float | Mapping[Any, Any] | list[Any] | None
-Data: TypeAlias = _Plain | UUID | datetime | date | time | Decimal | Enum | Dataclass | PydanticModel
+_Plain = bytes | bytearray | memoryview | str | int | float | Mapping[Any, Any] | list[Any] | None
+Data = _Plain | UUID | datetime | date | time | Decimal | Enum | Dataclass | PydanticModel
 """A key, a value or the value of a header."""
-Headers: TypeAlias = Mapping[str, Data] | Iterable[tuple[str, Data]]
+Headers = Mapping[str, Data] | Iterable[tuple[str, Data]]
 
 _EXPECTED: Final = (
     "expected bytes, str, None, a UUID, a datetime, or a dict, list, number, dataclass or pydantic model to write as "

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import TYPE_CHECKING, Any, cast
 
 from .._common.suggestions import did_you_mean
 from ..errors import InvalidTypeError
@@ -12,10 +12,8 @@ from ..errors import InvalidTypeError
 # pytest shows the arguments of frames that are not hidden, and options contain passwords.
 __tracebackhide__ = True
 
-F = TypeVar("F", bound=Callable[..., Any])
 
-
-def suggests_options(method: F) -> F:
+def suggests_options[F: Callable[..., Any]](method: F) -> F:
     """Decorates a method so that an unknown keyword argument raises an error with a suggestion or the valid names."""
     code = method.__code__
     known = code.co_varnames[1 : code.co_argcount + code.co_kwonlyargcount]

@@ -5,11 +5,10 @@ from __future__ import annotations
 import math
 import numbers
 from datetime import timedelta
-from typing import TypeAlias
 
 from ..errors import InvalidTypeError, InvalidValueError
 
-Duration: TypeAlias = float | timedelta
+Duration = float | timedelta
 """A number of seconds or a ``timedelta``."""
 
 

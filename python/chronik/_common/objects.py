@@ -58,7 +58,7 @@ def for_schema(value: Any, *, is_in_model: bool = False) -> Any:
 def _with_class_names(original: Any, dumped: Any) -> Any:
     """Gives the dicts in a model's dump the names of the classes that they were made from."""
     if isinstance(original, list | tuple) and isinstance(dumped, list | tuple) and len(original) == len(dumped):
-        return list(map(_with_class_names, original, dumped))
+        return list(map(_with_class_names, original, dumped, strict=True))
     if not isinstance(dumped, dict) or original is None:
         return dumped
     if _is_instance(original, "pydantic.main", "BaseModel"):

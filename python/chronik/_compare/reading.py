@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import functools
 from collections.abc import Callable, Collection, Iterator, Sequence
-from typing import TypeVar
 
 from .._kafka.client.acls import read_acls
 from .._kafka.client.brokers import Brokers
@@ -19,8 +18,6 @@ from . import limits
 from .edges import Heads, Tails
 from .inventory import Acls, Inventory, Lag, Settings, TopicSettings, Unread
 from .selection import Names, Selection, is_mirror_maker_group, mirror_maker_topics
-
-T = TypeVar("T")
 
 _TOPIC_RESOURCE, _BROKER_RESOURCE = 2, 4
 _DYNAMIC_TOPIC_CONFIG = 1
@@ -267,7 +264,7 @@ class ClusterReader:
         return tails
 
 
-def _batches(items: Sequence[T], size: int = limits.NAMES_PER_REQUEST) -> Iterator[Sequence[T]]:
+def _batches[T](items: Sequence[T], size: int = limits.NAMES_PER_REQUEST) -> Iterator[Sequence[T]]:
     return (items[start : start + size] for start in range(0, len(items), size))
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from .trace import Fired, Namespace, Partition
 
@@ -92,7 +92,7 @@ class AppendMarker:
     records: int
 
 
-Change: TypeAlias = Evict | Rebalance | Join | Move | Stop | Kill | AppendMarker
+type Change = Evict | Rebalance | Join | Move | Stop | Kill | AppendMarker
 
 
 @dataclass
@@ -103,4 +103,4 @@ class Inject:
     change: Change | None = None
 
 
-Action: TypeAlias = Inject | Release | Change
+type Action = Inject | Release | Change

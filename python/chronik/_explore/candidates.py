@@ -7,14 +7,12 @@ import random
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from .catalogue import KINDS, KINDS_WITH_ERROR, Kind
 from .roles import ERRORS, JOINS
 from .tokens import Fault, Point, Schedule
 from .trace import StableNames, Step, Trace, namespace_of
-
-_T = TypeVar("_T")
 
 # These kinds are tried at several records of a fetch, and all others once per request.
 _AT_A_RECORD: Final = ("evict", "rebalance", "lag", "move_leader", "kill_busy")
@@ -153,7 +151,7 @@ def _errors_of(kind: Kind, step: Step) -> list[str]:
     ]
 
 
-def _take_turns(lists: Sequence[Sequence[_T]]) -> Iterator[_T]:
+def _take_turns[T](lists: Sequence[Sequence[T]]) -> Iterator[T]:
     """Yields the first item of each list, then the second of each, and so on."""
     for index in range(max(map(len, lists), default=0)):
         yield from (items[index] for items in lists if index < len(items))

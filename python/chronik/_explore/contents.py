@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
-from typing import TypeAlias
 
 from .._cluster.internal_client import WAIT_RESPONSE_SECONDS
 from .._cluster.runtime import Runtime
@@ -15,7 +14,7 @@ from ..record import Record
 from . import limits
 from .trace import Trace
 
-Contents: TypeAlias = dict[str, list[tuple[int, bytes]]]
+type Contents = dict[str, list[tuple[int, bytes]]]
 
 
 def read(runtime: Runtime, trace: Trace) -> Contents:

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import itertools
 from collections import Counter
-from typing import TypeAlias
 
 from . import limits
 from .tokens import ANY_PARTITION, Fault, Schedule
 from .trace import Fired, Step, Trace, namespace_of
 
 # The API, the name, the partition, and the client or None for all clients.
-_Subject: TypeAlias = tuple[str, str, int | None, str | None]
+type _Subject = tuple[str, str, int | None, str | None]
 
 
 class Progress:

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
-from typing import Literal, NamedTuple, TypeAlias
+from typing import Literal, NamedTuple
 
 from .._common.counts import format_count
 from .roles import COMMITS
 from .trace import Failure, Outcome, StableNames, Trace
 
-Shape: TypeAlias = Literal["missing", "order", "repeats", "other"]
+type Shape = Literal["missing", "order", "repeats", "other"]
 
 
 class Difference(NamedTuple):

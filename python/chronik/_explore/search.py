@@ -6,7 +6,7 @@ import itertools
 import math
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
-from typing import Final, Literal, NamedTuple, Protocol, TypeAlias
+from typing import Final, Literal, NamedTuple, Protocol
 
 from .._common import clock
 from .._common.counts import format_count
@@ -20,8 +20,8 @@ from .roles import LEADER_APIS, Trait
 from .tokens import Schedule, shortest_form
 from .trace import Failure, Outcome, Trace
 
-Phase: TypeAlias = Literal["faults", "pairs", "shortening", "confirming"]
-Verdict: TypeAlias = Literal[
+type Phase = Literal["faults", "pairs", "shortening", "confirming"]
+type Verdict = Literal[
     "passed", "failed", "not reached", "not noticed", "accepted", "gave up", "refused", "client defect"
 ]
 

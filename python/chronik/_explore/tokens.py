@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 from urllib.parse import quote, unquote
 
 from .._common.suggestions import did_you_mean
@@ -12,7 +12,7 @@ from . import limits
 from .catalogue import KINDS, KINDS_WITH_ERROR
 from .roles import ERRORS, LEADER_APIS, Trait
 
-Name: TypeAlias = str | int
+type Name = str | int
 """A name, or for one that differs between runs its position in the order of first use, written ``$1``."""
 
 ANY_PARTITION: Final = -1
@@ -75,7 +75,7 @@ class Fault(NamedTuple):
         return f"{self.kind}{self.named_error and '.'}{self.named_error}@{self.point}"
 
 
-Schedule: TypeAlias = tuple[Fault, ...]
+type Schedule = tuple[Fault, ...]
 
 
 def format_token(schedule: Schedule) -> str:

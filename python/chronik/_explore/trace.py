@@ -6,13 +6,13 @@ import re
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import Final, Literal, NamedTuple, TypeAlias
+from typing import Final, Literal, NamedTuple
 
 from .roles import LEADER_APIS, TRANSACTION_APIS, Trait
 from .tokens import ANY_PARTITION, Fault, Name, Schedule
 
-Partition: TypeAlias = tuple[str, int]
-Namespace: TypeAlias = Literal["topic", "group", "producer", "client", "coordinator key"]
+type Partition = tuple[str, int]
+type Namespace = Literal["topic", "group", "producer", "client", "coordinator key"]
 
 # Part of a UUID, a random suffix, a process ID or a timestamp. Such a name may be the same in two recordings, if it was
 # chosen when a module was imported, and still differ in a replay.

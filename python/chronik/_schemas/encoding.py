@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import warnings
 from collections.abc import Iterable
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 from .._common import objects
 from ..errors import ChronikWarning, InvalidTypeError, InvalidValueError, NotFoundError
@@ -13,7 +13,7 @@ from ..schema import Schema, SchemaLike
 from .registry import AccessDeniedError, Definition, Registry, in_context_of
 from .sources import read_definition, to_schema
 
-Encoded: TypeAlias = tuple[list[int], bytes] | None
+type Encoded = tuple[list[int], bytes] | None
 """The Protobuf message indexes and the payload, or None for null."""
 
 

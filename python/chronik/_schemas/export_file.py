@@ -9,7 +9,7 @@ import json
 import os
 import reprlib
 from collections.abc import Callable, Iterator, Mapping
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 
 from .._common.suggestions import did_you_mean
 from ..errors import InvalidValueError, SystemRefusedError
@@ -25,7 +25,7 @@ ALL_CONTEXTS: Final = ":.__GLOBAL:"
 _NUMBER_MAX: Final = 2**31 - 1
 MODES: Final = ("READWRITE", "READONLY", "READONLY_OVERRIDE", "IMPORT", "FORWARD")
 
-Key: TypeAlias = tuple[str, int]
+type Key = tuple[str, int]
 """A subject with its context, and a version number."""
 
 
@@ -186,7 +186,7 @@ def to_version(origin: str, entry: Any) -> Version:
 
 
 # What a field must be, in words and as a test.
-_Rule: TypeAlias = tuple[str, Callable[[Any], bool]]
+type _Rule = tuple[str, Callable[[Any], bool]]
 _TEXT: Final[_Rule] = ("a string", lambda value: isinstance(value, str))
 _LIST: Final[_Rule] = ("an array", lambda value: isinstance(value, list))
 _OBJECT: Final[_Rule] = ("an object", lambda value: isinstance(value, dict))

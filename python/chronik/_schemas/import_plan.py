@@ -8,7 +8,7 @@ import json
 from collections import defaultdict
 from collections.abc import Iterable
 from dataclasses import dataclass, field
-from typing import Any, Literal, TypeAlias
+from typing import Any, Literal
 
 from ..errors import InvalidValueError
 from . import import_rules, limits
@@ -30,8 +30,8 @@ from .export_file import (
 from .exporting import NOT_FOUND, UNSUPPORTED, Reader
 from .registry import AccessDeniedError, Definition, encode_body, parse_with_references
 
-SettingsPolicy: TypeAlias = Literal["check", "replace", "keep"]
-Stage: TypeAlias = list[list[Version]]
+type SettingsPolicy = Literal["check", "replace", "keep"]
+type Stage = list[list[Version]]
 """Lists of versions of one subject each. They depend only on earlier stages, so they can be written concurrently."""
 
 

@@ -7,7 +7,7 @@ import functools
 import json
 from collections.abc import Callable, Container, Mapping
 from http import HTTPStatus
-from typing import Any, TypeAlias
+from typing import Any
 from urllib.parse import quote, urlencode
 
 from .. import _chronik
@@ -15,9 +15,9 @@ from .._common import clock
 from ..errors import AddressError, ChronikError, ClusterTimeoutError, InvalidValueError, NotFoundError
 from . import limits
 
-Transport: TypeAlias = Callable[[str, str, bytes], tuple[int, bytes]]
+type Transport = Callable[[str, str, bytes], tuple[int, bytes]]
 """Sends a method, a path with its query, and a body. Returns the status and the body of the response."""
-Definition: TypeAlias = dict[str, Any]
+type Definition = dict[str, Any]
 """A schema as in the REST API: ``schema``, and optionally ``schemaType`` and ``references``."""
 
 LEVELS = ("BACKWARD", "BACKWARD_TRANSITIVE", "FORWARD", "FORWARD_TRANSITIVE", "FULL", "FULL_TRANSITIVE", "NONE")

@@ -7,14 +7,10 @@ import threading
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager
-from typing import TypeAlias, TypeVar
 
 from . import limits
 
-_Item = TypeVar("_Item")
-_Result = TypeVar("_Result")
-
-Tracker: TypeAlias = Callable[[str, str, int], AbstractContextManager[Callable[[int], None]]]
+type Tracker = Callable[[str, str, int], AbstractContextManager[Callable[[int], None]]]
 """Takes the label of a phase, the noun for its items and their number. Yields a function that shows the count done."""
 
 
@@ -33,9 +29,11 @@ class Workers:
         self._done = 0
         self._show: Callable[[int], None] = lambda _: None
 
-    def map(self, label: str, noun: str, task: Callable[[_Item], _Result], items: Sequence[_Item]) -> list[_Result]:
+    def map[Item, Result](
+        self, label: str, noun: str, task: Callable[[Item], Result], items: Sequence[Item]
+    ) -> list[Result]:
         """Runs a phase with one step per item, and returns the results in the order of the items."""
-        results: dict[int, _Result] = {}
+        results: dict[int, Result] = {}
 
         def run_one(index: int) -> None:
             results[index] = task(items[index])
@@ -60,7 +58,7 @@ class Workers:
         if self._is_stopping:
             raise _StoppedError
 
-    def run(self, task: Callable[[_Item], object], items: Sequence[_Item]) -> None:
+    def run[Item](self, task: Callable[[Item], object], items: Sequence[Item]) -> None:
         """Calls ``task`` for each item. After an error or Ctrl-C, it waits until the running tasks have cleaned up."""
         if self._count == 1:
             for item in items:

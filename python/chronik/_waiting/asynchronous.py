@@ -13,7 +13,7 @@ import inspect
 from collections.abc import Awaitable, Callable, Coroutine, Generator
 from contextlib import AbstractAsyncContextManager
 from types import MethodType
-from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Concatenate, cast
 
 from .._common import clock
 from .._common.durations import Duration
@@ -23,22 +23,17 @@ from .blocking import is_met, poll_intervals, timeout_error, validate_wait_argum
 from .predicates import RequireAwait
 from .threads import start_call
 
-P = ParamSpec("P")
-T = TypeVar("T")
-S = TypeVar("S")
-M = TypeVar("M", bound=AbstractAsyncContextManager[Any])
 _CODE_ATTRIBUTES = ("__annotations__", "__code__", "__defaults__", "__kwdefaults__")
-# Covariant, so that the wrapper of a class can also wrap the methods that the class inherits.
-S_co = TypeVar("S_co", covariant=True)
 
 
-class AsyncWrapper(Generic[S_co]):
+class AsyncWrapper[S]:
     """The asynchronous counterpart of an object whose methods block."""
 
-    _blocking: S_co
+    # A private attribute keeps `S` covariant, so that a wrapper can also wrap the methods that its class inherits.
+    _blocking: S
 
 
-def as_coroutine(
+def as_coroutine[S, **P, T](
     method: Callable[Concatenate[S, P], T],
 ) -> Callable[Concatenate[AsyncWrapper[S], P], Coroutine[Any, Any, T]]:
     """Turns a blocking method into a coroutine method of an ``AsyncWrapper``, keeping its signature and docstring."""
@@ -52,7 +47,7 @@ def as_coroutine(
     return run
 
 
-class Opening(Coroutine[Any, Any, M]):
+class Opening[M: AbstractAsyncContextManager[Any]](Coroutine[Any, Any, M]):
     """A coroutine whose result is an async context manager. ``async with`` takes it without an ``await``."""
 
     def __init__(self, coroutine: Coroutine[Any, Any, M]) -> None:
@@ -109,12 +104,14 @@ class _OpeningMethod:
         return Opening(self._function(*args, **kwargs))
 
 
-def opening(method: Callable[P, Coroutine[Any, Any, M]]) -> Callable[P, Opening[M]]:
+def opening[**P, M: AbstractAsyncContextManager[Any]](
+    method: Callable[P, Coroutine[Any, Any, M]],
+) -> Callable[P, Opening[M]]:
     """Decorates an async method that returns a context manager, so that ``async with`` needs no ``await``."""
     return _OpeningMethod(method)
 
 
-async def on_thread(function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
+async def on_thread[**P, T](function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
     """Calls a function on a new thread and waits for its result. If the caller is cancelled, the call continues."""
     call = functools.partial(function, *args, **kwargs)
     return await (trio_calls.on_thread(call) if trio_calls.is_running() else _start_on_thread(call))
@@ -125,7 +122,7 @@ async def sleep(seconds: float) -> None:
     await on_thread(clock.sleep, seconds)
 
 
-def _start_on_thread(function: Callable[[], T]) -> asyncio.Future[T]:
+def _start_on_thread[T](function: Callable[[], T]) -> asyncio.Future[T]:
     """Starts a call on a new thread. Returns a future instead of a task, because a closing loop cancels all tasks."""
     loop = asyncio.get_running_loop()
     outcome: asyncio.Future[T] = loop.create_future()
@@ -146,7 +143,7 @@ def _start_on_thread(function: Callable[[], T]) -> asyncio.Future[T]:
     return outcome
 
 
-async def run_to_completion(function: Callable[[], T], undo: Callable[[], object] | None = None) -> T:
+async def run_to_completion[T](function: Callable[[], T], undo: Callable[[], object] | None = None) -> T:
     """Like ``on_thread``, but a cancelled caller waits for the call to finish, and calls ``undo`` if it succeeded."""
     if trio_calls.is_running():
         return await trio_calls.run_to_completion(function, undo)
@@ -159,7 +156,7 @@ async def run_to_completion(function: Callable[[], T], undo: Callable[[], object
     raise cancelled
 
 
-async def _wait_despite_cancellation(call: asyncio.Future[T]) -> asyncio.CancelledError | None:
+async def _wait_despite_cancellation[T](call: asyncio.Future[T]) -> asyncio.CancelledError | None:
     """Waits for the call despite cancellation, and returns the cancellation if there was one."""
     cancelled = None
     while not call.done():

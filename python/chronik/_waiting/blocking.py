@@ -6,7 +6,6 @@ import math
 import os
 from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Generator, Iterator
 from types import BuiltinFunctionType, FunctionType, MethodType
-from typing import TypeAlias
 
 from .._common import clock
 from .._common.durations import Duration, duration
@@ -22,7 +21,7 @@ _USE_ASYNC_CLUSTER = "pass a synchronous function, or pass an async function to 
 # What a predicate returns by mistake, as in `lambda: future.done` or `lambda: filter(is_paid, orders)`.
 _ALWAYS_TRUE = (FunctionType, MethodType, BuiltinFunctionType, filter, map)
 
-Condition: TypeAlias = tuple[Callable[[], object], Duration, str]
+type Condition = tuple[Callable[[], object], Duration, str]
 """The arguments of ``wait_for``: the predicate, the timeout, and a description of what is awaited."""
 
 

@@ -5,11 +5,9 @@ from __future__ import annotations
 import contextlib
 import sys
 from collections.abc import Callable
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from .threads import start_call
-
-T = TypeVar("T")
 
 
 def is_running() -> bool:
@@ -23,14 +21,14 @@ def is_running() -> bool:
     return True
 
 
-async def on_thread(function: Callable[[], T]) -> T:
+async def on_thread[T](function: Callable[[], T]) -> T:
     """Calls a function on a new thread. If the caller is cancelled, the call continues."""
     call = _Call(function)
     await call.finished.wait()
     return call.result()
 
 
-async def run_to_completion(function: Callable[[], T], undo: Callable[[], object] | None) -> T:
+async def run_to_completion[T](function: Callable[[], T], undo: Callable[[], object] | None) -> T:
     """Like ``on_thread``, but a cancelled caller waits for the call to finish, and calls ``undo`` if it succeeded."""
     trio = _trio()
     call = _Call(function)
@@ -46,7 +44,7 @@ async def run_to_completion(function: Callable[[], T], undo: Callable[[], object
     return call.result()
 
 
-class _Call(Generic[T]):
+class _Call[T]:
     """A call on a dedicated thread.
 
     Unlike ``trio.to_thread.run_sync``, it also starts in a cancelled scope, which cleanup code requires.

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import selectors
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from typing import Any, TypeAlias, TypeVar
+from typing import Any
 
 from ... import _chronik
 from ..._common import clock
@@ -20,8 +20,7 @@ from .retry import Backoff
 lazy from ..connection.groups import Group
 lazy from ..connection.negotiated import NegotiatedConnection
 
-T = TypeVar("T")
-BrokerConnection: TypeAlias = "NegotiatedConnection | InProcessConnection"
+type BrokerConnection = NegotiatedConnection | InProcessConnection
 
 # A Metadata response has an error code but no error message.
 _TOPIC_NAME_RULE = "expected 1 to 249 ASCII letters, digits, '.', '_' or '-', and not '.' or '..' alone"
@@ -111,7 +110,7 @@ class Brokers:
         """Sends a request to the known brokers in turn until one responds."""
         return self.call_any(lambda connection: connection.request(api, **fields))
 
-    def call_any(self, exchange: Callable[[BrokerConnection], T]) -> T:
+    def call_any[T](self, exchange: Callable[[BrokerConnection], T]) -> T:
         """Calls ``exchange`` for the known brokers in turn until one responds. Those that failed before come last."""
         failures = []
         known = dict.fromkeys([*self._connections, *self.settings.servers, *map(self.address, self.nodes)])
@@ -148,7 +147,7 @@ class Brokers:
         """Returns a backoff that expires after ``seconds``, or by default after the timeout of the settings."""
         return Backoff(seconds or self.settings.timeout, self.settings.hints.timed_out)
 
-    def retry(self, attempt: Callable[[], T], seconds: float | None = None) -> T:
+    def retry[T](self, attempt: Callable[[], T], seconds: float | None = None) -> T:
         """Calls ``attempt`` until it succeeds, and returns its result.
 
         Retriable errors are retried with backoff for ``seconds``, or by default for the timeout of the settings.

@@ -4,15 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import AbstractContextManager
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from ...errors import ChronikError
 from ..connection.groups import Group, committed_offsets, describe_group, describe_share_group
 from ..exceptions import raise_for_error
 from .brokers import BrokerConnection, Brokers
 from .offsets import Offsets, group_by_topic
-
-T = TypeVar("T")
 
 
 class GroupState(NamedTuple):
@@ -98,7 +96,7 @@ def coordinator_of(brokers: Brokers, name: str) -> AbstractContextManager[Broker
     return brokers.connection_to(brokers.address_of(found))
 
 
-def _retry_at_coordinator(brokers: Brokers, name: str, send: Callable[[BrokerConnection], T]) -> T:
+def _retry_at_coordinator[T](brokers: Brokers, name: str, send: Callable[[BrokerConnection], T]) -> T:
     def attempt() -> T:
         with coordinator_of(brokers, name) as connection:
             return send(connection)

@@ -4,12 +4,9 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Callable
-from typing import TypeVar
 
 from ..._common.counts import format_count
 from ...errors import DecodeError
-
-T = TypeVar("T")
 
 _INT8 = struct.Struct(">b")
 _INT16 = struct.Struct(">h")
@@ -65,7 +62,7 @@ class Reader:
         length = self.int32()
         return None if length == -1 else self.take(length)
 
-    def array(self, read: Callable[[Reader], T]) -> list[T]:
+    def array[T](self, read: Callable[[Reader], T]) -> list[T]:
         """Reads an array. A null array is returned as an empty list."""
         length = self.int32()
         if length > self.remaining:
@@ -77,7 +74,7 @@ class Reader:
         length = self.unsigned_varint() - 1
         return None if length == -1 else self.take(length).decode()
 
-    def compact_array(self, read: Callable[[Reader], T]) -> list[T]:
+    def compact_array[T](self, read: Callable[[Reader], T]) -> list[T]:
         """Reads a compact array, as used in flexible versions. A null array is returned as an empty list."""
         length = self.unsigned_varint() - 1
         if length > self.remaining:
