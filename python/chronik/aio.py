@@ -37,6 +37,7 @@ from .interception import InterceptedRequest, Interception, waiting_for
 from .node import Node
 lazy from ._cluster.kafka_names import ApiName, ErrorName
 lazy from .testing.cluster_recording import ClusterRecording
+lazy from .testing.recording import conditions_of
 lazy from .verdict import Verdict
 
 
@@ -183,8 +184,6 @@ class AsyncRecording:
 
     def __init__(self, recording: ClusterRecording) -> None:
         """For internal use; call :meth:`AsyncCluster.history`."""
-        from .testing.recording import conditions_of
-
         self.history = recording
         self._conditions = conditions_of(recording)
 

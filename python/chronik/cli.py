@@ -1,6 +1,6 @@
 """The commands ``chronik`` and ``chronik-server``.
 
-``_cli`` is imported inside functions so that ``chronik-server``, which does not need it, starts faster.
+``_cli`` is imported lazily so that ``chronik-server``, which does not need it, starts faster.
 """
 
 from __future__ import annotations
@@ -17,6 +17,15 @@ from typing import TextIO
 from . import _chronik
 from ._platform import system
 from .errors import ChronikError
+lazy from ._cli import arguments, completion
+lazy from ._cli.failures import USAGE_ERRORS, format_error
+lazy from ._cli.properties import load_settings
+lazy from ._cli.registry_connection import DEFAULT_URL, configured_url, open_registry
+lazy from ._cli.run_cluster import run_cluster
+lazy from ._cli.run_command import run_command
+lazy from ._cli.terminal import print_notice
+lazy from ._kafka.client.brokers import Brokers
+lazy from .demo import demo
 
 # The status that shells report for a process killed by SIGPIPE.
 EXIT_UNREAD = 141
@@ -55,8 +64,6 @@ def _discard_stream(stream: TextIO, error: OSError) -> None:
 
 def _print_error(text: str) -> None:
     """Prints an error. If standard error is closed, the exit status still reports the failure."""
-    from ._cli.terminal import print_notice
-
     print_notice(f"chronik: {text}")
 
 
@@ -71,8 +78,6 @@ def _main(args: Sequence[str] | None) -> int:
     except KeyboardInterrupt:
         return 130
     except ChronikError as error:
-        from ._cli.failures import USAGE_ERRORS, format_error
-
         _print_error(format_error(error))
         return 2 if isinstance(error, USAGE_ERRORS) else 1
 
@@ -90,13 +95,6 @@ def _prepare_streams() -> None:
 
 
 def _run(argv: list[str]) -> int:
-    from ._cli import arguments, completion
-    from ._cli.properties import load_settings
-    from ._cli.registry_connection import DEFAULT_URL, configured_url, open_registry
-    from ._cli.run_cluster import run_cluster
-    from ._cli.run_command import run_command
-    from ._kafka.client.brokers import Brokers
-
     parser = arguments.build_parser()
     if argv[:1] == [completion.COMMAND]:
         return completion.complete(parser, " ".join(argv[1:]))
@@ -117,8 +115,6 @@ def _run(argv: list[str]) -> int:
     elif options.command == "completion":
         print(completion.SCRIPTS[options.shell], end="")
     elif options.command == "demo":
-        from .demo import demo
-
         return demo()
     else:
         parser.print_help()

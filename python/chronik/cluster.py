@@ -9,6 +9,7 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from types import TracebackType
 from typing import Literal, Unpack
+lazy import copy
 
 from . import _chronik
 from ._chronik import Snapshot
@@ -39,9 +40,13 @@ from ._waiting.blocking import wait_for
 from .acl import Acl, validate_acls
 from .errors import ChronikError, ChronikWarning, ClusterStateError, InvalidTypeError, InvalidValueError
 from .node import LogLine, Node
+lazy from ._cluster import timeline
+lazy from ._cluster.group_waits import create_commit_wait, create_members_wait
+lazy from ._cluster.members import describe_running_consumers
 lazy from ._schemas.registry import Registry
 lazy from .cluster_options import OpenOptions
 lazy from .testing.cluster_recording import ClusterRecording
+lazy from .testing.history import log_of
 
 HISTORY_WRITERS_MAX = 64
 _REPR_LEADERS_MAX = 8
@@ -274,8 +279,6 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
 
     def __copy__(self) -> Cluster:
         # A copy gets its own runtime, so that starting it does not start the original.
-        import copy
-
         clone = object.__new__(type(self))
         vars(clone).update(vars(self), _runtime=copy.copy(self._runtime), _scopes=Scopes())
         return clone
@@ -586,8 +589,6 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
             cluster.produce("orders", {"id": 1})
             cluster.wait_for_group("billing")
         """
-        from ._cluster.group_waits import create_commit_wait
-
         create_commit_wait(self._runtime.connect, group, topic, timeout).run()
 
     def wait_for_members(self, group: str, count: int = 1, topic: str | None = None, timeout: Duration = 30) -> None:
@@ -610,8 +611,6 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
         Example:
             cluster.wait_for_members("billing", count=2)
         """
-        from ._cluster.group_waits import create_members_wait
-
         create_members_wait(self._runtime.connect, group, count, topic, timeout, self).run()
 
     def history(
@@ -637,9 +636,6 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
                 history.wait_for_writes(100)
             history.check()
         """
-        from .testing.cluster_recording import ClusterRecording
-        from .testing.history import log_of
-
         self._runtime.running_engine()
         options.integer("partitions", partitions, 1, PARTITIONS_MAX)
         options.integer("writers", writers, 1, HISTORY_WRITERS_MAX)
@@ -676,8 +672,6 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
         Example:
             print(cluster.timeline("timeline.html").as_uri())
         """
-        from ._cluster import timeline
-
         return timeline.write(self, path)
 
     def stats(self) -> dict[str, int]:
@@ -735,8 +729,6 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
         return self._runtime.faults.texts()
 
     def _warn_of_running_consumers(self, call: str) -> None:
-        from ._cluster.members import describe_running_consumers
-
         if consumers := describe_running_consumers(self):
             more = f" and {len(consumers) - 1} more" if len(consumers) > 1 else ""
             warn_of_false_pass(

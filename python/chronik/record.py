@@ -6,6 +6,7 @@ import collections
 import itertools
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Protocol
+lazy import json
 
 from .errors import ClusterStateError, DecodeError, InvalidTypeError, InvalidValueError
 
@@ -84,8 +85,6 @@ class Record(_RecordBase):
         Example:
             assert [order.json()["id"] for order in cluster.records("orders")] == [1]
         """
-        import json
-
         try:
             return None if self.value is None else json.loads(self.value)
         except ValueError as error:

@@ -40,7 +40,7 @@ def test_data(chronik_cluster):
 def test_broken_report(chronik_cluster, monkeypatch):
     import pytest
     monkeypatch.setattr("chronik._plugin.data_report.DataReport.topics", lambda self: 1 / 0)
-    monkeypatch.setattr("chronik._cluster.members.describe_group_members", lambda cluster: pytest.fail("blocked"))
+    monkeypatch.setattr("chronik._plugin.report.describe_group_members", lambda cluster: pytest.fail("blocked"))
     monkeypatch.setattr("chronik._plugin.timelines.Timelines.report", lambda *arguments: {}["timeline"])
     assert False
 

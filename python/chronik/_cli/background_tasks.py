@@ -6,6 +6,7 @@ import base64
 import contextlib
 import json
 from urllib.parse import urlsplit
+lazy import http.client
 
 from .._kafka.connection.settings import Settings
 from .._kafka.protocol.messages import FieldDict
@@ -19,8 +20,6 @@ _TASK_FIELDS = ("node", "kind", "topic", "partition", "done", "total", "unit")
 
 def fetch_tasks_over_http(url: str, settings: Settings) -> FieldDict:
     """Queries a node's HTTP listener, which responds even while the node is still opening its logs."""
-    import http.client
-
     try:
         parts = urlsplit(url if "://" in url else f"{'https' if settings.tls else 'http'}://{url}")
         host, port = parts.hostname, parts.port

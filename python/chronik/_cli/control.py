@@ -8,6 +8,10 @@ from collections.abc import Iterator
 
 from ..errors import ChronikWarning
 from .terminal import print_notice
+
+# Lazy, because the HTTP server would slow down the start of every other command.
+lazy from .._control.calls import Calls
+lazy from .._control.server import ControlServer, add_warning
 lazy from ..cluster import Cluster
 
 CONTROL_VARIABLE = "CHRONIK_CONTROL_URL"
@@ -19,9 +23,6 @@ def serving_control(cluster: Cluster) -> Iterator[str]:
 
     The warnings of a call are printed, and are added to its response.
     """
-    # Imported late, because the HTTP server would slow down the start of every other command.
-    from .._control.calls import Calls
-    from .._control.server import ControlServer, add_warning
 
     def show(message: Warning | str, *_: object, **__: object) -> None:
         add_warning(str(message))

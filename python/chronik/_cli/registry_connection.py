@@ -9,6 +9,9 @@ import os
 from collections.abc import Iterator
 from urllib.parse import unquote, urlsplit
 
+# Lazy, because it loads `ssl`.
+lazy import http.client
+
 from .._cluster.launch import REGISTRY_VARIABLE
 from .._kafka.connection.settings import Settings
 from .._schemas.registry import Registry
@@ -64,9 +67,6 @@ class _Server:
     """One URL of a registry, with a persistent connection."""
 
     def __init__(self, url: str, settings: Settings) -> None:
-        # Imported only when needed, because it loads `ssl`.
-        import http.client
-
         self._connection: http.client.HTTPConnection
         try:
             parts = urlsplit(url if "://" in url else f"{'https' if settings.tls else 'http'}://{url}")
@@ -93,8 +93,6 @@ class _Server:
             self._headers |= authorization_header(settings)
 
     def send(self, method: str, target: str, body: bytes) -> tuple[int, bytes]:
-        import http.client
-
         try:
             if self._connection.sock is not None:
                 # The server may have closed the idle connection.

@@ -104,8 +104,6 @@ def start_options(options: Namespace, default_port: str) -> dict[str, Any]:
 
 def create_cluster(snapshot_file: str | None, arguments: dict[str, Any]) -> Cluster:
     """Returns a cluster that has not been started."""
-    from ..cluster import Cluster
-
     if snapshot_file is None:
         return Cluster(**arguments)
     return Cluster.open(snapshot_file, **{name: value for name, value in arguments.items() if name != "nodes"})

@@ -12,14 +12,14 @@ from .run_cluster import running_cluster
 from .run_setup import Setup, describe_applications, report_start_failure
 from .terminal import print_notice
 
+# Lazy, because the search would slow down the start of every other run.
+lazy from .run_explore import Replay, explore_command
+
 
 def run_command(options: Namespace) -> int:
     """Starts the cluster, runs the command, stops the cluster, and returns the command's exit status."""
     setup, replay = Setup(options), None
     if options.explore is not None or options.replay is not None:
-        # Imported late, because the search would slow down the start of every other run.
-        from .run_explore import Replay, explore_command
-
         # A replay wins, so that a token can be added to the command that found it.
         if options.replay is None:
             return explore_command(options, setup)

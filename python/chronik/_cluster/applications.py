@@ -12,6 +12,10 @@ from ..errors import ClusterStateError, InvalidTypeError, InvalidValueError
 from . import lifetime, options
 from .mixin import ClusterBase
 
+# Lazy, because `subprocess` would slow down the start of every cluster.
+lazy from . import launch
+lazy from .supervisor import Supervisor
+
 RUNNING_APPLICATIONS_MAX: Final = 32
 
 
@@ -50,10 +54,6 @@ class Applications(ClusterBase):
             cluster.wait_for_group("billing")
         """
         __tracebackhide__ = True  # pytest would show the variables, which may contain passwords
-        # Imported late, because `subprocess` would slow down the start of every cluster.
-        from . import launch
-        from .supervisor import Supervisor
-
         runtime = self._runtime
         engine = runtime.running_engine()
         lifetime.check_process(runtime.pid)

@@ -10,6 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 lazy import ssl
+lazy import tempfile
 
 from .._common import clock
 from .._kafka.protocol.security import OAUTHBEARER
@@ -48,9 +49,6 @@ class ClientIdentity(NamedTuple):
 
 def ssl_context(ca_certificate: str, certified_key: CertifiedKey | None) -> ssl.SSLContext:
     """Returns a TLS context that trusts ``ca_certificate`` and presents an optional client certificate."""
-    import ssl
-    import tempfile
-
     context = ssl.create_default_context(cadata=ca_certificate)
     if certified_key is not None:
         # The `ssl` module can load a client certificate only from a file.
@@ -64,8 +62,6 @@ def ssl_context(ca_certificate: str, certified_key: CertifiedKey | None) -> ssl.
 
 def unverified_ssl_context() -> ssl.SSLContext:
     """Returns a TLS context that accepts any certificate, for connections to nodes in this process."""
-    import ssl
-
     context = ssl.create_default_context()
     context.check_hostname = False
     context.verify_mode = ssl.CERT_NONE
@@ -146,8 +142,6 @@ def _python_client_settings(
     if identity.ca_certificate is not None:
         settings["ssl_context"] = context = ssl_context(identity.ca_certificate, identity.certified_key)
         if identity.revocation_list is not None:
-            import ssl
-
             context.load_verify_locations(identity.write_file(identity.revocation_list))
             context.verify_flags |= ssl.VERIFY_CRL_CHECK_LEAF
     return settings

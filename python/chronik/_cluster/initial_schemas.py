@@ -8,6 +8,7 @@ from __future__ import annotations
 import os
 
 from ..errors import InvalidTypeError
+lazy from .._schemas import export_file, importing
 lazy from .._schemas.export_file import Export
 lazy from .._schemas.registry import Registry
 
@@ -18,8 +19,6 @@ def read(path: object) -> Export | None:
         return None
     if not isinstance(path, (str, os.PathLike)):
         raise InvalidTypeError(f"schemas={path!r} is not a path; expected a file of `chronik schemas export`")
-    from .._schemas import export_file
-
     return export_file.read(path)
 
 
@@ -27,6 +26,4 @@ def seed(export: Export | None, registry: Registry | None) -> list[str]:
     """Imports the export, if there is one, and returns the warnings."""
     if export is None or registry is None:
         return []
-    from .._schemas import importing
-
     return importing.seed(registry, export)

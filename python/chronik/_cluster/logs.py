@@ -14,6 +14,7 @@ from __future__ import annotations
 import threading
 from collections import deque
 from types import ModuleType
+lazy import logging
 
 from .. import _chronik
 from .._common import clock
@@ -41,9 +42,9 @@ _deferred: deque[_chronik.LogRecord] = deque(maxlen=_DEFERRED_LINES_MAX)
 def acquire(owner: object) -> None:
     """Registers a running cluster, and starts the forwarding thread if it is not running."""
     global _thread
-    # Import on this thread, not on the forwarding thread. A fork during a background import would leave the child with
-    # a partially initialized module.
-    import logging  # noqa: F401
+    # Resolves the lazy import on this thread, not on the forwarding thread. A fork during a background import would
+    # leave the child with a partially initialized module.
+    logging.getLogger  # noqa: B018
 
     with _lock:
         _owners.add(owner)
@@ -110,8 +111,6 @@ def _forward_lines(green: ModuleType | None) -> None:
 
 
 def _emit(line: _chronik.LogRecord) -> None:
-    import logging
-
     logger = logging.getLogger("chronik" if line.node is None else f"chronik.node.{line.node}")
     level = _LEVELS.get(line.level, _INFO)
     if not logger.isEnabledFor(level):

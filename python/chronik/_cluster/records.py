@@ -28,8 +28,15 @@ from .internal_client import CALL_SECONDS, WAIT_RESPONSE_SECONDS
 from .record_waits import RecordWait, Selection
 from .scope import Scopes, open_scope
 from .serialization import Data, Headers
+lazy from .._formats.records import InputOptions
+lazy from .._schemas.decoding import Decoder
+lazy from .._schemas.encoding import EncodedColumn
 lazy from .._schemas.registry import Registry
-lazy from ..aio import AsyncCluster
+
+# Lazy, because that module builds on this one, and imports asyncio.
+lazy from ..aio import AsyncCluster, wrap_cluster
+lazy from .group_offsets import read_existing_group, read_lag
+lazy from .loading import read_file
 
 _ISOLATION_LEVELS: Final = {"read_committed": READ_COMMITTED, "read_uncommitted": READ_UNCOMMITTED}
 _INT32_MAX: Final = (1 << 31) - 1
@@ -98,9 +105,6 @@ class Records:
         Example:
             [bill] = await cluster.as_async().wait_for_records("bills")
         """
-        # Imported late, because that module builds on this one, and imports asyncio.
-        from ..aio import wrap_cluster
-
         return wrap_cluster(self)
 
     def produce(
@@ -266,9 +270,6 @@ class Records:
         Example:
             assert cluster.load("orders", "tests/data/orders.json", key_field="customer.id") == 250
         """
-        from .._formats.records import InputOptions
-        from .loading import read_file
-
         options.text("topic", topic)
         file_options = InputOptions(
             format=format,
@@ -448,8 +449,6 @@ class Records:
             assert cluster.committed("billing") == {("orders", 0): 2, ("orders", 2): 1}
         """
         options.text("group", group)
-        from .group_offsets import read_existing_group
-
         with self._open_client() as brokers:
             return dict(sorted(read_existing_group(brokers, group).offsets.items()))
 
@@ -477,8 +476,6 @@ class Records:
         options.text("group", group)
         if topic is not None:
             options.text("topic", topic)
-        from .group_offsets import read_lag
-
         with self._open_client() as brokers:
             return read_lag(brokers, group, topic)
 
@@ -508,8 +505,6 @@ class Records:
             return lambda: serialized
         if (registry := self._registry()) is None:
             raise ClusterStateError("a schema needs a Schema Registry; create the cluster with schema_registry=True")
-        from .._schemas.encoding import EncodedColumn
-
         return EncodedColumn(registry, schema, subject, argument, items).framed
 
     @contextlib.contextmanager
@@ -594,8 +589,6 @@ def _decode_function(registry: Registry | None, topic: str) -> DecodeFunction | 
     """Returns a new decoder for the records of one call, because ids are reused after a reset or a restore."""
     if registry is None:
         return None
-    from .._schemas.decoding import Decoder
-
     return Decoder(registry, topic).decode
 
 

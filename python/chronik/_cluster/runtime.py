@@ -220,8 +220,6 @@ class Runtime:
         """Returns the internal client of the Schema Registry, or None if the registry is off. It opens no socket."""
         if self._schema_registry_url is None:
             return None
-        from .._schemas.registry import Registry
-
         return Registry(lambda *request: self.running_engine().registry_request(*request), internal_client.CALL_SECONDS)
 
     def broker_time_ms(self) -> int:
@@ -305,8 +303,6 @@ class Runtime:
 
     def client_file(self, text: str) -> Path:
         """Returns a temporary file that contains ``text``. It is deleted when the cluster stops."""
-        from .client_files import ClientFiles
-
         with self.lock:
             self._client_files = self._client_files or ClientFiles()
             return self._client_files.write_file(text)

@@ -6,6 +6,7 @@ from collections import deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any
+lazy import json
 
 from .._common import clock
 from ..errors import ChronikError
@@ -113,8 +114,6 @@ class StepLog:
         It combines the events of the nodes, the marks and faults, and the lines that were logged since the timeline
         began. The first line of ``node_events`` is the header.
         """
-        import json
-
         first, _, others = node_events.partition("\n")
         events = [*self._events, *(span.event(self.began_ns) for span in list(self._spans))]
         header = json.loads(first) | {"unix_ms": round(self._began_at * 1000)}

@@ -13,6 +13,7 @@ from .._kafka.client.offsets import try_list_offsets
 from .._kafka.protocol.messages import EARLIEST, LATEST
 from ..errors import ChronikError, DecodeError, InvalidValueError, NotFoundError
 from ..record import Record, decode_function_of, may_have_schema
+lazy from .._kafka.client import coordinator
 
 RECORDS_SHOWN_MAX: Final = 5
 OUTPUT_LINES_MAX: Final = 200
@@ -71,8 +72,6 @@ def offset_ranges(brokers: Brokers, partitions: Iterable[tuple[str, int]]) -> di
 
 def group_names(brokers: Brokers) -> list[str]:
     """Returns the groups of all coordinators that respond."""
-    from .._kafka.client import coordinator
-
     names: set[str] = set()
     with contextlib.suppress(ChronikError):
         brokers.metadata([])

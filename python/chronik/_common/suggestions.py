@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+lazy import difflib
 
 _SIMILARITY_MIN = 0.6
 # Longer names are truncated, because the comparison takes quadratic time. This is the maximum length of a topic name.
@@ -11,8 +12,6 @@ _NAME_CHARACTERS_MAX = 249
 
 def nearest(name: str, known: Iterable[str]) -> str | None:
     """Returns the known name that is most similar to ``name``, ignoring case, or None if none is similar."""
-    import difflib
-
     by_lower_case = {candidate.lower(): candidate for candidate in known if candidate != name}
     matches = difflib.get_close_matches(name[:_NAME_CHARACTERS_MAX].lower(), by_lower_case, 1, _SIMILARITY_MIN)
     return by_lower_case[matches[0]] if matches else None

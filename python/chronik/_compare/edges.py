@@ -5,6 +5,9 @@ from __future__ import annotations
 import bisect
 from collections.abc import Mapping
 
+# Lazy, because it is slow to load and no other command needs it.
+lazy import hashlib
+
 from .._kafka.client.brokers import Brokers
 from .._kafka.client.reader import TopicReader
 from ..record import Record
@@ -44,7 +47,5 @@ class Tails(TopicReader):
 
 
 def _fingerprint(record: Record) -> Fingerprint:
-    import hashlib  # slow to import, and no other command needs it
-
     digest = hashlib.sha256(ascii((record.key, record.value, record.headers)).encode()).hexdigest()
     return Fingerprint(record.offset, record.timestamp_ms, digest[:12])

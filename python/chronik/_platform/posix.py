@@ -38,8 +38,6 @@ def wait_interruptibly(event: threading.Event) -> None:
 
 def abort_socket(connection: socket.socket) -> None:
     """Wakes a thread that is reading from the socket."""
-    import socket
-
     # The socket is shut down and not closed. Closing it would leave a blocked reader waiting, and its file
     # descriptor could be reused.
     with contextlib.suppress(OSError):

@@ -14,7 +14,9 @@ import threading
 from collections.abc import Callable, Iterator, Mapping
 from ctypes import wintypes
 from typing import TextIO
+lazy import shutil
 lazy import socket
+lazy import subprocess
 
 from .._common import clock
 from . import limits
@@ -111,8 +113,6 @@ def command_runner() -> Iterator[Callable[[list[str], Mapping[str, str]], int]]:
 
     The console sends Ctrl-C and Ctrl-Break to the command too. This process keeps running until the command has exited.
     """
-    import subprocess
-
     received: list[int] = []
 
     def run(words: list[str], environment: Mapping[str, str]) -> int:
@@ -132,8 +132,6 @@ def command_runner() -> Iterator[Callable[[list[str], Mapping[str, str]], int]]:
 
 def find_program(name: str) -> str:
     """Finds scripts such as ``npm.cmd`` or ``./gradlew.bat``, because ``CreateProcess`` only appends ``.exe``."""
-    import shutil
-
     if not name:
         raise FileNotFoundError(name)
     # Before Python 3.12, `which` does not try the extensions for a name that includes a directory.

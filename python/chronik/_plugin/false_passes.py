@@ -22,8 +22,11 @@ from .._cluster.internal_client import WAIT_RESPONSE_SECONDS
 from .._cluster.records import scopes_of
 from ..errors import ChronikError
 from .report import Section, section
+lazy from .._cluster.members import groups_with_members
+lazy from .._cluster.summaries import offset_ranges
 lazy from .._kafka.connection.groups import Group
 lazy from ..cluster import Cluster
+lazy from .data_report import DataReport
 lazy from .pool import Pool
 
 NAMES_SHOWN_MAX: Final = 5
@@ -85,8 +88,6 @@ class FalsePassCheck:
 
     def watch_session(self, cluster: Cluster, *, is_used: bool) -> None:
         """Starts to watch the session cluster, if the test gets a cluster of its own."""
-        from .._cluster.members import groups_with_members
-
         self._session = cluster
         fixtures, function = getattr(self._item, "fixturenames", ()), getattr(self._item, "function", None)
         has_fixture = "chronik_cluster" in fixtures or "chronik_cluster_factory" in fixtures
@@ -116,8 +117,6 @@ class FalsePassCheck:
         """Returns the sections of a failure report that show what clients have done in other clusters."""
 
         def lines() -> list[str]:
-            from .data_report import DataReport
-
             found = self._find(clusters, has_failed=True)
             return [line for cluster, text in found.items() for line in (text, *DataReport(cluster).topics())]
 
@@ -193,8 +192,6 @@ def _still_connected(cluster: Cluster, groups: list[Group]) -> list[Group]:
 
 
 def _written_topics(cluster: Cluster, among: set[str] | None) -> list[str]:
-    from .._cluster.summaries import offset_ranges
-
     with contextlib.closing(runtime_of(cluster).connect(WAIT_RESPONSE_SECONDS)) as brokers:
         ranges = offset_ranges(brokers, brokers.leaders(among))
     return [name for name, partitions in ranges.items() if any(offsets.stop for offsets in partitions.values())]

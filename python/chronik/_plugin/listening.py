@@ -19,6 +19,11 @@ from . import pool
 from .defaults import read_list_option, with_defaults
 from .external import ExternalCluster
 
+# Lazy, because only pytest-xdist needs the HTTP modules.
+lazy from .._control.engine import EngineCalls
+lazy from .._control.server import ControlServer
+lazy from .shared import SharedCluster
+
 # pytest shows the arguments of frames that are not hidden, and settings may contain passwords.
 __tracebackhide__ = True
 
@@ -61,8 +66,6 @@ def _find_or_start(config: pytest.Config, arguments: Namespace, options: dict[st
             raise pytest.UsageError(f"cannot create chronik_topics at {external.bootstrap_servers}: {error}") from None
         return external
     if shared is not None and "PYTEST_XDIST_WORKER" in os.environ:
-        from .shared import SharedCluster
-
         return SharedCluster(shared)
     pool.free_ports_and_data_dirs()
     cluster = pool.start(**options)
@@ -74,10 +77,6 @@ def share_with_workers(config: pytest.Config, cluster: Cluster | ExternalCluster
     """Serves the cluster to the workers that this process is about to start. They reach an external one directly."""
     if not isinstance(cluster, Cluster):
         return
-    # Imported late, because only pytest-xdist needs the HTTP modules.
-    from .._control.engine import EngineCalls
-    from .._control.server import ControlServer
-
     server = ControlServer(EngineCalls(cluster).dispatch)
     config.add_cleanup(server.close)
     os.environ[_URL_VARIABLE] = server.url

@@ -22,6 +22,7 @@ from .._cluster.listeners import LISTENER_SETTINGS
 from .._cluster.records import Records, connect_function
 from ..cluster import Cluster
 from ..errors import AddressError, ChronikError, ClusterTimeoutError
+lazy from .._cluster.members import describe_members, groups_with_members
 lazy from .._kafka.connection.groups import Group
 lazy from .external import ExternalCluster
 
@@ -79,8 +80,6 @@ class Pool:
 
         The cluster is reset and reused, unless clients or faults from this test could affect the next one.
         """
-        from .._cluster.members import describe_members, groups_with_members
-
         if not cluster.is_running:
             return
         has_clients = _has_clients(cluster)

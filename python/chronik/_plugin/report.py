@@ -16,6 +16,9 @@ from .._common import clock
 from .._common.counts import format_count
 from ..cluster import Cluster
 from ..node import LogLine
+lazy from .._cluster.members import describe_group_members
+lazy from .._cluster.summaries import output_lines, printable
+lazy from .data_report import DataReport
 lazy from .timelines import Timelines
 
 LINES_PER_NODE_MAX: Final = 40
@@ -57,8 +60,6 @@ def add_sections(
 
 
 def _fault_lines(faults: Sequence[str]) -> list[str]:
-    from .._cluster.summaries import printable
-
     return [f"in effect: {printable(text)}" for text in faults]
 
 
@@ -67,9 +68,6 @@ def _data_sections(clusters: Sequence[Cluster], numbered: Sequence[Cluster]) -> 
 
     If there are several, a title has the cluster's name, or else its position in ``numbered``, as its timeline has.
     """
-    from .._cluster.summaries import output_lines, printable
-    from .data_report import DataReport
-
     running = [cluster for cluster in dict.fromkeys(clusters) if cluster.is_running]
     order = list(dict.fromkeys([*numbered, *running]))
     sections = []
@@ -143,8 +141,6 @@ class ClusterWatch:
         return sections
 
     def _state_lines(self, faults: Sequence[str] | None) -> list[str]:
-        from .._cluster.members import describe_group_members
-
         if not self.cluster.is_running:
             return [repr(self.cluster), *_fault_lines(faults or [])]
         states = [

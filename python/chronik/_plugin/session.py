@@ -26,6 +26,7 @@ from .report import ClusterWatch, add_sections
 from .timelines import Timelines
 lazy from ..fixture_types import ClusterFactory
 lazy from .external import ExternalCluster
+lazy from .listening import share_with_workers
 
 # pytest shows the arguments of frames that are not hidden, and these may contain passwords.
 __tracebackhide__ = True
@@ -133,8 +134,6 @@ class Session:
     def pytest_xdist_setupnodes(self) -> None:
         """Makes pytest-xdist's workers use the cluster of ``chronik_listen`` in this process."""
         if self.listen_cluster is not None:
-            from .listening import share_with_workers
-
             share_with_workers(self._config, self.listen_cluster)
 
     def pytest_unconfigure(self) -> None:
@@ -253,8 +252,6 @@ class Session:
         _fail_on_errors(test.watches)
 
     def _external_cluster(self, options: dict[str, Any]) -> Generator[ExternalCluster]:
-        from .external import ExternalCluster
-
         config, address = self._config, self._config.option.chronik_bootstrap
         cluster = ExternalCluster(address)
         if unsupported := sorted(set(options) - {"nodes", "topics"}):

@@ -8,11 +8,14 @@ from collections import deque
 from functools import cache, cached_property
 from pathlib import Path
 from typing import Final
+lazy import hashlib
+lazy import tempfile
 
 import pytest
 
 from .._cluster.base import runtime_of
 from .._common import clock
+lazy from .._cluster import timeline
 lazy from .._cluster.timeline import Note
 lazy from ..cluster import Cluster
 
@@ -96,8 +99,6 @@ class Timelines:
                         properties.append((name, text))
 
     def _write_timeline(self, cluster: Cluster, stem: str, title: str) -> Path:
-        from .._cluster import timeline
-
         return timeline.write(cluster, self._directory / f"{stem}.html", title=title, notes=self._notes)
 
     def _write_snapshot(self, cluster: Cluster, stem: str, title: str) -> Path:
@@ -125,8 +126,6 @@ def directory_of(config: pytest.Config) -> Path:
 
 @cache
 def _fallback_directory() -> str:
-    import tempfile
-
     return tempfile.mkdtemp(prefix="chronik-")
 
 
@@ -158,8 +157,6 @@ def display_text(name: str, value: str) -> str:
 
 def file_stem(test: str) -> str:
     """Returns a portable file name without a suffix, which is unique to the test and stable across runs."""
-    import hashlib
-
     readable = re.sub(r"[^a-zA-Z0-9_]+", "-", test.partition("::")[2] or test)[:FILE_STEM_MAX].strip("-")
     return f"{readable}-{hashlib.sha256(test.encode(errors='backslashreplace')).hexdigest()[:8]}"
 

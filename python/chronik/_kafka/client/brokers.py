@@ -18,6 +18,8 @@ from ..exceptions import raise_for_error
 from ..protocol.messages import FieldDict
 from .retry import Backoff
 lazy from ..connection.groups import Group
+
+# Lazy, because a cluster in this process needs no socket.
 lazy from ..connection.negotiated import NegotiatedConnection
 
 type BrokerConnection = NegotiatedConnection | InProcessConnection
@@ -266,9 +268,6 @@ class Brokers:
         return self._open_socket(address)
 
     def _open_socket(self, address: str) -> NegotiatedConnection:
-        # Imported late, because a cluster in this process needs no socket.
-        from ..connection.negotiated import NegotiatedConnection
-
         return NegotiatedConnection(address, self.settings)
 
 

@@ -65,8 +65,6 @@ class NegotiatedConnection(SocketConnection):
 
     def _start_verified_tls(self, context: ssl.SSLContext) -> None:
         """Starts TLS, and reports an untrusted certificate with an error that is not retried."""
-        import ssl
-
         try:
             self._start_tls(context)
         except AddressError as error:

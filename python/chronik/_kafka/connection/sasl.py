@@ -6,6 +6,12 @@ import re
 from collections.abc import Callable
 from typing import NamedTuple
 
+# Lazy, because they load OpenSSL.
+lazy import base64
+lazy import hashlib
+lazy import hmac
+lazy import secrets
+
 from ...errors import ChronikError
 from .. import limits
 from ..exceptions import raise_for_error
@@ -48,12 +54,6 @@ def authenticate(request: Callable[..., FieldDict], address: str, identity: Iden
 
 def _authenticate_scram(exchange: Callable[[str], str], address: str, digest: str, identity: Identity) -> None:
     """Authenticates with SCRAM (RFC 5802). As in Kafka, the password is not normalized with SASLprep."""
-    # Imported only when needed, because they load OpenSSL.
-    import base64
-    import hashlib
-    import hmac
-    import secrets
-
     nonce = secrets.token_hex(16)
     user = identity.user.replace("=", "=3D").replace(",", "=2C")
     client_first_bare = f"n={user},r={nonce}{',tokenauth=true' if identity.is_delegation_token else ''}"

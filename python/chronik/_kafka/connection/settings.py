@@ -10,7 +10,11 @@ import re
 from collections.abc import Iterable
 from pathlib import Path
 from urllib.parse import urlsplit
+
+# Lazy, because they are slow to load, and gevent must patch `ssl` before its first import.
 lazy import ssl
+lazy import tempfile
+lazy from urllib.request import url2pathname
 
 from .. import limits
 from ..exceptions import Hints, SettingsError
@@ -83,8 +87,6 @@ class Settings:
         token = self._values.get("sasl.oauthbearer.token", "")
         url = urlsplit(self._values.get("sasl.oauthbearer.token.endpoint.url", ""))
         if not token and url.scheme == "file":
-            from urllib.request import url2pathname  # This module is slow to import.
-
             token = read_file(url2pathname(url.path)).decode("utf-8-sig", "replace").strip()
         if not re.fullmatch("[!-~]+", token):
             raise SettingsError(
@@ -101,10 +103,6 @@ class Settings:
         return value
 
     def _build_tls_context(self) -> ssl.SSLContext:
-        # Imported only when needed: it is slow to load, and gevent must patch it before its first import.
-        import ssl
-        import tempfile
-
         ca_pem, client_pem, crl_pem = (
             self._load_pem("ca"),
             self._load_pem("certificate") + self._load_pem("key"),
