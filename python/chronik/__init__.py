@@ -14,55 +14,55 @@ Example:
 
 from __future__ import annotations
 
-import importlib
-from typing import TYPE_CHECKING
+lazy from . import aio, cluster, errors, node, testcontainers, testing  # noqa: F401
+lazy from ._chronik import Snapshot, __version__
+lazy from ._cluster.kafka_names import ApiName, ErrorName
+lazy from ._cluster.option_types import (
+    AclOperation,
+    ClientCertificate,
+    ClientLibrary,
+    Durability,
+    KafkaVersion,
+    SaslMechanism,
+    SecurityProtocol,
+    ServerCertificate,
+    Transport,
+    Unsynced,
+)
+lazy from ._cluster.serialization import Data, Headers
+lazy from ._common import suggestions as _suggestions
+lazy from ._common.durations import Duration
+lazy from .acl import Acl
+lazy from .aio import AsyncApplication, AsyncCluster, AsyncFault, AsyncInterception, AsyncNode
+lazy from .application import Application
+lazy from .cluster import Cluster
+lazy from .cluster_options import ClusterOptions, OpenOptions
+lazy from .errors import (
+    AddressError,
+    ChronikError,
+    ChronikWarning,
+    ClusterStateError,
+    ClusterTimeoutError,
+    DecodeError,
+    ForkError,
+    HistoryError,
+    InternalError,
+    InvalidTypeError,
+    InvalidValueError,
+    KafkaError,
+    NotFoundError,
+    SystemRefusedError,
+    TopicExistsError,
+)
+lazy from .fault import Fault
+lazy from .fixture_types import ClusterFactory
+lazy from .interception import InterceptedRequest, Interception
+lazy from .node import LogLine, Node
+lazy from .record import Record
+lazy from .schema import Schema, SchemaLike
 
-if TYPE_CHECKING:
-    from ._chronik import Snapshot, __version__
-    from ._cluster.kafka_names import ApiName, ErrorName
-    from ._cluster.option_types import (
-        AclOperation,
-        ClientCertificate,
-        ClientLibrary,
-        Durability,
-        KafkaVersion,
-        SaslMechanism,
-        SecurityProtocol,
-        ServerCertificate,
-        Transport,
-        Unsynced,
-    )
-    from ._cluster.serialization import Data, Headers
-    from ._common.durations import Duration
-    from .acl import Acl
-    from .aio import AsyncApplication, AsyncCluster, AsyncFault, AsyncInterception, AsyncNode
-    from .application import Application
-    from .cluster import Cluster
-    from .cluster_options import ClusterOptions, OpenOptions
-    from .errors import (
-        AddressError,
-        ChronikError,
-        ChronikWarning,
-        ClusterStateError,
-        ClusterTimeoutError,
-        DecodeError,
-        ForkError,
-        HistoryError,
-        InternalError,
-        InvalidTypeError,
-        InvalidValueError,
-        KafkaError,
-        NotFoundError,
-        SystemRefusedError,
-        TopicExistsError,
-    )
-    from .fault import Fault
-    from .fixture_types import ClusterFactory
-    from .interception import InterceptedRequest, Interception
-    from .node import LogLine, Node
-    from .record import Record
-    from .schema import Schema, SchemaLike
-
+# Classes are defined in public modules, because users see that module in reprs, tracebacks and pickles. Assigning to
+# `__module__` instead would break `inspect.getsource` and `typing.get_type_hints`.
 __all__ = [
     "Acl",
     "AclOperation",
@@ -117,69 +117,13 @@ __all__ = [
     "__version__",
 ]
 
-# The module that defines each lazily imported name. Names that are not listed come from `errors`.
-# Classes are defined in public modules, because users see that module in reprs, tracebacks and pickles. Assigning to
-# `__module__` instead would break `inspect.getsource` and `typing.get_type_hints`.
-_MODULES = {
-    "Acl": "acl",
-    "AclOperation": "_cluster.option_types",
-    "ApiName": "_cluster.kafka_names",
-    "Application": "application",
-    "AsyncApplication": "aio",
-    "AsyncCluster": "aio",
-    "AsyncFault": "aio",
-    "AsyncInterception": "aio",
-    "AsyncNode": "aio",
-    "ClientCertificate": "_cluster.option_types",
-    "ClientLibrary": "_cluster.option_types",
-    "Cluster": "cluster",
-    "ClusterFactory": "fixture_types",
-    "ClusterOptions": "cluster_options",
-    "Data": "_cluster.serialization",
-    "Durability": "_cluster.option_types",
-    "Duration": "_common.durations",
-    "ErrorName": "_cluster.kafka_names",
-    "Fault": "fault",
-    "Headers": "_cluster.serialization",
-    "InterceptedRequest": "interception",
-    "Interception": "interception",
-    "KafkaVersion": "_cluster.option_types",
-    "LogLine": "node",
-    "Node": "node",
-    "OpenOptions": "cluster_options",
-    "Record": "record",
-    "SaslMechanism": "_cluster.option_types",
-    "Schema": "schema",
-    "SchemaLike": "schema",
-    "SecurityProtocol": "_cluster.option_types",
-    "ServerCertificate": "_cluster.option_types",
-    "Snapshot": "_chronik",
-    "Transport": "_cluster.option_types",
-    "Unsynced": "_cluster.option_types",
-    "__version__": "_chronik",
-}
-
-
-def _import_attribute(name: str) -> object:
-    if name in ("aio", "cluster", "errors", "node", "testcontainers", "testing"):
-        return importlib.import_module(f".{name}", __name__)
-    if name not in __all__:
-        suggestion = ""
-        # `from . import _submodule` looks up the attribute first. Skip the costly suggestion for such names.
-        if not name.startswith("_"):
-            from ._common.suggestions import did_you_mean
-
-            suggestion = did_you_mean(name, __all__)
-        raise AttributeError(f"module 'chronik' has no attribute {name!r}{suggestion}")
-    value: object = getattr(importlib.import_module(f".{_MODULES.get(name, 'errors')}", __name__), name)
-    globals()[name] = value
-    return value
-
+# Importing this name from `typing` would take longer than the rest of `import chronik`.
+TYPE_CHECKING = False
 
 # Hidden from type checkers, which accept any attribute name of a module that has a `__getattr__`.
 if not TYPE_CHECKING:
-    __getattr__ = _import_attribute
 
-
-def __dir__() -> list[str]:
-    return sorted({*globals(), *__all__})
+    def __getattr__(name: str) -> object:
+        # `from . import _submodule` looks up the attribute first. Skip the costly suggestion for such names.
+        suggestion = "" if name.startswith("_") else _suggestions.did_you_mean(name, __all__)
+        raise AttributeError(f"module 'chronik' has no attribute {name!r}{suggestion}")

@@ -25,7 +25,7 @@ TIMEOUT_SECONDS = 15
 def demo() -> int:
     """Runs the demo and returns the exit status."""
     try:
-        import kafka
+        import kafka  # noqa: PLC0415 (an optional package)
     except ImportError:
         print(
             "chronik demo: the package kafka-python is missing; install it with\n"

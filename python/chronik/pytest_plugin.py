@@ -17,16 +17,22 @@ import re
 import sys
 import threading
 from collections.abc import Callable, Generator
-from typing import TYPE_CHECKING, Any
+from types import LazyImportType
+from typing import Any
 
 import pytest
 
-if TYPE_CHECKING:
-    from ._plugin.external import ExternalCluster
-    from ._plugin.session import Session
-    from .aio import AsyncCluster
-    from .cluster import Cluster
-    from .fixture_types import ClusterFactory
+lazy from ._common import hooks
+lazy from ._plugin import listening
+lazy from ._plugin.explore import register
+lazy from ._plugin.explore.exclusion import exclude_process
+lazy from ._plugin.external import ExternalCluster
+lazy from ._plugin.session import Session
+lazy from ._plugin.timelines import list_files
+lazy from ._plugin.tracebacks import hide_own_frames
+lazy from .aio import AsyncCluster
+lazy from .cluster import Cluster
+lazy from .fixture_types import ClusterFactory
 
 # pytest shows the arguments of frames that are not hidden, and these may contain passwords.
 __tracebackhide__ = True
@@ -64,6 +70,11 @@ _TOPIC_NAME_MAX = 80
 # The latest test, and the fixtures with a wider scope whose setup has begun during that test, the innermost last.
 _item: pytest.Item | None = None
 _shared_fixtures: list[pytest.FixtureDef[object]] = []
+
+
+def __dir__() -> list[str]:
+    """Omits the pending lazy imports, because pytest reads every attribute of a plugin to find its fixtures."""
+    return [name for name, value in globals().copy().items() if not isinstance(value, LazyImportType)]
 
 
 def pytest_addoption(parser: pytest.Parser, pluginmanager: pytest.PytestPluginManager) -> None:
@@ -140,8 +151,6 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
 
 def pytest_configure(config: pytest.Config) -> None:
     """Registers the marker, validates the options, and subscribes to the start of every cluster."""
-    from ._common import hooks
-
     config.addinivalue_line(
         "markers",
         "chronik(nodes=3, topics={...}, env=..., config={...}, snapshot=..., allow_errors=[...], faults=..., "
@@ -226,8 +235,6 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) ->
     if call.when == "call":
         _shared_fixtures.clear()
     if call.excinfo is not None and "chronik.errors" in sys.modules and not item.config.getoption("fulltrace", False):
-        from ._plugin.tracebacks import hide_own_frames
-
         hide_own_frames(call.excinfo)
 
 
@@ -276,8 +283,6 @@ def chronik_topic(request: pytest.FixtureRequest) -> str:
     test = re.sub(r"[^a-zA-Z0-9._-]+", "-", request.node.name).strip("-")[:_TOPIC_NAME_MAX]
     name = f"{test}-{worker}-{next(_TOPIC_NUMBERS)}-{os.urandom(3).hex()}"
     if request.config.getoption("--chronik-bootstrap") is not None:
-        from ._plugin.external import ExternalCluster
-
         cluster = request.getfixturevalue("chronik_cluster")
         # The project may have overridden the fixture.
         if isinstance(cluster, ExternalCluster):
@@ -307,8 +312,6 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
         if isinstance(entry, (tuple, list)) and entry and entry[0] in _FILE_PROPERTIES
     ]
     if properties:
-        from ._plugin.timelines import list_files
-
         list_files(terminalreporter, properties)
 
 
@@ -317,8 +320,6 @@ def _session(config: pytest.Config) -> Session:
     with _SESSION_LOCK:
         session: Session | None = config.pluginmanager.get_plugin(_SESSION_PLUGIN)
         if session is None:
-            from ._plugin.session import Session
-
             config.pluginmanager.register(session := Session(config), _SESSION_PLUGIN)
             if _item is not None and _item.config is config:
                 session.begin(_item)
@@ -342,19 +343,13 @@ def _set_up_first(item: Any, first: list[str]) -> None:
 
 
 def _load_explore(config: pytest.Config) -> None:
-    from ._plugin.explore import register
-
     register(config, _session(config).pool.is_quarantined)
 
 
 def _start_early(config: pytest.Config, arguments: argparse.Namespace) -> None:
     """Does what must precede the import of conftest.py. A second call has no effect."""
-    from ._common import hooks
-
     # The variable is removed, because a test may start pytest itself.
     if (pid := os.environ.pop(hooks.EXCLUDED_PROCESS_VARIABLE, None)) is not None:
-        from ._plugin.explore.exclusion import exclude_process
-
         exclude_process(int(pid))
     if arguments.help or arguments.version:
         return
@@ -364,6 +359,4 @@ def _start_early(config: pytest.Config, arguments: argparse.Namespace) -> None:
     except TypeError as error:
         raise pytest.UsageError(str(error)) from None
     if listen != "off" and (session := _session(config)).listen_cluster is None:
-        from ._plugin import listening
-
         session.listen(listening.start(config, arguments, listen))

@@ -103,7 +103,7 @@ class RecordedConsumer:
         return self
 
     def __next__(self) -> Any:
-        from kafka import TopicPartition
+        from kafka import TopicPartition  # noqa: PLC0415 (an optional package)
 
         started_ns = self._history.now()
         record = next(self._consumer)
