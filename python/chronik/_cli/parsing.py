@@ -8,13 +8,10 @@ import os
 import re
 import textwrap
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, NoReturn
+from typing import NoReturn
 
 from . import limits
-from .terminal import escape_unprintable, ignoring_broken_pipe
-
-if TYPE_CHECKING:
-    from _typeshed import SupportsWrite
+from .terminal import escape_unprintable
 
 
 class Parser(argparse.ArgumentParser):
@@ -107,11 +104,6 @@ class Parser(argparse.ArgumentParser):
         )
         help_hint = "" if message.endswith("?") else f"; see `{self.prog} --help`"
         self.exit(2, f"{self.prog}: {escape_unprintable(message)}{help_hint}\n")
-
-    def _print_message(self, message: str, file: SupportsWrite[str] | None = None) -> None:
-        # Before Python 3.11, argparse raises on a closed pipe, which would change the exit status.
-        with ignoring_broken_pipe():
-            super()._print_message(message, file)
 
 
 def show_value_errors[T](convert: Callable[[str], T]) -> Callable[[str], T]:
