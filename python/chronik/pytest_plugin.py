@@ -216,7 +216,7 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 
 @pytest.hookimpl(tryfirst=True)
-def pytest_fixture_setup(fixturedef: pytest.FixtureDef[object]) -> None:
+def pytest_fixture_setup(fixturedef: "pytest.FixtureDef[object]") -> None:
     """Notes the fixtures that outlive their test, because so do the clusters and applications that they start."""
     if fixturedef.scope != "function":
         _shared_fixtures.append(fixturedef)
@@ -238,46 +238,47 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) ->
         hide_own_frames(call.excinfo)
 
 
+# The annotations of fixtures are quoted. pytest reads them in every run, which would otherwise import modules.
 @pytest.fixture
-def chronik_cluster(request: pytest.FixtureRequest) -> Generator[Cluster | ExternalCluster]:
+def chronik_cluster(request: "pytest.FixtureRequest") -> "Generator[Cluster | ExternalCluster]":
     """A running chronik.Cluster in its initial state. It has three nodes unless the chronik marker sets others."""
     yield from _session(request.config).cluster(request)
 
 
 @pytest.fixture
-def chronik_async_cluster(chronik_cluster: Cluster) -> AsyncCluster:
+def chronik_async_cluster(chronik_cluster: "Cluster") -> "AsyncCluster":
     """chronik_cluster as a chronik.AsyncCluster, whose methods do not block the event loop."""
     return chronik_cluster.as_async()
 
 
 @pytest.fixture
-def _chronik_marker(request: pytest.FixtureRequest) -> Generator[None]:
+def _chronik_marker(request: "pytest.FixtureRequest") -> "Generator[None]":
     yield from _session(request.config).apply_marker(request)
 
 
 @pytest.fixture(scope="session")
-def chronik_session_options() -> dict[str, Any]:
+def chronik_session_options() -> "dict[str, Any]":
     """The options of ``chronik_session_cluster``. Override this fixture to return any marker options but ``env``."""
     return {}
 
 
 @pytest.fixture(scope="session")
 def chronik_session_cluster(
-    request: pytest.FixtureRequest, chronik_session_options: dict[str, Any]
-) -> Generator[Cluster | ExternalCluster]:
+    request: "pytest.FixtureRequest", chronik_session_options: "dict[str, Any]"
+) -> "Generator[Cluster | ExternalCluster]":
     """One running chronik.Cluster for the whole session, for applications that start once. It is never reset."""
     yield from _session(request.config).session_cluster(request.node, dict(chronik_session_options))
 
 
 @pytest.fixture
-def chronik_scoped_cluster(chronik_session_cluster: Cluster) -> Generator[Cluster]:
+def chronik_scoped_cluster(chronik_session_cluster: "Cluster") -> "Generator[Cluster]":
     """A view of chronik_session_cluster that shows only this test's records, and ends its faults after the test."""
     with chronik_session_cluster.scope() as scoped:
         yield scoped
 
 
 @pytest.fixture
-def chronik_topic(request: pytest.FixtureRequest) -> str:
+def chronik_topic(request: "pytest.FixtureRequest") -> str:
     """A topic name that no other test uses. The topic does not exist yet."""
     worker = os.environ.get("PYTEST_XDIST_WORKER", "main")
     test = re.sub(r"[^a-zA-Z0-9._-]+", "-", request.node.name).strip("-")[:_TOPIC_NAME_MAX]
@@ -291,7 +292,7 @@ def chronik_topic(request: pytest.FixtureRequest) -> str:
 
 
 @pytest.fixture
-def chronik_cluster_factory(request: pytest.FixtureRequest) -> Generator[ClusterFactory]:
+def chronik_cluster_factory(request: "pytest.FixtureRequest") -> "Generator[ClusterFactory]":
     """A function that starts a ``chronik.Cluster`` with the given options. The cluster is stopped after the test."""
     # pytest may delete tmp_path at its teardown, so a cluster that has its data there must stop first.
     if "tmp_path" in request.fixturenames:
@@ -299,7 +300,7 @@ def chronik_cluster_factory(request: pytest.FixtureRequest) -> Generator[Cluster
     yield from _session(request.config).cluster_factory(request)
 
 
-def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
+def pytest_terminal_summary(terminalreporter: "pytest.TerminalReporter") -> None:
     """Lists the timeline and snapshot files, those of failed tests first.
 
     The paths are taken from the test reports, so those from pytest-xdist workers are included.

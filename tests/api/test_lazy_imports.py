@@ -46,6 +46,21 @@ def test_unneeded_modules_are_not_imported(code, unneeded):
     assert loaded & (OPTIONAL | unneeded) == set()
 
 
+@pytest.mark.parametrize(
+    "code",
+    [
+        "assert set(chronik.__all__) <= set(dir(chronik)); assert 'chronik._chronik' not in sys.modules",
+        "chronik.testing.Connection, chronik.testcontainers.KafkaContainer, chronik.aio.AsyncNode, chronik.errors",
+        "from chronik import *; assert Cluster is chronik.cluster.Cluster and __version__ == chronik.__version__",
+        "from unittest import mock; patch = mock.patch('chronik.Node', spec=True); assert patch.start().kill; "
+        "patch.stop(); assert chronik.Node is chronik.node.Node",
+    ],
+    ids=["dir", "submodules", "star", "mock"],
+)
+def test_exports_work_before_their_modules_are_imported(code):
+    subprocess.run([sys.executable, "-c", f"import chronik, sys; {code}"], check=True)
+
+
 def test_record_calls_import_nothing():
     # An import would fail without a free descriptor, and hang in a child that was forked during it.
     calls = "cluster.produce('orders', 1); cluster.wait_for_records('orders', 1); cluster.client_config()"

@@ -6,6 +6,7 @@ import re
 import socket
 import subprocess
 import sys
+from annotationlib import Format, get_annotations
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -192,7 +193,10 @@ def test_a_chunked_body_is_accepted(control):
 
 def test_no_route_takes_a_path_or_a_function():
     annotations = [
-        str(parameter.annotation) for rows in ROUTES.values() for row in rows for parameter in row.parameters().values()
+        get_annotations(row.definition(), format=Format.STRING)[name]
+        for rows in ROUTES.values()
+        for row in rows
+        for name in row.parameters()
     ]
     assert "Node | int" in annotations
     assert [text for text in annotations if "Path" in text or text.startswith("Callable")] == []

@@ -583,6 +583,44 @@ def test_unused_plugin_imports_almost_nothing_and_wraps_no_hook(inner):
     assert added == {"chronik", "chronik.pytest_plugin", "chronik._common", "chronik._common.hooks"}
 
 
+def test_signatures_of_the_hooks_and_fixtures_import_nothing():
+    """Older releases of pytest and pluggy call `inspect.signature`, and lack some classes that the annotations name."""
+    code = """
+import inspect, sys, pluggy, pytest
+import chronik.pytest_plugin
+
+del pluggy.Result, pytest.FixtureDef, pytest.TerminalReporter
+
+def read_signatures(owner, prefixes):
+    assert [inspect.signature(inspect.unwrap(getattr(owner, name))) for name in dir(owner) if name.startswith(prefixes)]
+
+read_signatures(chronik.pytest_plugin, ("pytest_", "chronik_", "_chronik_"))
+assert {name for name in sys.modules if name.startswith("chronik")} == {"chronik", "chronik.pytest_plugin"}
+
+from chronik._plugin import session
+from chronik._plugin.explore import child, interruption, replay, session as search
+
+for module in (session, child, interruption, replay, search):
+    for owner in list(vars(module).values()):
+        if inspect.isclass(owner) and any(name.startswith("pytest_") for name in vars(owner)):
+            read_signatures(owner, "pytest_")
+"""
+    subprocess.run([sys.executable, "-c", code], check=True)
+
+
+def test_annotations_of_a_test_are_not_evaluated(inner):
+    inner.makepyfile(
+        """
+        def test_session(chronik_session_cluster):
+            pass
+
+        def test_own(chronik_cluster: ImportedOnlyForTypeCheckers):
+            pass
+        """
+    )
+    inner.runpytest_subprocess().assert_outcomes(passed=2)
+
+
 def test_pytest_does_not_rewrite_the_package(inner):
     inner.makepyfile(
         """

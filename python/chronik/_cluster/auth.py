@@ -12,10 +12,10 @@ from typing import Any, Final, NamedTuple
 lazy import ssl
 lazy import tempfile
 
+from .._chronik import CertifiedKey
 from .._common import clock
 from .._kafka.protocol.security import OAUTHBEARER
 from ..errors import InvalidValueError
-lazy from .._chronik import CertifiedKey
 
 # pytest shows the arguments of frames that are not hidden, and these may contain passwords.
 __tracebackhide__ = True

@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import contextlib
 import functools
-import inspect
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
@@ -94,7 +93,9 @@ class FalsePassCheck:
         if not function or not (has_fixture or (self._has_variables and not is_used)):
             return
         # A test that takes the session cluster as an argument can check it. One that only has a fixture with it cannot.
-        if not inspect.signature(function).parameters.keys() & {"chronik_session_cluster", "chronik_scoped_cluster"}:
+        # pytest has no public API for the arguments, and `inspect.signature` would evaluate the test's annotations.
+        arguments = getattr(getattr(self._item, "_fixtureinfo", None), "argnames", ())
+        if {"chronik_session_cluster", "chronik_scoped_cluster"}.isdisjoint(arguments):
             self._watch(cluster, "the session cluster", _SESSION_REMEDY, lambda: groups_with_members(cluster))
 
     def unwatch(self, cluster: Cluster) -> None:

@@ -108,7 +108,7 @@ class Session:
     @pytest.hookimpl(hookwrapper=True)
     def pytest_runtest_makereport(
         self, item: pytest.Item, call: pytest.CallInfo[None]
-    ) -> Generator[None, pluggy.Result[pytest.TestReport]]:
+    ) -> "Generator[None, pluggy.Result[pytest.TestReport]]":
         """Adds records, offsets, timelines, cluster state and node logs to the report of a failed test."""
         outcome = yield
         test = self.test

@@ -94,7 +94,11 @@ class _OpeningMethod:
 
     def __init__(self, function: Any) -> None:
         self._function = function
-        functools.update_wrapper(self, function, (*functools.WRAPPER_ASSIGNMENTS, *_CODE_ATTRIBUTES))
+        functools.update_wrapper(self, function)
+
+    def __getattr__(self, name: str) -> Any:
+        # Not copied in the constructor, because reading the annotations evaluates them and resolves lazy imports.
+        return getattr(self._function, name) if name in _CODE_ATTRIBUTES else object.__getattribute__(self, name)
 
     def __get__(self, instance: object, owner: type | None = None) -> object:
         return self if instance is None else MethodType(self, instance)

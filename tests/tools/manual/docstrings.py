@@ -3,6 +3,7 @@
 import inspect
 import re
 import textwrap
+from annotationlib import Format
 from inspect import Parameter
 from typing import Any
 
@@ -29,7 +30,7 @@ def as_source(annotation: Any) -> Any:
 
 def signature(name: str, function: Any) -> str:
     """Returns the signature without `self`, with one parameter per line if it is long."""
-    found = inspect.signature(function)
+    found = inspect.signature(function, annotation_format=Format.STRING)
     parameters = [parameter for parameter in found.parameters.values() if parameter.name not in ("self", "cls")]
     parts = [str(parameter.replace(annotation=as_source(parameter.annotation))) for parameter in parameters]
     kinds = [parameter.kind for parameter in parameters]

@@ -13,7 +13,7 @@ class Credentials(NamedTuple):
     # None if the client authenticates with a certificate instead of SASL.
     password: str | None
     # None if the listener does not use TLS.
-    context: ssl.SSLContext | None
+    context: "ssl.SSLContext | None"  # noqa: UP037 (a NamedTuple evaluates its annotations, which would load ssl)
 
     def __repr__(self) -> str:
         # The password is omitted, because failed tests print their variables and test reports may be published.

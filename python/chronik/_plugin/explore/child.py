@@ -153,7 +153,7 @@ class _Run:
     @pytest.hookimpl(hookwrapper=True, tryfirst=True)
     def pytest_runtest_makereport(
         self, item: pytest.Item, call: pytest.CallInfo[None]
-    ) -> Generator[None, pluggy.Result[pytest.TestReport]]:
+    ) -> "Generator[None, pluggy.Result[pytest.TestReport]]":
         """Takes the outcome while the cluster still has the test's data. This wrapper encloses those of all plugins."""
         raised, report = call.excinfo, (yield).get_result()
         if report.failed and len(self._failures) < _FAILURES_MAX:

@@ -94,7 +94,7 @@ class ReplayPlugin:
     @pytest.hookimpl(hookwrapper=True, tryfirst=True)
     def pytest_runtest_makereport(
         self, item: pytest.Item, call: pytest.CallInfo[None]
-    ) -> Generator[None, pluggy.Result[pytest.TestReport]]:
+    ) -> "Generator[None, pluggy.Result[pytest.TestReport]]":
         """Ends the faults after the test's body, and describes them if it has failed."""
         conductor = self._conductor
         is_over = not self.is_in_phase and (call.when == "call" or call.excinfo is not None)

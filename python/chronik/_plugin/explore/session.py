@@ -133,7 +133,7 @@ class ExplorePlugin:
             raise session.Failed(_NOTHING_EXPLORED)
         return True
 
-    def pytest_terminal_summary(self, terminalreporter: pytest.TerminalReporter) -> None:
+    def pytest_terminal_summary(self, terminalreporter: "pytest.TerminalReporter") -> None:
         """Lists what was tried for each test and what was not, and the findings."""
         others = self._without_kafka
         if len(others) > _LISTED_WITHOUT_KAFKA_MAX:
