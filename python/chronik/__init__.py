@@ -12,8 +12,6 @@ Example:
         producer = KafkaProducer(bootstrap_servers=cluster.bootstrap_servers)
 """
 
-from __future__ import annotations
-
 lazy from . import aio, cluster, errors, node, testcontainers, testing  # noqa: F401
 lazy from ._chronik import Snapshot, __version__
 lazy from ._cluster.kafka_names import ApiName, ErrorName

@@ -1,7 +1,5 @@
 """An entry of a cluster's access control list (ACL)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final

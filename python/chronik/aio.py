@@ -3,8 +3,6 @@
 Each call that can block runs on its own thread, so the event loop is never blocked. Properties stay properties.
 """
 
-from __future__ import annotations
-
 import functools
 import os
 from collections.abc import Awaitable, Callable, Generator, Iterable, Mapping, Sequence

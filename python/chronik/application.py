@@ -1,7 +1,5 @@
 """An application under test that runs as a supervised process."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from types import TracebackType
 

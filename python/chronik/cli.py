@@ -3,8 +3,6 @@
 ``_cli`` is imported lazily so that ``chronik-server``, which does not need it, starts faster.
 """
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import io

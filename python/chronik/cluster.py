@@ -1,7 +1,5 @@
 """A cluster of brokers that runs inside the current process."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import warnings

@@ -1,7 +1,5 @@
 """The keyword options of a cluster as typed dicts."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping, Sequence
 from typing import Literal, TypedDict

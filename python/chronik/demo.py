@@ -5,8 +5,6 @@ after each write consumes to the end of the log at that follower, without sleepi
 which node served the reads. The exit status is 1 if a check fails.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 from contextlib import closing

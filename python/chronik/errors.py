@@ -5,8 +5,6 @@ Every exception derives from :class:`ChronikError`, and most also from the match
 too.
 """
 
-from __future__ import annotations
-
 lazy from .verdict import Verdict
 
 __all__ = [

@@ -1,7 +1,5 @@
 """The handle of a fault."""
 
-from __future__ import annotations
-
 from types import TracebackType
 from typing import Self
 

@@ -1,7 +1,5 @@
 """The types of the pytest fixtures, for annotations in tests. This module does not import pytest."""
 
-from __future__ import annotations
-
 import os
 from typing import Protocol, Unpack
 

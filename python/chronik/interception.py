@@ -1,7 +1,5 @@
 """The handle of an interception (a rule that counts, delays or fails client requests), and the requests it matches."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager

@@ -1,7 +1,5 @@
 """A node of a cluster: its addresses, faults and counters."""
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple, get_args
 
 from ._cluster import faults, options

@@ -8,8 +8,6 @@ by ``_plugin.session``, which is loaded when a test needs a cluster or starts on
 pytest compiles this module again in each new environment, so keep it small. It has no assertions: PYTEST_DONT_REWRITE.
 """
 
-from __future__ import annotations
-
 import argparse
 import itertools
 import os

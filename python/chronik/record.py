@@ -1,7 +1,5 @@
 """A record of a topic."""
 
-from __future__ import annotations
-
 import collections
 import itertools
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The schema with which keys and values are written."""
 
-from __future__ import annotations
-
 import os
 import reprlib
 from collections.abc import Mapping

@@ -9,8 +9,6 @@ Example:
             bootstrap_servers = kafka.get_bootstrap_server()
 """
 
-from __future__ import annotations
-
 import os
 import re
 import tempfile

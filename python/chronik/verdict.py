@@ -1,7 +1,5 @@
 """The result of a consistency check, which both ``History.check`` and ``HistoryError`` carry."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """``chronik acls``: lists the ACLs of a cluster, and adds such a list to another cluster."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import sys

@@ -4,8 +4,6 @@ The commands are written in Rust (``chronik-admin``), because ``chronik-server``
 :class:`Host`; see the traits ``Transport`` and ``Console`` there.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import sys

@@ -1,7 +1,5 @@
 """Declares every command of ``chronik`` with its options. Help and shell completion are generated from these."""
 
-from __future__ import annotations
-
 import os
 from argparse import REMAINDER, Namespace
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Reads the progress of a chronik node's background tasks from its HTTP listener."""
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import json

@@ -1,7 +1,5 @@
 """``chronik cluster describe``, ``rebalance`` and ``elect``, around the commands that ``chronik-server`` shares."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import sys

@@ -1,7 +1,5 @@
 """``chronik cluster compare``: prints what differs between two clusters, and fails if anything does."""
 
-from __future__ import annotations
-
 import contextlib
 import sys
 from argparse import Namespace

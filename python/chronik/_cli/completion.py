@@ -3,8 +3,6 @@
 Each script passes the command line to ``chronik __complete``, so an installed script never becomes outdated.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import itertools

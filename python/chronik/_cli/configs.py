@@ -1,7 +1,5 @@
 """``chronik configs``: selects a topic, a group or brokers for the commands that ``chronik-server`` shares."""
 
-from __future__ import annotations
-
 from argparse import Namespace
 
 from .. import _chronik

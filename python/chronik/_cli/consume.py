@@ -1,7 +1,5 @@
 """``chronik consume``: prints records as text or JSON, and reports which replica served them."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import sys

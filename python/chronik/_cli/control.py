@@ -1,7 +1,5 @@
 """``--control``: serves the control API for the cluster of ``chronik run`` or ``chronik cluster``."""
 
-from __future__ import annotations
-
 import contextlib
 import warnings
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """How the commands report errors: the remedies that they suggest, and which errors are usage errors."""
 
-from __future__ import annotations
-
 from .._formats.records import InputOptionError
 from .._kafka.exceptions import Hints, SettingsError, kafka_error_name
 from ..errors import ChronikError

@@ -1,7 +1,5 @@
 """``chronik groups``: lists, describes, resets and deletes consumer groups."""
 
-from __future__ import annotations
-
 from argparse import Namespace
 
 from .._common.counts import format_count

@@ -1,7 +1,5 @@
 """Explains unknown options. For an option of Apache Kafka's scripts, the explanation names the equivalent."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 
 from .._common.suggestions import did_you_mean

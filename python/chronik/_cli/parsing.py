@@ -1,7 +1,5 @@
 """Argument parsing: commands with actions, and the converters of option values."""
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import os

@@ -1,7 +1,5 @@
 """``chronik produce``: writes files, piped input or typed lines as records."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import os

@@ -3,8 +3,6 @@
 Error messages never include a property value or a line of the file, because either may contain a password.
 """
 
-from __future__ import annotations
-
 import argparse
 import difflib
 import os

@@ -1,7 +1,5 @@
 """The HTTP connection of the commands to a Schema Registry."""
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import itertools

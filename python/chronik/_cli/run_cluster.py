@@ -1,7 +1,5 @@
 """``chronik cluster start``: runs a cluster in this process until it is stopped. ``chronik run`` uses the same code."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal

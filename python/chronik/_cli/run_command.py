@@ -1,7 +1,5 @@
 """``chronik run``: runs a command while a cluster is running, and exits with the command's status."""
 
-from __future__ import annotations
-
 import contextlib
 import sys
 from argparse import Namespace

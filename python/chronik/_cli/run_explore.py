@@ -1,7 +1,5 @@
 """``chronik run --explore`` and ``--replay``: the search of ``_explore`` for a test in any language."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import shlex

@@ -1,7 +1,5 @@
 """The cluster, the variables and the applications that ``chronik run`` gives to its command."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import shlex

@@ -1,7 +1,5 @@
 """``chronik schemas export`` and ``chronik schemas import``: copy a Schema Registry through a file."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal

@@ -1,7 +1,5 @@
 """``chronik schemas``: lists, shows, registers, checks and deletes schemas, and sets the compatibility level."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import re

@@ -3,8 +3,6 @@
 Control characters are escaped, so that record data and names cannot inject escape sequences into a terminal.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

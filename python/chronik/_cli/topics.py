@@ -1,7 +1,5 @@
 """``chronik topics``: lists, describes, creates, alters and deletes topics."""
 
-from __future__ import annotations
-
 import contextlib
 from argparse import Namespace
 

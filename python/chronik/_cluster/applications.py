@@ -1,7 +1,5 @@
 """The method of ``chronik.Cluster`` that runs an application as a process."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping, Sequence
 from typing import Final

@@ -1,7 +1,5 @@
 """The methods of ``records`` as coroutines, for ``AsyncCluster``."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import Literal
 

@@ -1,7 +1,5 @@
 """Users and certificates of a cluster, and the settings with which clients authenticate."""
 
-from __future__ import annotations
-
 import contextlib
 import importlib
 import os

@@ -1,7 +1,5 @@
 """The base class that connects ``chronik.Cluster`` and ``chronik.Node`` to the cluster's ``Runtime``."""
 
-from __future__ import annotations
-
 from .unknown_names import SuggestsAttributes
 lazy from .runtime import Runtime
 

@@ -1,7 +1,5 @@
 """The methods of ``chronik.Cluster`` that inject faults between clients and brokers."""
 
-from __future__ import annotations
-
 import os
 
 from .. import _chronik

@@ -3,8 +3,6 @@
 Only the current user can read the files, and they are deleted when their cluster stops.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import shutil

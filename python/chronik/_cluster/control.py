@@ -1,7 +1,5 @@
 """The methods of ``chronik.Cluster`` that control groups, compaction, quotas and time."""
 
-from __future__ import annotations
-
 from typing import TypedDict, Unpack
 
 from .._common.durations import Duration, duration

@@ -1,7 +1,5 @@
 """The events of a history, which the consistency checker and the timeline read."""
 
-from __future__ import annotations
-
 import json
 import threading
 from collections.abc import Iterable

@@ -4,8 +4,6 @@ A fault gives a setting to one or more parts: an isolation, for example, cuts tw
 part has the setting of its newest fault, and is healthy without one. Faults can therefore end in any order.
 """
 
-from __future__ import annotations
-
 import enum
 import itertools
 import threading

@@ -1,7 +1,5 @@
 """Injects and ends faults: changes a cluster's ``FaultTable``, and makes the engine agree with it."""
 
-from __future__ import annotations
-
 import warnings
 from collections.abc import Callable, Collection
 from contextlib import ExitStack

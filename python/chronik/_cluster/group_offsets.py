@@ -1,7 +1,5 @@
 """Reads the committed offsets and the lag of a consumer group."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from .._common.false_passes import warn_of_false_pass

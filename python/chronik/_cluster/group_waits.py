@@ -1,7 +1,5 @@
 """Waits for consumer groups. The conditions need only standard Kafka requests, so they work with any cluster."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from typing import Final

@@ -1,7 +1,5 @@
 """A thread that receives the client requests that the brokers hold."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Sequence
 from typing import Final

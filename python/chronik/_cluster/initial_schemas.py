@@ -3,8 +3,6 @@
 The modules of an import are loaded only if the option is used, because imports dominate the first start in a process.
 """
 
-from __future__ import annotations
-
 import os
 
 from ..errors import InvalidTypeError

@@ -1,7 +1,5 @@
 """``topics=`` and ``KAFKA_CREATE_TOPICS``: topics that a cluster has when it starts and after every reset."""
 
-from __future__ import annotations
-
 import itertools
 import re
 from collections.abc import Callable, Iterable, Mapping

@@ -1,7 +1,5 @@
 """Creates the Kafka client through which methods such as ``records`` and ``wait_for_group`` reach the brokers."""
 
-from __future__ import annotations
-
 import functools
 from typing import Final
 

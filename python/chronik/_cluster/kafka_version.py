@@ -1,7 +1,5 @@
 """The ``kafka_version`` option, which is a validated shorthand for the broker setting ``chronik.kafka.version``."""
 
-from __future__ import annotations
-
 from typing import Final, get_args
 
 from ..errors import InvalidTypeError, InvalidValueError

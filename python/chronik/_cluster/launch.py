@@ -3,8 +3,6 @@
 Each ``parse_*`` function takes ``origin``, the name of the option as the user wrote it, for its error messages.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from typing import Any, Final, Protocol

@@ -6,8 +6,6 @@
   threads exist only in the parent.
 """
 
-from __future__ import annotations
-
 import atexit
 import os
 

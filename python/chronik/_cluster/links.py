@@ -1,7 +1,5 @@
 """The methods of ``chronik.Cluster`` that inject network faults between nodes."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 from .._common.durations import milliseconds

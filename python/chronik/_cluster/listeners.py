@@ -1,7 +1,5 @@
 """Translates the listeners of a Kafka container into the address and the security protocol of a cluster."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Final, NamedTuple

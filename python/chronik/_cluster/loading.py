@@ -1,7 +1,5 @@
 """Reads the input file of ``Cluster.load``, and encodes its records with their schemas."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Mapping, Sequence

@@ -9,8 +9,6 @@ Under gevent and eventlet that thread is a greenlet. It must not wait in the ext
 greenlets, so it polls the queue. A real thread is not an option: it would share green locks with the log handlers.
 """
 
-from __future__ import annotations
-
 import threading
 from collections import deque
 from types import ModuleType

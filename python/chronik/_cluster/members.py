@@ -1,7 +1,5 @@
 """Finds the consumers of a running cluster: the members of its groups, and the requests of its clients."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 from typing import Any, Final

@@ -3,8 +3,6 @@
 Each check sends requests only in the rare case that it is about. A failure of those requests does not fail the call.
 """
 
-from __future__ import annotations
-
 import contextlib
 from typing import Final
 

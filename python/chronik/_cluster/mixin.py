@@ -1,7 +1,5 @@
 """What the modules that ``chronik.Cluster`` is built from may use of it."""
 
-from __future__ import annotations
-
 from contextlib import AbstractContextManager
 from typing import TYPE_CHECKING, Any
 

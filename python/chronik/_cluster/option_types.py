@@ -3,8 +3,6 @@
 Exported aliases are assignments, because ``typing.get_args`` and ``isinstance`` do not work on a ``type`` alias.
 """
 
-from __future__ import annotations
-
 from typing import Literal
 
 Durability = Literal["fsync", "os"]

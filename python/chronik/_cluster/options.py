@@ -1,7 +1,5 @@
 """Validation of arguments. Every message names the argument, its value and what is expected."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import timedelta

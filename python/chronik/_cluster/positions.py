@@ -4,8 +4,6 @@ A group's state does not show this. After a member has received a partition with
 offset at the leader, and with ``auto.offset.reset=latest`` it never sees the records that were written before that.
 """
 
-from __future__ import annotations
-
 import functools
 from collections import Counter
 from typing import Any, Final

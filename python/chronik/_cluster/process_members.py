@@ -3,8 +3,6 @@
 The client ID cannot identify them, because the instances of an application usually share it.
 """
 
-from __future__ import annotations
-
 import contextlib
 import functools
 from collections import deque

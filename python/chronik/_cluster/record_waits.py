@@ -1,7 +1,5 @@
 """Waits for records. Between reads, a long-polling Fetch waits at each node, so new records are seen immediately."""
 
-from __future__ import annotations
-
 import inspect
 import threading
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The methods that write and read records and offsets, for in-process and external clusters."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import os

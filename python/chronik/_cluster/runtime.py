@@ -1,7 +1,5 @@
 """The state of a ``chronik.Cluster``, and the interface through which the rest of the package uses it."""
 
-from __future__ import annotations
-
 import os
 import threading
 from collections import deque

@@ -4,8 +4,6 @@ A view forwards everything to its target and reports the target's class, so it i
 is a proxy instead of a subclass, so that it also works for an external cluster, and keeps no copy of any state.
 """
 
-from __future__ import annotations
-
 import functools
 import os
 from collections.abc import Callable, Iterator

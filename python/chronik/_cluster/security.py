@@ -1,7 +1,5 @@
 """The methods of ``chronik.Cluster`` for authentication, TLS and ACLs."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, get_args
 

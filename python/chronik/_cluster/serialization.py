@@ -1,7 +1,5 @@
 """Converts the keys, values, headers and timestamps that a test passes into the fields of a record."""
 
-from __future__ import annotations
-
 import json
 import reprlib
 from collections.abc import Iterable, Mapping

@@ -1,7 +1,5 @@
 """Translates broker settings that were written for a container or for a single broker into cluster options."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """Records the timeline events that originate in the test instead of in the nodes: marks and injected faults."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Short descriptions of topics, records and groups, for error messages and failure reports. Nothing here retries."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import re

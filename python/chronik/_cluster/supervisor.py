@@ -1,7 +1,5 @@
 """Runs a process, collects its output, and starts it again after a kill or an error."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import subprocess

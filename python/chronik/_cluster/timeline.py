@@ -1,7 +1,5 @@
 """Writes a cluster's timeline as one HTML file. The extension module renders the page."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Iterable, Mapping

@@ -1,7 +1,5 @@
 """The methods of ``chronik.Cluster`` that create and delete topics, and find and move leaders."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 

@@ -1,7 +1,5 @@
 """Errors with a suggestion for misspelled options and attributes."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, cast

@@ -4,8 +4,6 @@ Tests replace the functions of ``time`` with freezegun, time-machine or ``mock.p
 never expires, so chronik's deadlines and waits use this module. ruff enforces that for ``monotonic``.
 """
 
-from __future__ import annotations
-
 import importlib.machinery
 import importlib.util
 import os

@@ -1,7 +1,5 @@
 """Formats counts for messages."""
 
-from __future__ import annotations
-
 
 def format_count(count: int, noun: str, plural: str | None = None) -> str:
     """Returns, for example, ``1 record`` or ``2 records``."""

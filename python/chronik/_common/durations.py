@@ -1,7 +1,5 @@
 """Durations in arguments: a number, or a ``timedelta``."""
 
-from __future__ import annotations
-
 import math
 import numbers
 from datetime import timedelta

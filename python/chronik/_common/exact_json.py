@@ -1,7 +1,5 @@
 """Passes JSON through without rounding its numbers, so that a value such as ``1.10`` reaches a record as written."""
 
-from __future__ import annotations
-
 import json
 
 

@@ -1,7 +1,5 @@
 """Warns that a test may pass for the wrong reason, at the line of the user's code that called chronik."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import sys

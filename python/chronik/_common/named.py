@@ -3,8 +3,6 @@
 They compare and print like the plain values. The native module imports this one.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 

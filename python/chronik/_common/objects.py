@@ -1,7 +1,5 @@
 """Converts dataclasses, pydantic models and other objects of an application to dicts, lists and scalars."""
 
-from __future__ import annotations
-
 import contextlib
 import dataclasses
 import sys

@@ -4,8 +4,6 @@ Before Python 3.12, creating a frame object can start the garbage collector, who
 interpreter crashes if the frame's thread returns in the meantime, so collections are suspended while stacks are read.
 """
 
-from __future__ import annotations
-
 import gc
 import os
 import sys

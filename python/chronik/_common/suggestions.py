@@ -1,7 +1,5 @@
 """Suggests the name that was probably intended when an unknown one is given."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 lazy import difflib
 

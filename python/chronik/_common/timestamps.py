@@ -1,7 +1,5 @@
 """Converts dates to Unix time."""
 
-from __future__ import annotations
-
 from datetime import datetime
 
 

@@ -1,7 +1,5 @@
 """Compares two inventories, without I/O. Only what was read from both clusters is compared."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Reads both ends of partitions, to find their first and last records and to count the records after an offset."""
 
-from __future__ import annotations
-
 import bisect
 from collections.abc import Mapping
 

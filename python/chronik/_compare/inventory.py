@@ -1,7 +1,5 @@
 """What has been read from one cluster."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import NamedTuple
 

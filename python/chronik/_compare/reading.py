@@ -1,7 +1,5 @@
 """Reads the inventory of a cluster in batches, and records whatever it cannot read."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 from collections.abc import Callable, Collection, Iterator, Sequence

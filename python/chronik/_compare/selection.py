@@ -1,7 +1,5 @@
 """Which topics, groups, settings and ACLs a comparison covers."""
 
-from __future__ import annotations
-
 import fnmatch
 import re
 from collections.abc import Collection, Iterable

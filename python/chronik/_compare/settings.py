@@ -1,7 +1,5 @@
 """Which settings are compared, and the form in which equal behaviour has equal values."""
 
-from __future__ import annotations
-
 import contextlib
 
 from .inventory import Settings, TopicSettings

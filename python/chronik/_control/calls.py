@@ -1,7 +1,5 @@
 """Finds the object and the method that the path of a request names, and calls the method."""
 
-from __future__ import annotations
-
 import re
 from contextlib import AbstractContextManager, ExitStack
 from typing import Any, Final

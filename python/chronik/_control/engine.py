@@ -5,8 +5,6 @@ files, warnings and scopes therefore stay in the process of the test. Both proce
 chronik, so these routes are not a public interface.
 """
 
-from __future__ import annotations
-
 import base64
 import collections
 import functools

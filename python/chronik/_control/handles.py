@@ -1,7 +1,5 @@
 """Gives ids to the objects that a caller refers to in later calls, such as interceptions and snapshots."""
 
-from __future__ import annotations
-
 import itertools
 import threading
 from collections.abc import Callable

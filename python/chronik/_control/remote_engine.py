@@ -1,7 +1,5 @@
 """The engine of a cluster in another process, as a pytest-xdist worker calls it. ``engine`` is the other side."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import json

@@ -4,8 +4,6 @@ A row names a method or a property of a public class; its arguments and its desc
 may take a path or a function, or start a process.
 """
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable
 from typing import Any, Final, NamedTuple

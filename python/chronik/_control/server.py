@@ -1,7 +1,5 @@
 """The HTTP server of the control API. It listens on loopback, and serves each connection on its own thread."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import re

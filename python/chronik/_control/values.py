@@ -1,7 +1,5 @@
 """Converts the arguments of a call from JSON, and its result to JSON."""
 
-from __future__ import annotations
-
 import base64
 import dataclasses
 import inspect

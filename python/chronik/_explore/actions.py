@@ -1,7 +1,5 @@
 """What ``injection`` tells the ``conductor`` to do."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import NamedTuple
 

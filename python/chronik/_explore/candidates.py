@@ -1,7 +1,5 @@
 """Derives the schedules that are worth a run from the trace of an earlier run."""
 
-from __future__ import annotations
-
 import itertools
 import random
 from collections.abc import Iterable, Iterator, Sequence

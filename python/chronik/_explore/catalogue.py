@@ -1,7 +1,5 @@
 """The kinds of faults. Each does only what Apache Kafka can do to a client."""
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from .limits import BURST_REQUESTS, DELAY_SECONDS, LONG_OUTAGE_SECONDS, OUTAGE_SECONDS

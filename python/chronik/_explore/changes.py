@@ -1,7 +1,5 @@
 """Makes the changes of ``actions`` in a running cluster."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import struct

@@ -1,7 +1,5 @@
 """Runs a schedule against running clusters: feeds their held requests to an ``Injector``, and does what it returns."""
 
-from __future__ import annotations
-
 import contextlib
 import sys
 import threading

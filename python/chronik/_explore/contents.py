@@ -1,7 +1,5 @@
 """Reads what the clients of a run have left in the topics."""
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 

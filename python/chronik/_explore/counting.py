@@ -1,7 +1,5 @@
 """Counts the points of a run, and finds those at which a fault is due. All clusters of the run share the counts."""
 
-from __future__ import annotations
-
 import itertools
 from collections import Counter
 

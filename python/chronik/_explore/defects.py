@@ -1,7 +1,5 @@
 """Known defects of client libraries. They would fail every test that uses the library, so they do not count."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Collects the evidence about a failed run, and names its cause."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Compares a failed run with the recordings without faults. Each difference is a fact that the report can state."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from typing import Literal, NamedTuple

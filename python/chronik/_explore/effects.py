@@ -1,7 +1,5 @@
 """Decides what a fault changes in the cluster, and which pause follows it."""
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from . import actions, limits

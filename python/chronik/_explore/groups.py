@@ -1,7 +1,5 @@
 """Follows the members of a cluster's consumer groups, because a Fetch request does not name its group."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final

@@ -3,8 +3,6 @@
 A fault changes the real state of the cluster where it can, and the broker then responds as it always does.
 """
 
-from __future__ import annotations
-
 import dataclasses
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence

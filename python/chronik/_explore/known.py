@@ -1,7 +1,5 @@
 """The baseline file, which lists the known findings of each test."""
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Reduces a held request, in any version of its API, to the facts that faults depend on."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Orders single faults so that each run shows the client something that earlier runs have not."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 from typing import Final, NamedTuple

@@ -4,8 +4,6 @@ A member notices most changes only at its next heartbeat, and a short test would
 therefore withheld until it has recovered.
 """
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass, field
 from typing import Final

@@ -1,7 +1,5 @@
 """The texts of an exploration. They state only what the trace shows."""
 
-from __future__ import annotations
-
 import os
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Sequence

@@ -1,7 +1,5 @@
 """The roles in which a broker serves requests, and the retriable errors that Apache Kafka returns in each."""
 
-from __future__ import annotations
-
 import enum
 from typing import Final, NamedTuple
 

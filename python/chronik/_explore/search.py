@@ -1,7 +1,5 @@
 """The search for the schedules under which a test fails. It does no I/O itself: a ``Runner`` carries out the runs."""
 
-from __future__ import annotations
-
 import itertools
 import math
 from collections.abc import Collection, Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Points and faults, and their text form: ``evict@Fetch:orders/0#3+slow@JoinGroup:billing#2``."""
 
-from __future__ import annotations
-
 import re
 from typing import Final, NamedTuple
 from urllib.parse import quote, unquote

@@ -1,7 +1,5 @@
 """What a run recorded, and how it ended. All of it can be pickled, because a run may be another process."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterable, Mapping

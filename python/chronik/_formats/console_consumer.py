@@ -4,8 +4,6 @@ A line has up to eight columns in a fixed order. The first five have labels, suc
 key and the value have none, so the first record determines which of them are present.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 

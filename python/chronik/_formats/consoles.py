@@ -3,8 +3,6 @@
 Each reader returns the fields of ``record_json``, and raises ValueError if the input is not of its console.
 """
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import itertools

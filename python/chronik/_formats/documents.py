@@ -3,8 +3,6 @@
 Only the current record is kept in memory, and it is returned as soon as its last line has arrived.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

@@ -3,8 +3,6 @@
 Each reader returns the fields of ``record_json``, and raises ValueError if the input is not of its tool.
 """
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 from collections.abc import Callable, Iterable, Iterator

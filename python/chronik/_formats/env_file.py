@@ -1,7 +1,5 @@
 """Reads a file of environment variables in the syntax of python-dotenv, which testcontainers uses."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

@@ -1,7 +1,5 @@
 """Decodes text line by line. Handles byte-order marks, encodings other than UTF-8, and LF, CRLF or CR line endings."""
 
-from __future__ import annotations
-
 import codecs
 import itertools
 import re

@@ -1,7 +1,5 @@
 """The JSON form of a complete record, which ``consume --json`` prints and ``produce`` reads back without loss."""
 
-from __future__ import annotations
-
 import base64
 import json
 import re

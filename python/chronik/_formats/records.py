@@ -1,7 +1,5 @@
 """Detects the format of a file, and reads its records."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import json

@@ -1,7 +1,5 @@
 """Reads CSV with a header row, including the variants that spreadsheets export."""
 
-from __future__ import annotations
-
 import csv
 import itertools
 import re

@@ -1,7 +1,5 @@
 """Parses and formats human-readable times and log positions."""
 
-from __future__ import annotations
-
 import contextlib
 import re
 import time

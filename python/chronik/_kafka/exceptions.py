@@ -1,7 +1,5 @@
 """The errors of the client, and the conversion of Kafka's error codes to exceptions."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from .. import _chronik

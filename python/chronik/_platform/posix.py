@@ -1,7 +1,5 @@
 """Forks, signals, child processes and standard streams on Linux and macOS."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import select

@@ -1,7 +1,5 @@
 """A process and its descendants as one unit, on Linux and macOS."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

@@ -1,7 +1,5 @@
 """Console events, child processes and standard streams on Windows. It provides the same names as ``posix``."""
 
-from __future__ import annotations
-
 import contextlib
 import ctypes
 import errno

@@ -1,7 +1,5 @@
 """A process and its descendants as one unit, on Windows. It provides the same names as ``posix_processes``."""
 
-from __future__ import annotations
-
 import contextlib
 import ctypes
 import re

@@ -1,7 +1,5 @@
 """The part of a failure report that shows the test's data: records, group offsets, and the errors of clients."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 from collections import Counter

@@ -1,7 +1,5 @@
 """``chronik_config``, ``chronik_topics`` and the options for schemas: the defaults of the plugin's clusters."""
 
-from __future__ import annotations
-
 import os
 from argparse import Namespace
 from collections.abc import Mapping

@@ -3,8 +3,6 @@
 A test that uses a feature of in-process clusters (faults, counters, pinned addresses) is skipped with an explanation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any, NoReturn
 

@@ -7,8 +7,6 @@ stays empty, so an assertion that nothing was written passes.
 Clients of other clusters may have nothing to do with the test, so a warning needs a topic that connects them to it.
 """
 
-from __future__ import annotations
-
 import contextlib
 import functools
 from collections.abc import Callable, Iterable, Sequence

@@ -4,8 +4,6 @@ Under pytest-xdist it runs in the controller process. The workers control it thr
 read from an environment variable.
 """
 
-from __future__ import annotations
-
 import os
 from argparse import Namespace
 from typing import Any, Final

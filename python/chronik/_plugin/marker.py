@@ -1,7 +1,5 @@
 """Combines the ``chronik`` markers of a test, its class and its module."""
 
-from __future__ import annotations
-
 from typing import Any, Final, NamedTuple
 
 import pytest

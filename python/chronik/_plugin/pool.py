@@ -6,8 +6,6 @@ either, because clients without a cluster log errors and retry forever, which sl
 exit of the process.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 from collections import OrderedDict, deque

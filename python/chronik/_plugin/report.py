@@ -1,7 +1,5 @@
 """Adds sections about clusters to the report of a failed test, and detects unexpected errors in the node logs."""
 
-from __future__ import annotations
-
 import functools
 import re
 import time

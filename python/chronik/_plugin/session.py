@@ -3,8 +3,6 @@
 ``chronik.pytest_plugin`` creates and registers the ``Session`` on first use, which may be in the middle of a test.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 from collections.abc import Callable, Generator

@@ -1,7 +1,5 @@
 """The cluster of ``chronik_listen`` as a pytest-xdist worker sees it. The nodes run in the controller process."""
 
-from __future__ import annotations
-
 import json
 from typing import Any, cast
 

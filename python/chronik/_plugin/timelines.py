@@ -1,7 +1,5 @@
 """Tracks the clusters that a test uses, and writes their timelines and snapshots."""
 
-from __future__ import annotations
-
 import re
 import weakref
 from collections import deque

@@ -1,7 +1,5 @@
 """Removes chronik's own frames from the traceback of a failed test."""
 
-from __future__ import annotations
-
 import sys
 from types import TracebackType
 

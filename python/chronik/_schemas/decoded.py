@@ -1,7 +1,5 @@
 """Decodes the keys and values of a record to JSON text, for ``chronik consume`` and the control API."""
 
-from __future__ import annotations
-
 import dataclasses
 import json
 from typing import NamedTuple

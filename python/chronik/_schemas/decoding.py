@@ -1,7 +1,5 @@
 """Decodes keys and values that name their schema in a prefix or a header."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from .. import _chronik

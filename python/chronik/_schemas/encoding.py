@@ -1,7 +1,5 @@
 """Encodes keys and values as Confluent's serializers do."""
 
-from __future__ import annotations
-
 import contextlib
 import warnings
 from collections.abc import Iterable

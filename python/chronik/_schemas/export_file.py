@@ -3,8 +3,6 @@
 The file is one JSON document, so a truncated file does not parse. ``docs/internals/data-format.md`` specifies it.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import reprlib

@@ -3,8 +3,6 @@
 Versions are read one by one, with the routes that every implementation has. The other routes are optional.
 """
 
-from __future__ import annotations
-
 import fnmatch
 import reprlib
 from collections.abc import Callable, Iterable, Mapping, Sequence

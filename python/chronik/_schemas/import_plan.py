@@ -1,7 +1,5 @@
 """Compares an export with a registry, and decides what an import writes and in which order. It writes nothing."""
 
-from __future__ import annotations
-
 import graphlib
 import itertools
 import json

@@ -3,8 +3,6 @@
 Each function returns the problem as the rest of a sentence, or None.
 """
 
-from __future__ import annotations
-
 import reprlib
 import unicodedata
 from collections.abc import Callable, Mapping

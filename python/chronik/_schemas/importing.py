@@ -4,8 +4,6 @@ A subject is in the mode IMPORT only while its versions are written, so other su
 that is killed leaves at most one subject per worker in that mode.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from ..errors import ChronikError, ClusterTimeoutError, InvalidValueError

@@ -1,7 +1,5 @@
 """A client of the Schema Registry's REST API."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import json

@@ -1,7 +1,5 @@
 """Reads the source of a schema, and detects its format."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

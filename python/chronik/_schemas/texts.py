@@ -1,7 +1,5 @@
 """Encodes the keys and values of a file with a schema. A file has only text, so the schema decides on their types."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import json

@@ -1,7 +1,5 @@
 """Runs the requests of an export or an import concurrently, because a distant registry is bound by latency."""
 
-from __future__ import annotations
-
 import contextlib
 import threading
 from collections import deque

@@ -4,8 +4,6 @@ Each call gets its own thread. The loop's thread pool is small and belongs to th
 delay each other and the application's own calls.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import functools

@@ -1,7 +1,5 @@
 """Polls a condition until a deadline."""
 
-from __future__ import annotations
-
 import math
 import os
 from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Generator, Iterator

@@ -1,7 +1,5 @@
 """Detects that a blocking wait runs on the thread of an event loop."""
 
-from __future__ import annotations
-
 import sys
 
 from . import trio_calls

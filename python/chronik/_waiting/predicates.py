@@ -4,8 +4,6 @@
 object. The result is a plain ``bool``; the only trace of the error is that Python discards a coroutine that never ran.
 """
 
-from __future__ import annotations
-
 import gc
 import warnings
 from collections.abc import Callable

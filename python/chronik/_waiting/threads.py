@@ -1,7 +1,5 @@
 """Runs a blocking call on a dedicated thread, on behalf of an event loop."""
 
-from __future__ import annotations
-
 import contextvars
 import threading
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The trio implementations of ``asynchronous.on_thread`` and ``asynchronous.run_to_completion``."""
 
-from __future__ import annotations
-
 import contextlib
 import sys
 from collections.abc import Callable

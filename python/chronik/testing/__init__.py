@@ -9,8 +9,6 @@ in-process cluster, and :class:`Recording` does so on any running nodes.
 Import all names from this package, not from its modules.
 """
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 from .._common.durations import Duration

@@ -4,8 +4,6 @@ While the workload runs, readers fetch near the end of the log, where stale read
 scan every partition from its start, which reveals lost records.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from .._common import clock

@@ -1,7 +1,5 @@
 """Records the requests of a ``Connection``. Each call is one event, with the offsets and records of its response."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import timedelta
 from typing import Any

@@ -1,7 +1,5 @@
 """The base class of the background clients of a recording, and the state that they share."""
 
-from __future__ import annotations
-
 import random
 import threading
 from collections import Counter

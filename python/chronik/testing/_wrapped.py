@@ -4,8 +4,6 @@ That library's consumer exposes records but not the end of the log, so the check
 and duplicates. Prefetched records are recorded when ``poll`` returns them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The writing clients of a recording: an idempotent producer with several requests in flight, and a plain producer."""
 
-from __future__ import annotations
-
 from .._kafka.protocol.batch import encode_batch
 from ..errors import AddressError, ClusterTimeoutError
 from ._recorded_connection import ACKS_ALL, ACKS_LEADER, INDETERMINATE_ERRORS, RecordedConnection

@@ -1,7 +1,5 @@
 """A recording on an in-process cluster, which heals the cluster before the final reads."""
 
-from __future__ import annotations
-
 from .._cluster.base import runtime_of
 from .._waiting.blocking import wait_for
 from .connection import Connection

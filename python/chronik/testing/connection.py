@@ -5,8 +5,6 @@ does not follow leaders, retry or cache metadata. It uses the newest request ver
 broker since Kafka 2.3 offers, and older ones at a cluster of this process whose ``kafka_version`` requires them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from datetime import timedelta
 from types import TracebackType

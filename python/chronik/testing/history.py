@@ -1,7 +1,5 @@
 """`History`: a log of client operations in order of completion, and the interface to the consistency checker."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Records the start and the outcome of a request."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

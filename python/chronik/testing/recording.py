@@ -4,8 +4,6 @@ It needs only addresses, so it works with in-process nodes and with separate ser
 their shared state; it neither injects faults nor checks the result.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterable, Mapping
 

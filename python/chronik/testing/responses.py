@@ -1,7 +1,5 @@
 """The typed responses of ``Connection``, and the parts of requests that correspond to them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 

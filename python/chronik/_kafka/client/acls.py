@@ -1,7 +1,5 @@
 """Reads and creates the ACLs of a cluster."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Tracks the brokers and partition leaders of a cluster, and retries requests when either changes."""
 
-from __future__ import annotations
-
 import contextlib
 import selectors
 from collections.abc import Callable, Iterable, Iterator, Mapping

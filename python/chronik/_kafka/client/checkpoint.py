@@ -1,7 +1,5 @@
 """The ends of all partitions at one moment, which separate earlier records from those that are committed later."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Reads the partitions of one topic from their leaders or from chosen replicas, with one fetch in flight per node."""
 
-from __future__ import annotations
-
 import selectors
 from collections.abc import Callable, Iterator
 from typing import NamedTuple

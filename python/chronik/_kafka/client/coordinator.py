@@ -1,7 +1,5 @@
 """Requests to a group's coordinator: reading the group's state, committing offsets and deleting the group."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import AbstractContextManager
 from typing import NamedTuple

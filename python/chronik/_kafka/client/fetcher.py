@@ -1,7 +1,5 @@
 """The fetch loop, which turns Fetch responses into records and advances a cursor in each partition."""
 
-from __future__ import annotations
-
 import struct
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Iterator

@@ -1,7 +1,5 @@
 """``Brokers`` for a cluster in this process, over ``InProcessConnection``."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from ... import _chronik

@@ -1,7 +1,5 @@
 """Looks up the start and end offsets of partitions, and resolves positions to offsets."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Collection, Iterable
 from typing import Literal, NamedTuple

@@ -3,8 +3,6 @@
 With ``enable.idempotence=false``, a retry may write a batch twice.
 """
 
-from __future__ import annotations
-
 import random
 import struct
 from collections import defaultdict, deque

@@ -1,7 +1,5 @@
 """Computes the lag of a group from its committed offsets and the end offsets of its topics, without retrying."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Reads a topic into memory, up to its current end."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 from collections.abc import Iterable, Iterator, Mapping

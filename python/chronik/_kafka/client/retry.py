@@ -1,7 +1,5 @@
 """Which errors are retriable, and how long to wait between attempts."""
 
-from __future__ import annotations
-
 from ..._common import clock
 from ...errors import AddressError, ChronikError, ClusterTimeoutError
 from .. import limits

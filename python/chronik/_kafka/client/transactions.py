@@ -1,7 +1,5 @@
 """Finds out which offsets behind the first open transaction of a partition are already committed."""
 
-from __future__ import annotations
-
 from ...errors import ClusterTimeoutError
 from .. import limits
 from ..exceptions import raise_for_error

@@ -1,7 +1,5 @@
 """A producer for tests: it partitions deterministically, returns what it wrote, and is reused between calls."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 

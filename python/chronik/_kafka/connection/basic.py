@@ -1,7 +1,5 @@
 """Sends requests to one broker over a socket, and reads their responses."""
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import struct

@@ -1,7 +1,5 @@
 """The credentials with which histories and ``chronik.testing.Connection`` authenticate to clusters of this process."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 lazy import ssl
 

@@ -1,7 +1,5 @@
 """Requests that list and describe consumer, share and streams groups, and read their committed offsets."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ The node treats them as internal requests of the embedding program. They need no
 interceptions do not apply to them.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable
 

@@ -4,8 +4,6 @@
 query the supported versions with ApiVersions.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 addresses: Final[set[str]] = set()

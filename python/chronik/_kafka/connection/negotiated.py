@@ -1,7 +1,5 @@
 """A connection to any Kafka-compatible broker, with TLS, version negotiation and SASL authentication."""
 
-from __future__ import annotations
-
 lazy import ssl
 
 from ... import _chronik

@@ -1,7 +1,5 @@
 """SASL authentication with PLAIN, SCRAM and OAUTHBEARER."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from typing import NamedTuple

@@ -3,8 +3,6 @@
 Apart from file paths, error messages never quote an invalid property value, because it may contain a password.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterable

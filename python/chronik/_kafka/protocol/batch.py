@@ -1,7 +1,5 @@
 """The encoding of uncompressed record batches, and the decoding of fetched batches."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """A reader for the primitive types of the Kafka protocol, for callers that decode a response body themselves."""
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """The type of requests and responses, and the special values of their fields."""
 
-from __future__ import annotations
-
 from typing import Any
 
 # A request or response structure as the extension module represents it, keyed by Kafka's field names in snake case. The

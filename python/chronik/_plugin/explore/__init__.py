@@ -11,8 +11,6 @@
 - ``options``: validates the options and the marker ``chronik_explore``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

@@ -3,8 +3,6 @@
 Clients that hang cannot be stopped, and neither can all fixtures be reset, so each run with faults has its own process.
 """
 
-from __future__ import annotations
-
 import faulthandler
 import json
 import os

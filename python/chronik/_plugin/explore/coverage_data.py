@@ -1,7 +1,5 @@
 """Carries the data of coverage.py to the exploring process, because the runs exit without saving theirs."""
 
-from __future__ import annotations
-
 import importlib
 import sys
 import warnings

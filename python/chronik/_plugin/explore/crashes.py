@@ -1,7 +1,5 @@
 """Records the exceptions that end threads and asyncio tasks. pytest at most warns of them."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

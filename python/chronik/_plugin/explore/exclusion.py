@@ -4,8 +4,6 @@ The exploring process has imported the tests, and an import may have started a c
 ports that this client knows, the client would write its records there and join the groups of the run.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Final
 

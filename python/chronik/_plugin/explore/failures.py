@@ -1,7 +1,5 @@
 """Reduces the exception of a test, or its hang, to a ``Failure``."""
 
-from __future__ import annotations
-
 import gc
 import io
 import itertools

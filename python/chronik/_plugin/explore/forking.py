@@ -1,7 +1,5 @@
 """Prepares the exploring process so that a fork is a complete copy of it. Only the calling thread exists in a fork."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import random

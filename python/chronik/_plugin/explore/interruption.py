@@ -1,7 +1,5 @@
 """Ends a test from another thread, so that its fixtures are still torn down."""
 
-from __future__ import annotations
-
 import contextlib
 import ctypes
 import os

@@ -1,7 +1,5 @@
 """What the exploring process and the processes of its runs exchange. They communicate through files."""
 
-from __future__ import annotations
-
 import os
 import pickle
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """What pytest's cache keeps of each test for the next exploration."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterable
 from typing import Final

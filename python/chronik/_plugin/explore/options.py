@@ -1,7 +1,5 @@
 """Validates the command-line options of an exploration, and the marker ``chronik_explore``."""
 
-from __future__ import annotations
-
 from typing import Any, Final, NamedTuple
 
 import pytest

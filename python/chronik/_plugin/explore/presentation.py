@@ -1,7 +1,5 @@
 """Turns the result of a search into pytest's reports. A test has one entry, however often it has run."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

@@ -1,7 +1,5 @@
 """Runs a test under a schedule, from the setup of its fixtures to the end of its body."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import threading

@@ -4,8 +4,6 @@ A run is a fork of the exploring process, or else a new pytest. The forks of a p
 use its ports, so each further concurrent run is a fork of a *worker*: another pytest with a cluster of its own.
 """
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import os

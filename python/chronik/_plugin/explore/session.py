@@ -1,7 +1,5 @@
 """Replaces pytest's loop: runs all tests once, and then explores those that use Kafka."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import warnings
