@@ -43,7 +43,7 @@ def test_a_thread_may_end_during_a_garbage_collection():
 
 
 def test_the_clock_reads_no_frames_without_the_gil(monkeypatch):
-    monkeypatch.setattr(sys, "_is_gil_enabled", lambda: False, raising=False)
+    monkeypatch.setattr(sys, "_is_gil_enabled", lambda: False)
     monkeypatch.setattr(clock, "_SAMPLE_SECONDS", 0)
     monkeypatch.delattr(sys, "_current_frames")
     clock.wait_time()

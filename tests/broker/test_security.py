@@ -148,7 +148,7 @@ def test_clients_that_check_revocation_reject_a_revoked_broker_certificate():
     with chronik.Cluster(1, security="SASL_SSL", users=USERS) as cluster:
         settings = cluster.client_config("alice", check_revocation=True)
         context = cluster.client_config("alice", "aiokafka", check_revocation=True)["ssl_context"]
-        context.verify_flags |= ssl.VERIFY_X509_STRICT  # the default since Python 3.13
+        context.verify_flags |= ssl.VERIFY_X509_STRICT  # Python's default
         produce_with_confluent(settings)
         perform_handshake()
         cluster.use_certificate("revoked")

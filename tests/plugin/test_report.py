@@ -199,7 +199,7 @@ def test_a_report_decodes_records_covers_every_cluster_and_hides_own_frames(pyte
 
 
 FAILING_UNDER_FAULTS = """
-import asyncio, builtins, chronik, pytest
+import asyncio, chronik, pytest
 
 def test_nested(chronik_cluster):
     with chronik_cluster.delay(1, 2, ms=7), chronik_cluster.delay(1, 3, ms=8):
@@ -230,7 +230,7 @@ def test_async(chronik_cluster):
     try:
         asyncio.run(fail())
     except KeyError as error:
-        raise ExceptionGroup("tasks", [error]) if hasattr(builtins, "ExceptionGroup") else error
+        raise ExceptionGroup("tasks", [error])
 
 def test_own_cluster():
     with chronik.Cluster(2) as cluster, cluster.delay(1, 2, ms=7):

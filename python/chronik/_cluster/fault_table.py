@@ -168,9 +168,8 @@ def noted_faults(error: BaseException | None) -> dict[int, list[str]]:
     if error is None:
         return {}
     noted = dict(vars(error).get(_NOTED_FAULTS, {}))
-    # Python 3.10 has exception groups only as a backport.
-    if any(base.__name__ == "BaseExceptionGroup" for base in type(error).__mro__):
-        for member in error.exceptions:  # type: ignore[attr-defined]
+    if isinstance(error, BaseExceptionGroup):
+        for member in error.exceptions:
             for id, texts in noted_faults(member).items():
                 noted[id] = list(dict.fromkeys([*noted.get(id, []), *texts]))
     return noted

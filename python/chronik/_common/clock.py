@@ -97,11 +97,7 @@ def set_paused(cause: object, is_paused: bool) -> None:
 
 
 def monotonic_ns() -> int:
-    """Returns the real ``time.perf_counter_ns()``, which is monotonic and the same in all processes.
-
-    On Windows before Python 3.13, ``time.monotonic_ns()`` advances in steps of 15.6 ms. Consecutive operations would
-    appear to be concurrent, and the history checker would miss stale reads.
-    """
+    """Returns the real ``time.perf_counter_ns()``, which is monotonic and the same in all processes."""
     return int(_time.perf_counter_ns())
 
 

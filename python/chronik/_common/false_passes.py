@@ -5,7 +5,6 @@ import os
 import sys
 import warnings
 from contextvars import ContextVar
-from types import FrameType
 
 from ..errors import ChronikWarning
 
@@ -27,19 +26,12 @@ def warn_of_false_pass(text: str, location: tuple[str, int] | None = None) -> No
     if location := location or awaited_at.get():
         warnings.warn_explicit(message, ChronikWarning, *location)
     else:
-        # `warnings.warn` can skip the frames of a package by itself only since Python 3.12.
-        warnings.warn(message, ChronikWarning, stacklevel=_find_user_frame()[1])
+        warnings.warn(message, ChronikWarning, skip_file_prefixes=_SKIPPED_FILES)
 
 
 def caller_location() -> tuple[str, int]:
     """Returns the file name and the line number of the user's code that has called chronik."""
-    frame, _ = _find_user_frame()
-    return frame.f_code.co_filename, frame.f_lineno
-
-
-def _find_user_frame() -> tuple[FrameType, int]:
-    """Returns the innermost frame outside chronik, and its ``stacklevel`` as seen from the caller."""
-    frame, level = sys._getframe(1), 1  # noqa: SLF001
+    frame = sys._getframe(1)  # noqa: SLF001
     while frame.f_back is not None and frame.f_code.co_filename.startswith(_SKIPPED_FILES):
-        frame, level = frame.f_back, level + 1
-    return frame, level
+        frame = frame.f_back
+    return frame.f_code.co_filename, frame.f_lineno

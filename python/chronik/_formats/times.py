@@ -54,10 +54,10 @@ def _parse_epoch_seconds(text: str) -> float | None:
     text = re.sub("^(today|yesterday)", lambda day: str(date.today() - timedelta(_DAYS_AGO[day[0]])), text)
     if not (parts := _ISO.fullmatch(text)):
         return None
-    # In Python 3.10, `fromisoformat` accepts only the format that `isoformat` writes, so the parts are normalized.
+    # `fromisoformat` needs an hour of two digits, seconds before a fraction, and `Z` for UTC.
     day, clock, second, fraction, zone = parts.groups("")
-    zone = "+00:00" if zone in ("z", "utc") else zone and f"{zone[:3]}:{zone[3:].lstrip(':') or '00'}"
-    moment = datetime.fromisoformat(f"{day}T{clock or '0:00':0>5}{second or ':00'}.{fraction[:3]:0<3}{zone}")
+    zone = "Z" if zone in ("z", "utc") else zone
+    moment = datetime.fromisoformat(f"{day}T{clock or '0:00':0>5}{second or ':00'}.{fraction[:3] or 0}{zone}")
     return epoch_seconds(moment)
 
 

@@ -132,10 +132,7 @@ def find_program(name: str) -> str:
     """Finds scripts such as ``npm.cmd`` or ``./gradlew.bat``, because ``CreateProcess`` only appends ``.exe``."""
     if not name:
         raise FileNotFoundError(name)
-    # Before Python 3.12, `which` does not try the extensions for a name that includes a directory.
-    extensions = os.environ.get("PATHEXT", "").split(os.pathsep) if os.path.dirname(name) else []
-    found = (shutil.which(name + extension) for extension in [*extensions, ""])
-    return os.path.normpath(next(filter(None, found), name))
+    return os.path.normpath(shutil.which(name) or name)
 
 
 class _JobLimits(ctypes.Structure):

@@ -108,7 +108,7 @@ class Settings:
         )
         try:
             context = ssl.create_default_context(cadata=ca_pem or None)
-            # Since Python 3.13, strict verification rejects self-made CA certificates that Kafka's clients accept.
+            # Python's strict verification rejects self-made CA certificates that Kafka's clients accept.
             context.verify_flags &= ~ssl.VERIFY_X509_STRICT
             if crl_pem:
                 context.load_verify_locations(os.path.expanduser(self._values["ssl.crl.location"]))
