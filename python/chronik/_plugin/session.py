@@ -268,9 +268,7 @@ def _with_default_options(
 ) -> dict[str, Any]:
     """Adds the configured defaults, and the default node count unless there is a snapshot. Resolves paths."""
     options = with_defaults(node.config, node.config.option, options, is_session=is_session)
-    # pytest 6 has no `path`.
-    node_path = getattr(node, "path", None) or node.fspath
-    folder = node_path if node is node.session else os.path.dirname(node_path)
+    folder = node.path if node is node.session else node.path.parent
     if isinstance(options.get("schemas"), (str, os.PathLike)):
         options["schemas"] = os.path.join(folder, options["schemas"])
     if options.get("snapshot") is None:

@@ -60,8 +60,7 @@ class Interrupter:
         """Tears down the fixtures that remain. pytest has no public API for that."""
         state = item.session._setupstate  # noqa: SLF001
         with contextlib.suppress(BaseException):
-            # pytest 6 has `teardown_all`.
-            getattr(state, "teardown_all", lambda: state.teardown_exact(None))()
+            state.teardown_exact(None)
         self._torn_down.set()
 
     @pytest.hookimpl(hookwrapper=True, trylast=True)

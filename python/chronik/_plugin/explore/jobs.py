@@ -6,8 +6,6 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-import pytest
-
 from ..._explore.tokens import Schedule
 from ..._explore.trace import Outcome
 from .coverage_data import CoverageData
@@ -81,12 +79,6 @@ class Details:
     is_first: bool = True
     is_last: bool = True
     coverage: CoverageData | None = None
-
-
-def path_of(item: pytest.Item) -> str:
-    """Returns the file from which a test was collected."""
-    # pytest 6 has no `path`.
-    return str(getattr(item, "path", None) or item.fspath)
 
 
 def details_of(outcome: Outcome) -> Details:

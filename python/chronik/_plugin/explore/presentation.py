@@ -13,7 +13,6 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 import pytest
-from _pytest.reports import TestReport  # pytest 6 does not export it
 
 from ..._cluster.summaries import printable
 from ..._explore import report
@@ -21,7 +20,7 @@ from ..._explore.search import Result
 from ..._explore.tokens import format_token
 from ..._explore.trace import Outcome
 from .. import timelines
-from .jobs import Details, details_of, path_of
+from .jobs import Details, details_of
 
 Section = tuple[str, str]
 # The options that a replay leaves out: those of the search, of the selection, and of files that it would overwrite.
@@ -141,7 +140,7 @@ class Presentation:
         item = self._item
         keywords = dict.fromkeys(item.keywords, 1)
         outcome: Any = "passed" if text is None else "failed"
-        return TestReport(item.nodeid, item.location, keywords, outcome, text, when, list(sections))  # type: ignore[arg-type]
+        return pytest.TestReport(item.nodeid, item.location, keywords, outcome, text, when, list(sections))  # type: ignore[arg-type]
 
 
 class _Message(NamedTuple):
@@ -202,7 +201,7 @@ def _kept_options(config: pytest.Config) -> list[str]:
 
 def title_of(item: pytest.Item) -> str:
     """Returns the test's ID as the command line in the current directory needs it."""
-    path = path_of(item)
+    path = str(item.path)
     # On Windows, a path on another drive has no relative form.
     with contextlib.suppress(ValueError):
         path = os.path.relpath(path, item.config.invocation_params.dir)

@@ -148,7 +148,7 @@ class Launcher:
             worker.kill()
 
     def _job(self, item: pytest.Item, schedule: Schedule, seconds: float) -> Job:
-        return Job(item.nodeid, jobs.path_of(item), schedule, seconds, self._new_directory())
+        return Job(item.nodeid, str(item.path), schedule, seconds, self._new_directory())
 
     def _new_directory(self) -> Path:
         directory = self._directory / f"run-{next(self._numbers)}"
