@@ -70,9 +70,9 @@ class Parser(argparse.ArgumentParser):
                 return self.implied_action
         return self.default_action or self
 
-    def format_help(self) -> str:
+    def format_help(self, formatter: argparse.HelpFormatter | None = None) -> str:
         """Returns the help, followed by the commands or by the actions and their arguments."""
-        text = self.default_action.format_help() if self.default_action else super().format_help()
+        text = self.default_action.format_help() if self.default_action else super().format_help(formatter)
         if self.children:
             is_top = " " not in self.prog
             text += "\ncommands, each with its own --help:\n" if is_top else "\nactions, each with its own --help:\n"
