@@ -1,6 +1,7 @@
 """Reads and creates the ACLs of a cluster."""
 
 import functools
+import itertools
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
@@ -87,8 +88,8 @@ def create_acls(brokers: Brokers, entries: Sequence[AclEntry]) -> None:
         for entry, result in zip(batch, results, strict=True):
             raise_for_error(result["error_code"], f"creating the ACL {str(entry)!r}", result["error_message"])
 
-    for start in range(0, len(entries), limits.ACLS_PER_REQUEST):
-        brokers.retry(functools.partial(attempt, entries[start : start + limits.ACLS_PER_REQUEST]))
+    for batch in itertools.batched(entries, limits.ACLS_PER_REQUEST, strict=False):
+        brokers.retry(functools.partial(attempt, batch))
 
 
 def _to_creation(entry: AclEntry) -> Mapping[str, object]:
