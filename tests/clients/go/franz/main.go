@@ -4,7 +4,7 @@ package main
 import (
 	"context"
 	"fmt"
-	"sort"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -99,7 +99,7 @@ func member(arguments Arguments) {
 			for partition := range assigned {
 				partitions = append(partitions, partition)
 			}
-			sort.Slice(partitions, func(i, j int) bool { return partitions[i] < partitions[j] })
+			slices.Sort(partitions)
 			Say("assigned", Event{"partitions": partitions})
 		}
 	}

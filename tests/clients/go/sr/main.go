@@ -36,8 +36,7 @@ func schema(arguments Arguments, name string) sr.Schema {
 }
 
 func errorCode(err error) int {
-	var response *sr.ResponseError
-	if errors.As(err, &response) {
+	if response, ok := errors.AsType[*sr.ResponseError](err); ok {
 		return response.ErrorCode
 	}
 	Must(err)
