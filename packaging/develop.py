@@ -19,7 +19,7 @@ SOURCES = ROOT / "python"
 
 def copy_extension(build: Path) -> None:
     """Puts the extension module next to the Python sources."""
-    module = SOURCES / "chronik" / "_chronik.abi3.so"
+    module = SOURCES / "chronik" / "_chronik.abi3t.so"
     # Overwriting the file in place would crash processes that have it loaded.
     module.unlink(missing_ok=True)
     shutil.copy(build / ("lib_chronik.dylib" if sys.platform == "darwin" else "lib_chronik.so"), module)

@@ -43,9 +43,14 @@ jobs:
       - uses: ./.github/actions/rust
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.10"
+          # The last version is the default.
+          python-version: |
+            3.15t
+            3.15
       - run: make release RELEASE=${{ matrix.name }}
       - run: make check-install PACKAGES="dist/*"
+      - name: Test the same package on free-threaded Python
+        run: for file in dist/*; do bash .ci/check-package "$file" python3.15t; done
       - uses: actions/upload-artifact@v6
         with:
           name: dist-${{ matrix.name }}
@@ -101,30 +106,6 @@ jobs:
           name: dist-${{ matrix.name }}
           path: dist
 
-  free-threaded:
-    name: free-threaded, ${{ matrix.runner }}
-    needs: version
-    runs-on: ${{ matrix.runner }}
-    timeout-minutes: 45
-    strategy:
-      fail-fast: false
-      matrix:
-        runner: [ubuntu-24.04, ubuntu-24.04-arm, macos-15, macos-15-intel]
-    steps:
-      - uses: actions/checkout@v6
-      - uses: ./.github/actions/rust
-      - uses: actions/setup-python@v6
-        with:
-          python-version: |
-            3.14t
-            3.10
-      - run: make release RELEASE=free-threaded
-      - run: for file in dist/*; do bash .ci/check-package "$file" python3.14t; done
-      - uses: actions/upload-artifact@v6
-        with:
-          name: dist-free-threaded-${{ matrix.runner }}
-          path: dist
-
   server:
     name: ${{ matrix.name }}
     needs: version
@@ -157,7 +138,7 @@ jobs:
           path: dist/server
 
   publish:
-    needs: [checks, wheels, windows, musllinux, free-threaded, server]
+    needs: [checks, wheels, windows, musllinux, server]
     if: github.ref_type == 'tag'
     runs-on: ubuntu-24.04
     environment: pypi

@@ -83,7 +83,7 @@ def test_source_archive_contains_every_crate_and_no_build_artifacts(archive):
 @pytest.mark.extended(reason="builds the source archive")
 def test_unpacked_source_archive_builds_the_same_archive_without_a_git_checkout(archive, tmp_path):
     subprocess.run(["tar", "-xf", archive, "--strip-components=1"], cwd=tmp_path, check=True)
-    (tmp_path / "python" / "chronik" / "_chronik.abi3.so").touch()
+    (tmp_path / "python" / "chronik" / "_chronik.abi3t.so").touch()
     command = [sys.executable, "-c", "import build_backend; build_backend.build_sdist('dist')"]
     environment = os.environ | {"PYTHONPATH": "packaging", "PATH": f"{BIN}{os.pathsep}{os.environ['PATH']}"}
     result = subprocess.run(command, env=environment, cwd=tmp_path, capture_output=True, text=True, check=False)

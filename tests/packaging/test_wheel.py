@@ -24,18 +24,18 @@ def wheel() -> zipfile.ZipFile:
 
 def test_one_small_wheel_serves_every_supported_python(wheel):
     name = Path(wheel.filename or "").name
-    assert "-cp310-abi3-" in name
+    assert "-cp315-abi3.abi3t-" in name
     assert Path(wheel.filename or "").stat().st_size <= WHEEL_BYTES_MAX
 
 
 def test_extension_module_has_no_symbol_table(wheel):
     # ELF section names are stored together, separated by NUL bytes. Rust's standard library also contains the string
     # ".symtab", but without the NUL delimiter, so the search includes the delimiters.
-    assert b"\0.symtab\0" not in wheel.read("chronik/_chronik.abi3.so")
+    assert b"\0.symtab\0" not in wheel.read("chronik/_chronik.abi3t.so")
 
 
 def test_optimized_server_does_not_report_an_unoptimized_build(wheel):
-    module = wheel.read("chronik/_chronik.abi3.so")
+    module = wheel.read("chronik/_chronik.abi3t.so")
     assert b"this is chronik " in module
     assert b"this build is not optimized" not in module
 
@@ -45,9 +45,8 @@ def test_the_wheel_holds_the_package_and_nothing_else(wheel):
     python = {str(path.relative_to(ROOT / "python")) for path in (ROOT / "python").rglob("*.py")}
     assert python <= names
     assert {"chronik/py.typed", "chronik/_chronik.pyi"} <= names
-    assert any(re.fullmatch(r"chronik/_chronik\.abi3\.so", name) for name in names)
     rest = {name for name in names - python if not re.match(r"chronik-[\d.]+\.dist-info/|chronik\.libs/", name)}
-    assert rest == {"chronik/py.typed", "chronik/_chronik.pyi", "chronik/_chronik.abi3.so"}
+    assert rest == {"chronik/py.typed", "chronik/_chronik.pyi", "chronik/_chronik.abi3t.so"}
 
 
 def test_the_wheel_has_its_license_and_those_of_the_linked_code(wheel):

@@ -68,7 +68,7 @@ fn set_field(
     name: &Bound<'_, PyString>,
     value: &Bound<'_, PyAny>,
 ) -> PyResult<()> {
-    // SAFETY: `Bound` proves that the objects are alive and that this thread holds the GIL. The function
+    // SAFETY: `Bound` proves that the objects are alive and that this thread is attached. The function
     // steals no reference.
     let status = unsafe { ffi::PyObject_GenericSetAttr(record.as_ptr(), name.as_ptr(), value.as_ptr()) };
     if status == 0 { Ok(()) } else { Err(PyErr::fetch(record.py())) }
