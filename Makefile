@@ -16,7 +16,8 @@ WHEELS := target/wheels
 
 export PIP_DISABLE_PIP_VERSION_CHECK := 1
 
-# Old kafka-python versions. Tests run them in subprocesses, because an environment can hold only one version.
+# Old kafka-python versions, which test the broker's compatibility with older protocol versions. Tests run them in
+# subprocesses, because an environment can hold only one version.
 OLD_CLIENTS := 2.0.2 2.2.21
 
 .PHONY: help

@@ -3,14 +3,19 @@
 import os
 import re
 import subprocess
-import sys
 import warnings
 from pathlib import Path
 
 import pytest
 
 from tests.clients.builds import BUILD_DIR, ToolMissingError, streams
-from tests.support.environments import FROZEN_IMPORTS, NESTED_PYTEST, framework_environment, link_chronik
+from tests.support.environments import (
+    FROZEN_IMPORTS,
+    NESTED_PYTEST,
+    framework_environment,
+    link_application_environments,
+    link_chronik,
+)
 from tests.support.markdown import Block, framework_blocks
 
 EXAMPLES = [block for block in framework_blocks() if block.language == "python"]
@@ -22,7 +27,6 @@ pytestmark = [
 ]
 
 
-@pytest.mark.skipif(sys.version_info >= (3, 13), reason="bytewax is not available for Python 3.13 and newer")
 @pytest.mark.parametrize("block", EXAMPLES, ids=lambda block: block.heading)
 def test_framework_example_passes(block: Block, tmp_path: Path):
     if block.heading == "Kafka Streams":
@@ -33,6 +37,7 @@ def test_framework_example_passes(block: Block, tmp_path: Path):
         for name in ("billing.jar", "lib"):
             (tmp_path / name).symlink_to(BUILD_DIR / "streams" / name)
     python = framework_environment()
+    link_application_environments(block.text, tmp_path)
     (tmp_path / "test_block.py").write_text(block.text)
     packages = link_chronik(tmp_path / "package")
     result = run_example(python, tmp_path / "test_block.py", packages)

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.environments import FROZEN_IMPORTS, NESTED_PYTEST, ensure_environment, link_chronik
+from tests.support.environments import FROZEN_IMPORTS, NESTED_PYTEST, ensure_environment, link_chronik, read_pins
 
 REQUIREMENTS = Path(__file__).with_name("requirements.txt")
 # The bugs that these tests look for are hangs, so a run that exceeds this timeout fails.
@@ -17,9 +17,8 @@ class Project:
     """A directory with a pytest project. Only chronik's plugin is loaded, unless a run enables others with ``-p``."""
 
     def __init__(self, folder: Path) -> None:
-        requirements = [line for line in REQUIREMENTS.read_text().splitlines() if not line.startswith("#")]
         self.folder = folder
-        self._python = ensure_environment(requirements, "environments")
+        self._python = ensure_environment(read_pins(REQUIREMENTS), "environments")
         self._variables = {
             name: value for name, value in os.environ.items() if not name.startswith(("PYTEST", "PYTHON"))
         } | {"PYTHONPATH": str(link_chronik(folder / ".package")), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}

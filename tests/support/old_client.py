@@ -2,6 +2,8 @@
 
 old_client.py FOLDER produce ADDRESS TOPIC VALUE...
 old_client.py FOLDER consume ADDRESS TOPIC COUNT
+
+It must also run on Python 3.11, the newest that kafka-python 2.0 supports.
 """
 
 import sys

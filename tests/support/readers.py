@@ -15,6 +15,7 @@ from confluent_kafka import Consumer as ConfluentConsumer
 from confluent_kafka import TopicPartition as ConfluentTopicPartition
 from kafka import KafkaConsumer, TopicPartition
 
+from tests.support.environments import older_python
 from tests.support.paths import ROOT
 
 CLIENT_SECONDS = 20.0
@@ -101,9 +102,7 @@ async def stop_aiokafka_consumer(consumer: AIOKafkaConsumer) -> None:
 
 
 def old_kafka_python(version: str) -> Path:
-    """Returns the directory of an older kafka-python. Skips the test if that version is missing or cannot run."""
-    if version.startswith("2.0") and sys.version_info >= (3, 12):
-        pytest.skip(f"kafka-python {version} does not run on Python 3.12 and newer")
+    """Returns the directory of an older kafka-python. Skips the test if that version is missing."""
     folder = ROOT / ".venv" / "clients" / f"kafka-python-{version}"
     if not folder.is_dir():
         pytest.skip(f"kafka-python {version} is not installed; run `make venv`")
@@ -112,12 +111,9 @@ def old_kafka_python(version: str) -> Path:
 
 def run_old_kafka_python(version: str, *arguments: str) -> str:
     """Runs `old_client.py` with an older kafka-python and returns its output."""
-    command = [
-        sys.executable,
-        str(Path(__file__).with_name("old_client.py")),
-        str(old_kafka_python(version)),
-        *arguments,
-    ]
+    # kafka-python 2.0 bundles a version of six that uses an import hook that Python 3.12 removed.
+    python = older_python("3.11") if version.startswith("2.0.") else sys.executable
+    command = [python, Path(__file__).with_name("old_client.py"), old_kafka_python(version), *arguments]
     done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout
