@@ -9,6 +9,9 @@ import tomllib
 from pathlib import Path
 from typing import NamedTuple
 
+import pytest
+
+from tests.support.environments import ensure_environment
 from tests.support.paths import ROOT
 
 PUBLISHED = Path(__file__).parent / "published"
@@ -24,6 +27,8 @@ class Bug(NamedTuple):
     requires: list[str]
     """All dependencies of both releases, including indirect ones."""
     trigger: str
+    python: str | None = None
+    """The newest Python that the releases support, if chronik does not run on it."""
 
     @property
     def file(self) -> Path:
@@ -33,6 +38,17 @@ class Bug(NamedTuple):
 def read_bugs() -> list[Bug]:
     lists = (tomllib.loads(file.read_text()) for file in sorted(PUBLISHED.glob("*.toml")))
     return [Bug(name, **entry) for entries in lists for name, entry in entries.items()]
+
+
+def prepare(bug: Bug, release: str) -> dict[str, str]:
+    """Installs a release, and returns the environment variables that make the bug's test use it."""
+    if bug.python is None:
+        return {"PYTHONPATH": str(install(release, bug.requires))}
+    name = f"{RELEASES.name}/{bug.name}-{release.partition('==')[2]}"
+    try:
+        return {"APPLICATION_PYTHON": str(ensure_environment([release, *bug.requires], name, bug.python))}
+    except pytest.skip.Exception as missing:
+        raise RuntimeError(f"cannot install {release}: {missing.msg}") from None
 
 
 def install(release: str, requires: list[str]) -> Path:
