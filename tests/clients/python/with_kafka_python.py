@@ -25,7 +25,7 @@ if IS_VERSION_2:
 else:
     from kafka.net.sasl.oauth import AbstractTokenProvider
 
-# kafka-python 3.0.12 loses a join if a poll times out during it, so a poll must last longer than a rebalance.
+# kafka-python 3.0.13 loses a join if a poll times out during it, so a poll must last longer than a rebalance.
 JOINING_POLL_MS = 1_000
 
 
