@@ -22,6 +22,7 @@ from tests.support.readers import (
 )
 from tests.support.replicas import CounterDeltas, Replicas, assert_follower_served
 
+NEEDS_PYTHON_3_11 = pytest.mark.extended(reason="kafka-python 2.0 needs Python 3.11")
 VALUES = [b"one", b"two", b"three", b"four", b"five"]
 
 
@@ -91,7 +92,7 @@ def test_a_client_with_the_followers_rack_reads_from_it(chronik_cluster, topic, 
     "read",
     [
         read_with_kafka_python,
-        read_with_kafka_python_2_0,
+        pytest.param(read_with_kafka_python_2_0, marks=NEEDS_PYTHON_3_11),
         read_with_kafka_python_2_2,
         read_with_aiokafka,
         read_with_confluent,
@@ -128,7 +129,7 @@ def test_consumer_that_only_bootstraps_from_a_follower_reads_from_the_leader(chr
     assert deltas.of(leader, "fetches_served_as_leader") > 0
 
 
-@pytest.mark.parametrize("version", ["2.0.2", "2.2.21"])
+@pytest.mark.parametrize("version", [pytest.param("2.0.2", marks=NEEDS_PYTHON_3_11), "2.2.21"])
 def test_older_kafka_python_produces(chronik_cluster, topic, replicas: Replicas, version):
     offsets = run_old_kafka_python(version, "produce", chronik_cluster.bootstrap_servers, topic, "a", "b")
     assert offsets.split() == ["0", "1"]

@@ -56,7 +56,8 @@ def test_the_earliest_token_that_passes_after_the_fix_counts(tmp_path, monkeypat
 
     monkeypatch.setattr(explore, "search", search)
     monkeypatch.setattr(explore, "replay_passes", replay)
-    assert explore.tell_apart(Mock(folder=tmp_path), read_bugs()[0], "before", "after") == expected
+    before, after = {"PYTHONPATH": "before"}, {"PYTHONPATH": "after"}
+    assert explore.tell_apart(Mock(folder=tmp_path), read_bugs()[0], before, after) == expected
 
 
 def test_the_search_with_a_time_budget_has_its_own_row_and_files(tmp_path, monkeypatch):
@@ -66,7 +67,7 @@ def test_the_search_with_a_time_budget_has_its_own_row_and_files(tmp_path, monke
         stems.add(stem)
         return [] if options == ("--chronik-explore-time=30",) else [Finding("token", 40)]
 
-    monkeypatch.setattr(explore, "install", Mock())
+    monkeypatch.setattr(explore, "prepare", Mock())
     monkeypatch.setattr(explore, "search", search)
     monkeypatch.setattr(explore, "replay_passes", Mock(return_value=True))
     run = Mock(folder=tmp_path, rounds=1, explore_only=[read_bugs()[0].name], scaled=int)

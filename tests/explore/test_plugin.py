@@ -13,7 +13,13 @@ import pytest
 from coverage import CoverageData
 
 from chronik.testing import wait_for
-from tests.support.environments import NESTED_PYTEST, QUICK_START, framework_environment, link_chronik
+from tests.support.environments import (
+    NESTED_PYTEST,
+    QUICK_START,
+    framework_environment,
+    link_application_environments,
+    link_chronik,
+)
 from tests.support.markdown import anchor, code_blocks, framework_blocks
 from tests.support.paths import DOCS, ROOT
 from tests.support.platforms import OWN_CONSOLE, interrupt, is_alive, needs_fork
@@ -706,6 +712,7 @@ def test_the_whole_search_of_a_corrected_example_has_no_finding(tmp_path, monkey
         (file := tmp_path / "test_block.py").write_text(block.text)
         if block in framework_blocks():
             python = framework_environment()
+            link_application_environments(block.text, tmp_path)
             monkeypatch.setenv("PYTHONPATH", str(link_chronik(tmp_path / "package")))
     else:
         # This run waits until the test's timeout, so it starts first and overlaps with the others.

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from tests.support.paths import ROOT
 
-from ..published_bugs import Bug, install, read_bugs
+from ..published_bugs import Bug, prepare, read_bugs
 from ..run import Run
 from ..searches import Finding, NotExploredError, replay_passes, search
 from ..tables import Sample, Samples
@@ -41,8 +41,8 @@ def measure(run: Run) -> Samples:
     bugs = bugs[: run.scaled(len(bugs))]
     files = sorted(APPLICATIONS.glob("test_*.py")) if CORRECTED in parts else []
     files = files[: run.scaled(len(files))]
-    before = [install(bug.before, bug.requires) for bug in bugs]
-    after = [install(bug.after, bug.requires) for bug in bugs]
+    before = [prepare(bug, bug.before) for bug in bugs]
+    after = [prepare(bug, bug.after) for bug in bugs]
     for _ in range(run.rounds):
         with ThreadPoolExecutor(PYTEST_PROCESSES_MAX) as pool:
             findings = pool.map(partial(tell_apart, run), bugs, before, after)
@@ -76,20 +76,22 @@ def summarize_count(row: str, findings: list[Finding | None]) -> Samples:
     yield from (Sample(row, RUN, run) for run in runs)
 
 
-def tell_apart(run: Run, bug: Bug, before: Path, after: Path, seconds: int | None = None) -> Finding | None:
-    """Returns the earliest finding with the packages in `before` whose replay passes with those in `after`.
+def tell_apart(
+    run: Run, bug: Bug, before: dict[str, str], after: dict[str, str], seconds: int | None = None
+) -> Finding | None:
+    """Returns the earliest finding with the variables in `before` whose replay passes with those in `after`.
 
     `seconds` is the time budget of the search.
     """
     name, options = (f"{bug.name}-{seconds}s", [f"--chronik-explore-time={seconds}"]) if seconds else (bug.name, [])
     try:
-        findings = search(run.folder / name, bug.file, {"PYTHONPATH": str(before)}, *options)
+        findings = search(run.folder / name, bug.file, before, *options)
     except NotExploredError as error:
         run.skip(f"the search of {name}", str(error))
         return None
     for number, finding in enumerate(findings):
         stem = run.folder / f"{name}-replay-{number}"
-        if replay_passes(stem, bug.file, {"PYTHONPATH": str(after)}, finding.token):
+        if replay_passes(stem, bug.file, after, finding.token):
             print(f"{name}: told apart by '{finding.token}' (run {finding.run})", file=sys.stderr)
             return finding
         print(f"{name}: '{finding.token}' does not pass on {bug.after} either", file=sys.stderr)
