@@ -1,7 +1,7 @@
 """The pytest plugin. It provides clusters as fixtures and adds their state to the reports of failed tests.
 
 pytest loads this module in every project of the environment, including those that do not use chronik. It therefore
-imports almost nothing, has no autouse fixture and no hook wrapper, and uses only what pytest 7.4 has. The work is done
+imports almost nothing, has no autouse fixture and no hook wrapper, and uses only what pytest 7.3 has. The work is done
 by ``_plugin.session``, which is loaded when a test needs a cluster or starts one. ``--chronik-explore`` and
 ``--chronik-replay`` are plugins of their own, in ``_plugin.explore``.
 
