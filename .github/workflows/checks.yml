@@ -29,12 +29,27 @@ jobs:
       - uses: ./.github/actions/rust
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.10"
+          # The last version is the default. The others run kafka-python 2.0, Bytewax and Quix Streams.
+          python-version: |
+            3.11
+            3.12
+            3.14
+            3.15
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: "25"
+      - uses: stCarolas/setup-maven@v5
+        with:
+          maven-version: 3.10.3
+      - uses: actions/setup-node@v6
+        with:
+          node-version: "26"
       - uses: actions/setup-go@v6
         with:
           go-version-file: tests/clients/go/go.mod
           cache: false
-      # The runner already has a JDK, Maven, Node.js, Chromium, PowerShell and helm. `.ci/run` unpacks promtool.
+      # The runner already has Chromium, PowerShell and helm. `.ci/run` unpacks promtool.
       - run: sudo apt-get update && sudo apt-get install --yes fish fonts-dejavu-core strace zsh
       - name: Allow the user namespaces of Kafka's tests, the full-disk tests and the pod tests
         run: sudo sysctl --write kernel.apparmor_restrict_unprivileged_userns=0
@@ -52,7 +67,7 @@ jobs:
       - uses: ./.github/actions/rust
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.10"
+          python-version: "3.15"
       - run: rustup target add x86_64-unknown-linux-musl
       - run: make build develop server
       # The tests of the image need root, to give its files their owner and to run the server as its user.
@@ -82,7 +97,7 @@ jobs:
       - uses: ./.github/actions/rust
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.13"
+          python-version: "3.15"
       - run: make demo
       - run: cargo test --locked -p chronik-log -p chronik-node -p chronik-server -- --include-ignored
       - run: make install
@@ -97,8 +112,7 @@ jobs:
       - uses: ./.github/actions/rust
       - uses: actions/setup-python@v6
         with:
-          # The last version with a coarse monotonic clock.
-          python-version: "3.12"
+          python-version: "3.15"
       - run: python -m venv .venv
       - run: .venv/Scripts/python -m pip install --requirement tests/requirements.txt .
       - run: .venv/Scripts/python -m chronik demo

@@ -71,7 +71,7 @@ jobs:
       - uses: ./.github/actions/rust
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.10"
+          python-version: "3.15"
       - run: bash .ci/release windows-x86_64
       - run: for file in dist/*; do bash .ci/check-package "$file"; done
       - uses: actions/upload-artifact@v6
@@ -95,11 +95,11 @@ jobs:
       - uses: ./.github/actions/rust
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.10"
+          python-version: "3.15"
       - run: make release RELEASE=${{ matrix.name }}
       - name: Install it on Alpine and run the README's tests and the demo
         run: |
-          docker run --rm --volume "$PWD:/chronik:ro" --workdir /tmp python:3.13-alpine sh -c \
+          docker run --rm --volume "$PWD:/chronik:ro" --workdir /tmp python:3.15-alpine sh -c \
             'apk add --no-cache bash && for file in /chronik/dist/*; do bash /chronik/.ci/check-package "$file"; done'
       - uses: actions/upload-artifact@v6
         with:
@@ -122,7 +122,7 @@ jobs:
       - uses: ./.github/actions/rust
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.10"
+          python-version: "3.15"
       - run: make release RELEASE=${{ matrix.name }}
       - name: Unpack the archive and run a node
         working-directory: ${{ runner.temp }}
