@@ -65,5 +65,5 @@ def machine_faults(tmp_path_factory):
     if sys.platform != "linux" or not shutil.which("cc"):
         pytest.skip("needs Linux and a C compiler")
     library, source = tmp_path_factory.mktemp("faults") / "faults.so", Path(__file__).with_name("machine_faults.c")
-    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, source, "-ldl"], check=True, timeout=60)
+    subprocess.run(["cc", "-std=c23", "-shared", "-fPIC", "-o", library, source, "-ldl"], check=True, timeout=60)
     return str(library)

@@ -13,7 +13,7 @@ int clock_gettime(clockid_t clock, struct timespec *time) {
     static int (*real)(clockid_t, struct timespec *);
     if (!real) real = dlsym(RTLD_NEXT, "clock_gettime");
     int result = real(clock, time), error = errno;
-    const char *file = clock == CLOCK_REALTIME ? getenv("CLOCK_AHEAD_FILE") : NULL;
+    const char *file = clock == CLOCK_REALTIME ? getenv("CLOCK_AHEAD_FILE") : nullptr;
     if (file && access(file, F_OK) == 0) time->tv_sec += 600;
     errno = error;
     return result;
@@ -24,6 +24,6 @@ int pthread_create(pthread_t *thread, const pthread_attr_t *attributes, void *(*
     static _Atomic int started;
     const char *limit = getenv("THREADS_MAX");
     if (limit && started++ >= atoi(limit)) return EAGAIN;
-    __typeof__(pthread_create) *real = dlsym(RTLD_NEXT, "pthread_create");
+    typeof(pthread_create) *real = dlsym(RTLD_NEXT, "pthread_create");
     return real(thread, attributes, run, argument);
 }
