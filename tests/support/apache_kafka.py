@@ -45,6 +45,7 @@ READY_TEXT = "Kafka Server started"
 DEPENDENCY = (
     "<dependency><groupId>org.apache.kafka</groupId><artifactId>{}</artifactId><version>{}</version></dependency>"
 )
+# slf4j-simple has the version of Kafka's slf4j-api, so that the reference runs with the libraries of its release.
 POM = """<project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion><groupId>chronik</groupId><artifactId>kafka</artifactId><version>1</version>
   <dependencies>

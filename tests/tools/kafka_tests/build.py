@@ -46,16 +46,18 @@ ARTIFACTS = {
         "kafka-tools:test",
     ),
 }
-# The published POMs omit the dependencies of tests.
+# The published POMs omit the dependencies of tests. The shim needs Javassist and Objenesis.
 LIBRARIES = (
     "junit:junit:4.13.2",
-    "org.apache.logging.log4j:log4j-slf4j-impl:2.25.5",
-    "org.bouncycastle:bcpkix-jdk18on:1.80",
+    "org.apache.logging.log4j:log4j-slf4j-impl:2.25.5",  # must match the log4j-core that Kafka depends on
+    "org.bouncycastle:bcpkix-jdk18on:1.87",
     "org.hamcrest:hamcrest:3.0",
-    "org.javassist:javassist:3.30.2-GA",
-    "org.junit.jupiter:junit-jupiter:5.14.4",
-    "org.junit.platform:junit-platform-launcher:1.14.4",
-    "org.mockito:mockito-junit-jupiter:5.20.0",
+    "org.javassist:javassist:3.33.0-GA",
+    # Kafka's tests are compiled against JUnit 5, on which kafka-test-common-runtime depends.
+    "org.junit.jupiter:junit-jupiter:5.14.5",
+    "org.junit.platform:junit-platform-launcher:1.14.5",
+    "org.mockito:mockito-junit-jupiter:5.25.0",
+    "org.objenesis:objenesis:3.6",
 )
 
 
