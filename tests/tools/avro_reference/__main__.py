@@ -21,6 +21,8 @@ from tests.tools.avro_reference.protobuf import FileGenerator
 from tests.tools.avro_reference.records import round_trip
 from tests.tools.avro_reference.schemas import Generator, kind
 
+# Avro 1.12.2 rejects a reference to a named type that is written as an object, such as `{"type": "Order"}`. chronik
+# follows 1.12.1, which accepts that form, so that such schemas of older clients remain valid.
 VERSION, WIRE_VERSION = "1.12.1", "7.2.2"
 FOLDER = ROOT / "target" / f"avro-{VERSION}-wire-{WIRE_VERSION}"
 RECORDED = ROOT / "rust/chronik-schema/tests/avro_recorded"
