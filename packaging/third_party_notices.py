@@ -27,9 +27,10 @@ WIDTH = 100
 
 # The published archives of these crates have no license file. The values are files in `licenses/crates`.
 SUPPLIED_LICENSES = {
-    "cms": "apache.txt",
     "fxhash": "apache.txt",
     "jsonschema-regex": "jsonschema.txt",
+    "libmimalloc-sys": "mimalloc.txt",
+    "mimalloc": "mimalloc.txt",
 }
 LICENSE_FILE = re.compile(r"(licen[cs]e|copying|copyright|notice)([-.].*)?(?<!\.rs)", re.IGNORECASE)
 NOTICE_FILE = re.compile(r"notice|copyright|third-party", re.IGNORECASE)
