@@ -19,7 +19,7 @@ pub const PARTITIONS_NAMED_MAX: usize = 5;
 /// The interval at which `rebalance` and `repair` check the partitions that they wait for.
 pub const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long `repair` waits for a node to read a whole corrupt replica.
-pub const SALVAGE_TIMEOUT: Duration = Duration::from_secs(3600);
+pub const SALVAGE_TIMEOUT: Duration = Duration::from_hours(1);
 /// The interval between progress messages if there is no progress bar.
 pub const NOTICE_INTERVAL: Duration = Duration::from_secs(5);
 /// The maximum number of rows per list that `describe` shows in a terminal.

@@ -200,7 +200,7 @@ impl<R: BufRead> Reader<R> {
             if read == 0 {
                 return Ok(None);
             }
-            if self.buffer.strip_suffix(b"\n").unwrap_or(&self.buffer).len() > self.line_bytes_max {
+            if self.buffer.trim_suffix(b"\n").len() > self.line_bytes_max {
                 return Err(ReadError::LineTooLong { line, bytes_max: self.line_bytes_max });
             }
             let text = self.buffer.trim_ascii();

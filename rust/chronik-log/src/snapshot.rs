@@ -144,7 +144,7 @@ pub(crate) fn file_name(index: Index) -> String {
 }
 
 pub(crate) fn parse_file_name(name: &str) -> Option<Index> {
-    name.strip_prefix(PREFIX)?.strip_suffix(SUFFIX)?.parse().ok().map(Index)
+    name.strip_circumfix(PREFIX, SUFFIX)?.parse().ok().map(Index)
 }
 
 /// The code that stores a snapshot. Each writer uses its own temporary name, because two may store the same

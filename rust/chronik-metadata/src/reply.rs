@@ -28,11 +28,7 @@ impl ItemError {
     /// the longest strings of a command.
     pub(crate) fn new(code: ErrorCode, message: impl Into<String>) -> Self {
         let mut message = message.into();
-        let mut end = message.len().min(limits::STRING_BYTES_MAX);
-        while !message.is_char_boundary(end) {
-            end -= 1;
-        }
-        message.truncate(end);
+        message.truncate(message.floor_char_boundary(limits::STRING_BYTES_MAX));
         ItemError { code, message }
     }
 }

@@ -310,9 +310,9 @@ pub const STORE_BYTES_MAX: u64 = 64 << 20;
 /// The maximum iteration count of a password-based key derivation. Java has the same limit.
 pub const KEY_DERIVATION_ITERATIONS_MAX: i64 = 5_000_000;
 /// How long before its expiry a certificate causes a warning.
-pub const CERTIFICATE_EXPIRY_NOTICE: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+pub const CERTIFICATE_EXPIRY_NOTICE: Duration = Duration::from_hours(30 * 24);
 /// How often the warning about an expiring certificate is repeated.
-pub const CERTIFICATE_WARNING_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
+pub const CERTIFICATE_WARNING_INTERVAL: Duration = Duration::from_hours(24);
 /// The minimum length of the peer secret. Any dialer can obtain an HMAC made with the secret and test guesses
 /// offline.
 pub const PEER_SECRET_BYTES_MIN: usize = 16;

@@ -183,7 +183,7 @@ fn parse_context(text: &str) -> Result<String, RegistryError> {
         let message = format!("The specified context '{}' is not valid.", names::excerpt(text));
         return Err(RegistryError::new(code::INVALID_SUBJECT, message).with_advice("Remove the ':'."));
     }
-    Ok(format!(".{}", name.strip_prefix('.').unwrap_or(name)))
+    Ok(format!(".{}", name.trim_prefix('.')))
 }
 
 fn parse_version(text: &str) -> Result<Option<i32>, RegistryError> {

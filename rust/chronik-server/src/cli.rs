@@ -225,7 +225,7 @@ const UNEXPECTED_ARGUMENT_MESSAGE: &str = "unexpected argument, not shown becaus
 
 fn has_sensitive_setting(args: &[std::ffi::OsString]) -> bool {
     args.iter().filter_map(|arg| arg.to_str()).any(|arg| {
-        let name = displayable_name(arg.strip_prefix("--set=").unwrap_or(arg));
+        let name = displayable_name(arg.trim_prefix("--set="));
         broker_key(SettingName::parse(name).key).is_some_and(|key| key.sensitive)
     })
 }

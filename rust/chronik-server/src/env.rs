@@ -87,7 +87,7 @@ pub fn find_variable(name: &str) -> Option<&'static Variable> {
 /// through.
 pub(crate) fn unquote(value: &str) -> &str {
     let value = value.trim();
-    let strip_quotes = |quote: char| value.strip_prefix(quote)?.strip_suffix(quote);
+    let strip_quotes = |quote: char| value.strip_circumfix(quote, quote);
     strip_quotes('"').or_else(|| strip_quotes('\'')).unwrap_or(value).trim()
 }
 

@@ -272,7 +272,7 @@ async fn await_security_metadata(broker: &BrokerParts, api: ApiKey) -> Result<()
     let registered_offset = registered.flatten().ok_or(CloseReason::NotCaughtUp)?;
     let has_caught_up =
         broker.controller.await_image(deadline_ms, |image| image.offset >= registered_offset).await;
-    has_caught_up.then_some(()).ok_or(CloseReason::NotCaughtUp)
+    has_caught_up.ok_or(CloseReason::NotCaughtUp)
 }
 
 /// Returns how the I/O layer must order a request within its connection. A frame without a readable API key

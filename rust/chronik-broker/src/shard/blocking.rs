@@ -1,5 +1,6 @@
 //! Runs blocking file system work on another thread, so that it does not stall the shard.
 
+use std::mem::DropGuard;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -16,14 +17,16 @@ pub(crate) fn run<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> LocalFuture<Option<T>> {
     let state = Arc::new(Mutex::new(BlockingTaskState { should_run: true, result: None }));
-    let guard = CancelGuard(Arc::clone(&state));
+    let guard = DropGuard::new(Arc::clone(&state), |state| {
+        *state.lock() = BlockingTaskState { should_run: false, result: None }
+    });
     let has_run = runtime.run_blocking(Box::new(move || {
         let mut state = state.lock();
         state.result = state.should_run.then(work);
     }));
     Box::pin(async move {
         has_run.await;
-        guard.take_result()
+        guard.lock().result.take()
     })
 }
 
@@ -31,18 +34,4 @@ pub(crate) fn run<T: Send + 'static>(
 struct BlockingTaskState<T> {
     should_run: bool,
     result: Option<T>,
-}
-
-struct CancelGuard<T>(Arc<Mutex<BlockingTaskState<T>>>);
-
-impl<T> CancelGuard<T> {
-    fn take_result(self) -> Option<T> {
-        self.0.lock().result.take()
-    }
-}
-
-impl<T> Drop for CancelGuard<T> {
-    fn drop(&mut self) {
-        *self.0.lock() = BlockingTaskState { should_run: false, result: None };
-    }
 }

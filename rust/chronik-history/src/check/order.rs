@@ -132,8 +132,7 @@ fn check_producer_order(
     }
     for ((producer, _), mut sent) in producers {
         sort_by_send_order(&mut sent);
-        for pair in sent.windows(2) {
-            let [earlier, later] = pair else { continue };
+        for [earlier, later] in sent.array_windows() {
             if earlier.value.offset > later.value.offset {
                 report_reordering(findings, partition, producer, earlier.value, later.value);
             }

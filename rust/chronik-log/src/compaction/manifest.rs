@@ -205,7 +205,7 @@ pub(crate) fn file_name((up_to, tombstones_below): PrefixId, number: u32) -> Str
 
 /// Parses the prefix id and file number from a file name. Returns `None` for any other file.
 pub(crate) fn parse_file_name(name: &str) -> Option<(PrefixId, u32)> {
-    let mut parts = name.strip_prefix(PREFIX)?.strip_suffix(SUFFIX)?.splitn(3, '-');
+    let mut parts = name.strip_circumfix(PREFIX, SUFFIX)?.splitn(3, '-');
     let up_to = Offset(parts.next()?.parse().ok()?);
     let tombstones_below = Offset(parts.next()?.parse().ok()?);
     Some(((up_to, tombstones_below), parts.next()?.parse().ok()?))
@@ -213,7 +213,7 @@ pub(crate) fn parse_file_name(name: &str) -> Option<(PrefixId, u32)> {
 
 /// Returns the name of the index file that belongs to the prefix file `file_name`.
 pub(crate) fn index_file_name(file_name: &str) -> String {
-    format!("{}{INDEX_SUFFIX}", file_name.strip_suffix(SUFFIX).unwrap_or(file_name))
+    format!("{}{INDEX_SUFFIX}", file_name.trim_suffix(SUFFIX))
 }
 
 /// Whether `name` is a data file or an index file of a compacted prefix.

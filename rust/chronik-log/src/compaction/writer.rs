@@ -130,7 +130,7 @@ impl PrefixWriter {
         self.to.disk.wait_for_removals();
         let full =
             || DiskError::from_io("compact", (*self.to.dir).as_ref(), std::io::ErrorKind::StorageFull.into());
-        fits().then_some(()).ok_or_else(full)
+        fits().ok_or_else(full)
     }
 
     /// Flushes, syncs and closes the current file, if there is one, and moves its index out of memory.

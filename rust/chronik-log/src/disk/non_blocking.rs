@@ -8,6 +8,7 @@
 
 use std::cell::RefCell;
 use std::fmt;
+use std::mem::DropGuard;
 use std::sync::Arc;
 
 use super::{DiskError, DiskFile};
@@ -65,20 +66,12 @@ thread_local! {
     static READ_MODE: RefCell<ReadMode> = const { RefCell::new(ReadMode::Blocking) };
 }
 
-/// Drop guard that restores blocking reads on this thread, even after a panic.
-struct BlockingModeGuard;
-
-impl Drop for BlockingModeGuard {
-    fn drop(&mut self) {
-        READ_MODE.set(ReadMode::Blocking);
-    }
-}
-
 /// Runs `read` with non-blocking file reads on this thread. If a range was not cached, that range is returned
 /// as well; the caller must then discard the result, prefetch the range and try again.
 pub fn read_non_blocking<R>(read: impl FnOnce() -> R) -> (R, Option<ColdBytes>) {
     READ_MODE.set(ReadMode::NonBlocking { missed: None });
-    let guard = BlockingModeGuard;
+    // Blocking reads must be restored after a panic too.
+    let guard = DropGuard::new((), |()| READ_MODE.set(ReadMode::Blocking));
     let result = read();
     let missed = match READ_MODE.take() {
         ReadMode::NonBlocking { missed } => missed,

@@ -32,7 +32,7 @@ fn parse_duration_ms(text: &str) -> Option<i64> {
     let text = text.to_ascii_uppercase();
     let (negated, text) = match text.strip_prefix('-') {
         Some(rest) => (true, rest),
-        None => (false, text.strip_prefix('+').unwrap_or(&text)),
+        None => (false, text.trim_prefix('+')),
     };
     let text = text.strip_prefix('P')?;
     let (days, time) = match text.split_once('T') {

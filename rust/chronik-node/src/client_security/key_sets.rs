@@ -37,7 +37,7 @@ pub(super) fn open_key_source(
         // The URL itself contains the key set (RFC 2397).
         Some(("data", text)) => Arc::new(KeySet::parse(text.trim_start_matches(','))?),
         Some(("file", path)) => {
-            let path = crate::platform::path_from_url(path.strip_prefix("//").unwrap_or(path));
+            let path = crate::platform::path_from_url(path.trim_prefix("//"));
             Arc::new(FileKeySource {
                 keys: Reloadable::read(listener, vec![path.clone()], || read_key_file(&path))?,
                 path,

@@ -2,6 +2,7 @@
 //! connections over the shards, round robin.
 
 use std::io;
+use std::mem::DropGuard;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -25,7 +26,6 @@ use crate::network::ports::ListeningPort;
 use crate::shard::Shard;
 use crate::shard::hosted::HostedNode;
 use crate::shard::port::ShardEvent;
-use crate::telemetry::stats::IoCounters;
 use crate::{limits, platform};
 
 static NEXT_CONNECTION_ID: AtomicU64 = AtomicU64::new(1);
@@ -156,7 +156,8 @@ fn spawn_connection(
     let counters = Arc::clone(&hosted.counters.io);
     let budget = Rc::clone(&hosted.budget);
     counters.connections_accepted.add(1);
-    let open = OpenConnectionGuard::new(Arc::clone(&counters));
+    counters.connections_open.add(1);
+    let open = DropGuard::new(Arc::clone(&counters), |counters| counters.connections_open.subtract(1));
     let (broker, client) = (Rc::clone(&hosted.broker), connection.peer);
     let (id, reached_limits) = (connection.id, Arc::clone(&hosted.state.config.reached_limits));
     let serve = move |registration: Registration| async move {
@@ -199,22 +200,6 @@ fn spawn_connection(
         }
     };
     hosted.connections.add(id, |registration| hosted.scope.spawn_abortable(serve(registration)));
-}
-
-/// Keeps a connection counted in the `connections_open` gauge until it is dropped.
-struct OpenConnectionGuard(Arc<IoCounters>);
-
-impl OpenConnectionGuard {
-    fn new(counters: Arc<IoCounters>) -> OpenConnectionGuard {
-        counters.connections_open.add(1);
-        OpenConnectionGuard(counters)
-    }
-}
-
-impl Drop for OpenConnectionGuard {
-    fn drop(&mut self) {
-        self.0.connections_open.subtract(1);
-    }
 }
 
 /// Whether an `accept` error affects only the connection at the head of the queue, so that the loop can

@@ -143,7 +143,7 @@ pub fn split_at_colons(text: &str) -> Vec<&str> {
         Some((host, after)) => {
             let mut parts = vec![host];
             if !after.is_empty() {
-                parts.extend(after.strip_prefix(':').unwrap_or(after).split(':'));
+                parts.extend(after.trim_prefix(':').split(':'));
             }
             parts
         }

@@ -60,7 +60,7 @@ impl SecurityReview<'_> {
                 "the listener's name must be in lowercase; write listener.name.{lowercase}"
             ));
         }
-        let unprefixed_key = key.strip_prefix("chronik.").unwrap_or(key);
+        let unprefixed_key = key.trim_prefix("chronik.");
         let (feature, is_used) = if unprefixed_key.starts_with("ssl.") {
             ("TLS", listener.protocol.has_tls())
         } else if unprefixed_key.starts_with("sasl.")

@@ -46,7 +46,7 @@ impl SecurityReview<'_> {
         for (name, _) in
             config.iter().filter(|(name, value)| !value.is_empty() && is_security_critical(name, value))
         {
-            let unprefixed_key = name.strip_prefix("chronik.").unwrap_or(name);
+            let unprefixed_key = name.trim_prefix("chronik.");
             let reason = if unprefixed_key.starts_with("ssl.") && !has_tls {
                 "no listener uses TLS; add an SSL or SASL_SSL listener to listeners, or remove the setting"
             } else if unprefixed_key.starts_with("sasl.") && !has_sasl {

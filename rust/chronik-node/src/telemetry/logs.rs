@@ -8,6 +8,7 @@
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::fmt::{self, Write};
+use std::mem::DropGuard;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
 use std::sync::{Arc, MutexGuard, Once, PoisonError};
@@ -147,14 +148,11 @@ pub fn log_lines_dropped() -> u64 {
 
 /// Reports the suppressed lines of the current node periodically, and once more when the node stops.
 pub(crate) async fn report_suppressed_lines() {
-    struct ReportOnDrop(Arc<NodeLog>);
-    impl Drop for ReportOnDrop {
-        fn drop(&mut self) {
-            let _scope = LogScope::enter(&self.0);
-            self.0.rates.report_suppressed();
-        }
-    }
-    while let Some(_report) = LogScope::current().map(ReportOnDrop) {
+    while let Some(log) = LogScope::current() {
+        let _report = DropGuard::new(log, |log| {
+            let _scope = LogScope::enter(&log);
+            log.rates.report_suppressed();
+        });
         tokio::time::sleep(limits::LOG_RATE_WINDOW).await;
     }
 }
@@ -240,11 +238,7 @@ impl LineText {
     fn into_truncated_string(mut self) -> String {
         self.message.push_str(&self.fields);
         if self.message.len() > limits::LOG_LINE_BYTES_MAX {
-            let mut end = limits::LOG_LINE_BYTES_MAX;
-            while !self.message.is_char_boundary(end) {
-                end -= 1;
-            }
-            self.message.truncate(end);
+            self.message.truncate(self.message.floor_char_boundary(limits::LOG_LINE_BYTES_MAX));
             self.message.push('…');
         }
         self.message

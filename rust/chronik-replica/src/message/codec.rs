@@ -193,7 +193,7 @@ impl ReplicaMessage {
                     (commit.is_none() || status.member == status.leader)
                         && status.checkpoint.is_none_or(|checkpoint| Some(checkpoint.index) <= commit)
                 });
-                is_consistent.then_some(()).ok_or(DecodeError::inconsistent("a status contradicts itself"))
+                is_consistent.ok_or(DecodeError::inconsistent("a status contradicts itself"))
             }
             _ => Ok(()),
         }

@@ -158,8 +158,7 @@ impl PendingReadies {
     /// it to Raft as persisted.
     fn send_synced_messages(&mut self, member: &mut RaftMember, env: &Environment, outbox: &mut Outbox) {
         let mut newest = None;
-        while self.unsynced.front().is_some_and(|unsynced| !unsynced.needs_sync) {
-            let Some(unsynced) = self.unsynced.pop_front() else { break };
+        while let Some(unsynced) = self.unsynced.pop_front_if(|unsynced| !unsynced.needs_sync) {
             newest = Some(unsynced.number);
             member.send_all(unsynced.messages, env, outbox);
         }

@@ -36,7 +36,7 @@ pub(super) fn to_text(bytes: &[u8], scale: usize) -> Option<String> {
 /// The shortest encoding of a number such as `-1.5` or `2E+3`. `None` unless the type can hold it exactly.
 pub(super) fn from_text(text: &str, precision: usize, scale: usize) -> Option<Vec<u8>> {
     let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
-    let unsigned = mantissa.strip_prefix(['-', '+']).unwrap_or(mantissa);
+    let unsigned = mantissa.trim_prefix(['-', '+']);
     let (whole, fraction) = unsigned.split_once('.').unwrap_or((unsigned, ""));
     let digits = [whole, fraction].concat();
     if digits.is_empty() || !digits.bytes().all(|digit| digit.is_ascii_digit()) {
@@ -63,7 +63,7 @@ pub(super) fn from_text(text: &str, precision: usize, scale: usize) -> Option<Ve
     if mantissa.starts_with('-') {
         negate(&mut bytes);
     }
-    let redundant = bytes.windows(2).take_while(|pair| pair[0] == sign_byte(pair[1])).count();
+    let redundant = bytes.array_windows().take_while(|[byte, next]| *byte == sign_byte(*next)).count();
     Some(bytes.split_off(redundant))
 }
 

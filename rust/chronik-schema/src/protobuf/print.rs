@@ -255,8 +255,10 @@ impl Printer<'_> {
         let mut next_index = 0;
         for block in &blocks {
             let declared = if self.style == Style::Canonical { 0 } else { block.declared().count() };
-            while declared > 0 && explicit.front().is_some_and(|(index, _)| *index <= next_index) {
-                explicit.pop_front().iter().for_each(|(_, message)| self.message(message));
+            while declared > 0
+                && let Some((_, message)) = explicit.pop_front_if(|(index, _)| *index <= next_index)
+            {
+                self.message(&message);
                 next_index += 1;
             }
             next_index += declared;

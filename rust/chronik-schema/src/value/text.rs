@@ -88,7 +88,7 @@ pub(crate) fn parse_timestamp(text: &str) -> Option<i64> {
     let (date, time) = text.split_once(['T', ' '])?;
     let (time, offset) = match time.split_once(['+', '-']) {
         Some((local, offset)) => (local, parse_time(offset)? * if time.contains('-') { -1 } else { 1 }),
-        None => (time.strip_suffix('Z').unwrap_or(time), 0),
+        None => (time.trim_suffix('Z'), 0),
     };
     Some(parse_date(date)? * MICROS_PER_DAY + parse_time(time)? - offset)
 }

@@ -287,7 +287,7 @@ impl Translator<'_> {
             Some((_, ascii, unicode)) => (*if self.has_flag('U') { unicode } else { ascii }).to_owned(),
             // General categories, scripts and binary properties have the names that Unicode gives them.
             None if name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | '=')) => {
-                format!(r"\p{{{}}}", name.strip_prefix("Is").unwrap_or(name))
+                format!(r"\p{{{}}}", name.trim_prefix("Is"))
             }
             None => return Err(format!("unknown character property {name:?}")),
         };

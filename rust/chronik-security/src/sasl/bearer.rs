@@ -53,7 +53,7 @@ impl BearerExchange {
 fn parse_first_message(message: &[u8]) -> Option<(String, &str)> {
     let (header, pairs) = std::str::from_utf8(message).ok()?.split_once(SEPARATOR)?;
     let pairs = pairs.strip_suffix(SEPARATOR)?.strip_suffix(SEPARATOR)?;
-    let authorization_id = header.strip_prefix("n,")?.strip_suffix(',')?;
+    let authorization_id = header.strip_circumfix("n,", ',')?;
     let authorization_id =
         if authorization_id.is_empty() { authorization_id } else { authorization_id.strip_prefix("a=")? };
     let token = pairs.split(SEPARATOR).find_map(|pair| pair.strip_prefix("auth="))?;

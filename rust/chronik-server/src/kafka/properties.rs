@@ -57,7 +57,7 @@ fn split_entry(line: &str) -> (&str, &str) {
     });
     let (name, rest) = line.split_at(end.unwrap_or(line.len()));
     let rest = rest.trim_start_matches(WHITE_SPACE);
-    (name, rest.strip_prefix(['=', ':']).unwrap_or(rest).trim_start_matches(WHITE_SPACE))
+    (name, rest.trim_prefix(['=', ':']).trim_start_matches(WHITE_SPACE))
 }
 
 fn unescape(text: &str) -> Option<String> {

@@ -50,9 +50,7 @@ pub fn setting_name(variable: &str) -> Option<String> {
         return Some((*setting).to_owned());
     }
     // Bitnami's variable for the client authentication of one listener.
-    if let Some(listener) =
-        variable.strip_prefix("KAFKA_TLS_").and_then(|rest| rest.strip_suffix("_CLIENT_AUTH"))
-    {
+    if let Some(listener) = variable.strip_circumfix("KAFKA_TLS_", "_CLIENT_AUTH") {
         return Some(format!("listener.name.{}.ssl.client.auth", listener.to_lowercase()));
     }
     let name = variable.strip_prefix(BITNAMI_PREFIX).or_else(|| variable.strip_prefix(PREFIX))?;

@@ -329,9 +329,9 @@ fn check_environment(environment: &SortedMap<String, String>, findings: &mut Fin
 /// Returns the supported variables whose names are most similar to the unknown `name`. The common prefix is
 /// ignored in the comparison.
 fn suggest_variables(name: &str) -> Vec<&'static str> {
-    let without_prefix = |name: &'static str| name.strip_prefix(VARIABLE_PREFIX).unwrap_or(name);
+    let without_prefix = |name: &'static str| name.trim_prefix(VARIABLE_PREFIX);
     let known = || env::ALL.iter().map(|known| without_prefix(known.name));
-    let name = name.strip_prefix(VARIABLE_PREFIX).unwrap_or(name);
+    let name = name.trim_prefix(VARIABLE_PREFIX);
     let suggestions = nearest_among(name, known())
         .map_or_else(|| names_with_all_words(name, known()), |nearest| vec![nearest]);
     env::ALL

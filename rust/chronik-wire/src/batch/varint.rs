@@ -179,6 +179,6 @@ pub(super) fn put_varlong(out: &mut Vec<u8>, value: i64) {
 
 /// Returns the encoded size of a zigzag varint.
 pub(super) const fn varlong_encoded_len(value: i64) -> usize {
-    let bits = 64 - (((value << 1) ^ (value >> 63)) as u64 | 1).leading_zeros() as usize;
+    let bits = (((value << 1) ^ (value >> 63)) as u64 | 1).bit_width() as usize;
     bits.div_ceil(7)
 }

@@ -149,10 +149,7 @@ impl Format<String> for Short {
     const BYTES_MIN: usize = 2;
 
     fn put(value: &String, out: &mut Vec<u8>) {
-        let mut end = value.len().min(usize::from(u16::MAX));
-        while !value.is_char_boundary(end) {
-            end -= 1;
-        }
+        let end = value.floor_char_boundary(usize::from(u16::MAX));
         (end as u16).put(out);
         out.extend(value.bytes().take(end));
     }

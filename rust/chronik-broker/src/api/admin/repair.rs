@@ -247,7 +247,7 @@ async fn salvage_replica(
         if has_peers {
             check_no_other_voter(broker, key).await.map_err(|cause| failed(&cause))?;
         }
-        salvage::apply(&context, key).await.map_err(disk_error)?.then_some(()).ok_or_else(is_intact)?;
+        salvage::apply(&context, key).await.map_err(disk_error)?.ok_or_else(is_intact)?;
         // The corrupt peer of a pair holds the same election by itself, which fails a concurrent one.
         if has_peers && fence_other_replicas(broker, key).await.is_err() {
             fence_other_replicas(broker, key).await?;

@@ -207,7 +207,7 @@ type StateWrite = LocalFuture<ShareReply>;
 
 /// Asserts that the acquired ranges are ordered, do not overlap, and lie within the batches that were read.
 fn assert_acquired_ranges_valid(acquired: &[AcquiredRange], read: &[LogBatchRange]) {
-    let in_order = acquired.windows(2).all(|pair| pair[0].last < pair[1].first);
+    let in_order = acquired.array_windows().all(|[earlier, later]| earlier.last < later.first);
     let is_within_read = read.first().zip(read.last()).is_some_and(|(first, last)| {
         acquired
             .iter()

@@ -126,7 +126,7 @@ fn validate(
             return Err(ErrorCode::INVALID_RECORD_STATE);
         }
         previous_last = ack.last.0;
-        more_runs += 2 + ack.types.windows(2).filter(|pair| pair.first() != pair.last()).count();
+        more_runs += 2 + ack.types.array_windows().filter(|[earlier, later]| earlier != later).count();
     }
     if window.run_count() + more_runs > limits::RUNS_MAX {
         return Err(ErrorCode::INVALID_REQUEST);

@@ -1,6 +1,7 @@
 //! Tests a connection against an echo service: response order, limits, invalid input and disconnects.
 
 use std::cell::{Cell, RefCell};
+use std::mem::DropGuard;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -22,14 +23,6 @@ struct Echo {
     parked: Rc<Cell<usize>>,
 }
 
-struct ParkedGuard(Rc<Cell<usize>>);
-
-impl Drop for ParkedGuard {
-    fn drop(&mut self) {
-        self.0.set(self.0.get() - 1);
-    }
-}
-
 impl Service for Echo {
     fn request_class(&self, frame: &Bytes) -> RequestClass {
         match frame.first() {
@@ -46,7 +39,7 @@ impl Service for Echo {
             match frame.first() {
                 Some(b'w') => {
                     echo.parked.set(echo.parked.get() + 1);
-                    let _parked = ParkedGuard(Rc::clone(&echo.parked));
+                    let _parked = DropGuard::new(&echo.parked, |parked| parked.update(|count| count - 1));
                     echo.release.notified().await;
                 }
                 Some(b'x') => return Err(CloseReason::CannotRespond("told to")),

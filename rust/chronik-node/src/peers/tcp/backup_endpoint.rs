@@ -6,8 +6,9 @@
 //! [session](super::backup) it requests.
 
 use std::io::{self, Write};
+use std::mem::DropGuard;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
@@ -39,9 +40,6 @@ pub(crate) struct BackupEndpoint {
     address: SocketAddr,
     secret: PeerSecret,
 }
-
-/// Removes the endpoint's file when it is dropped.
-struct PublishedFile(PathBuf);
 
 impl BackupEndpoint {
     fn new(port: u16, secret: &str) -> BackupEndpoint {
@@ -99,8 +97,9 @@ impl BackupEndpoint {
         let (listeners, path) = (port.listen()?, data_dir.join(FILE_NAME));
         // A file that a crash has left may have other links or permissions, so it is not overwritten.
         let _ = std::fs::remove_file(&path);
-        let file = Rc::new(PublishedFile(path));
-        platform::create_private_file(&file.0)?
+        // The removal may fail: the command ignores the file unless a node has locked the directory.
+        let file = Rc::new(DropGuard::new(path, |path| _ = std::fs::remove_file(path)));
+        platform::create_private_file(&file)?
             .write_all(format!("{} {secret}", endpoint.address.port()).as_bytes())?;
         for listener in listeners {
             let accept =
@@ -128,13 +127,6 @@ impl BackupEndpoint {
                 }
             });
         }
-    }
-}
-
-impl Drop for PublishedFile {
-    fn drop(&mut self) {
-        // The command ignores the file unless a node has locked the directory, and each start replaces it.
-        let _ = std::fs::remove_file(&self.0);
     }
 }
 

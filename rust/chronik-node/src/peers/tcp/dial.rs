@@ -4,6 +4,7 @@
 //! resolved addresses are tried in order until a handshake succeeds.
 
 use std::io;
+use std::mem::DropGuard;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -138,25 +139,6 @@ pub(super) fn limit_unsent_bytes(stream: &TcpStream) {
 
 static LOOKUPS_IN_FLIGHT: AtomicUsize = AtomicUsize::new(0);
 
-/// Counts a DNS lookup toward the limit on concurrent lookups while its thread runs.
-struct LookupPermit;
-
-impl LookupPermit {
-    fn acquire() -> io::Result<LookupPermit> {
-        if LOOKUPS_IN_FLIGHT.fetch_add(1, Ordering::Relaxed) >= limits::DNS_LOOKUPS_MAX {
-            LOOKUPS_IN_FLIGHT.fetch_sub(1, Ordering::Relaxed);
-            return Err(io::Error::other("too many DNS lookups are in flight; check the DNS server"));
-        }
-        Ok(LookupPermit)
-    }
-}
-
-impl Drop for LookupPermit {
-    fn drop(&mut self) {
-        LOOKUPS_IN_FLIGHT.fetch_sub(1, Ordering::Relaxed);
-    }
-}
-
 /// Resolves `host:port` to socket addresses.
 ///
 /// A DNS lookup can take half a minute, and must block neither the calling thread nor the shutdown of its
@@ -165,7 +147,12 @@ async fn resolve(address: &str) -> io::Result<Vec<SocketAddr>> {
     if let Ok(socket_address) = address.parse() {
         return Ok(vec![socket_address]);
     }
-    let (permit, name) = (LookupPermit::acquire()?, address.to_owned());
+    let earlier_lookups = LOOKUPS_IN_FLIGHT.fetch_add(1, Ordering::Relaxed);
+    let permit = DropGuard::new((), |()| _ = LOOKUPS_IN_FLIGHT.fetch_sub(1, Ordering::Relaxed));
+    if earlier_lookups >= limits::DNS_LOOKUPS_MAX {
+        return Err(io::Error::other("too many DNS lookups are in flight; check the DNS server"));
+    }
+    let name = address.to_owned();
     let (sender, found) = oneshot::channel();
     std::thread::Builder::new().name("chronik-names".to_owned()).spawn(move || {
         let socket_addresses = name.to_socket_addrs().map(Iterator::collect);

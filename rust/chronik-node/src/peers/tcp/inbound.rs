@@ -3,6 +3,7 @@
 
 use std::future::poll_fn;
 use std::io;
+use std::mem::DropGuard;
 use std::net::SocketAddr;
 use std::rc::{Rc, Weak};
 
@@ -39,7 +40,9 @@ pub(crate) async fn run_accept_loop(
                     tracing::warn!(client = %address, "peer connection rejected: too many open connections");
                     continue;
                 }
-                let open = InboundConnectionGuard::new(&peers);
+                peers.inbound_open.update(|count| count + 1);
+                let open =
+                    DropGuard::new(Rc::clone(&peers), |peers| peers.inbound_open.update(|count| count - 1));
                 let (peers, shard, task_scope) = (Rc::clone(&peers), Weak::clone(&shard), Rc::clone(&scope));
                 scope.spawn(async move {
                     let _open = open;
@@ -53,22 +56,6 @@ pub(crate) async fn run_accept_loop(
                 tokio::time::sleep(limits::ACCEPT_PAUSE).await;
             }
         }
-    }
-}
-
-/// Counts an inbound connection toward the connection limit until it is dropped.
-struct InboundConnectionGuard(Rc<Peers>);
-
-impl InboundConnectionGuard {
-    fn new(peers: &Rc<Peers>) -> InboundConnectionGuard {
-        peers.inbound_open.set(peers.inbound_open.get() + 1);
-        InboundConnectionGuard(Rc::clone(peers))
-    }
-}
-
-impl Drop for InboundConnectionGuard {
-    fn drop(&mut self) {
-        self.0.inbound_open.set(self.0.inbound_open.get() - 1);
     }
 }
 

@@ -163,7 +163,7 @@ impl<'a> Builder<'a> {
 
 fn draft_of(meta_schema: &str) -> Option<Draft> {
     let without_scheme = meta_schema.strip_prefix("http://").or(meta_schema.strip_prefix("https://"))?;
-    match split_fragment(without_scheme).0.strip_prefix("json-schema.org/")?.strip_suffix("/schema")? {
+    match split_fragment(without_scheme).0.strip_circumfix("json-schema.org/", "/schema")? {
         "draft-04" => Some(Draft::V4),
         "draft-06" => Some(Draft::V6),
         "draft-07" => Some(Draft::V7),
