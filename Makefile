@@ -35,6 +35,8 @@ WITHOUT_WARNING := 2> >(grep --line-buffered -v 'build-backend' >&2)
 # All unoptimized builds use the same compiler, profile and features, so that none of them repeats the work of another.
 # tests/suite/test_builds.py checks that.
 LINTING_CARGO := RUSTC_WORKSPACE_WRAPPER="$(CURDIR)/.ci/clippy-rustc" $(CARGO)
+# Unlike `-D warnings`, this compiles nothing again, and also covers the warnings of crates that are already compiled.
+DENY_WARNINGS := CARGO_BUILD_WARNINGS=deny
 TEST_FEATURES := --features chronik-wire/testing,chronik-node/testing
 # Selecting the extension module gives every third-party crate the features that it has in the product.
 PRODUCT := -p chronik-py $(TEST_FEATURES)
@@ -271,14 +273,10 @@ lint-web: ## check the format, lints and types of JavaScript and CSS; skipped wi
 stubs: ## check the extension's type stub against the installed module
 	$(BIN)/python -m mypy.stubtest chronik._chronik --mypy-config-file pyproject.toml --ignore-disjoint-bases
 
-# Fails if a finished build had warnings. Cargo repeats those of the crates that are already compiled.
-deny-warnings = output=$$($(1) --quiet 2>&1); [[ "$$output" != *warning* ]] || { echo "error: fix the warnings above" >&2; exit 1; }
-
 .PHONY: build
 build: crates ## compile and lint the product, the simulator, their tests and the extension module, with debug assertions
 	@$(CARGO) clippy --version >/dev/null
-	$(BUILD_ALL)
-	@$(call deny-warnings,$(BUILD_ALL))
+	$(DENY_WARNINGS) $(BUILD_ALL)
 
 .PHONY: develop
 develop: venv crates ## compile only the extension module and install it into .venv; changes to python/ need no reinstall
@@ -300,7 +298,7 @@ OPTIMIZED_TEST := CARGO_PROFILE_TEST_OPT_LEVEL=1 $(LINTING_CARGO) test --locked
 # Compares the validation of JSON Schema with that of the jsonschema crate.
 SCHEMA_REFERENCE := -p chronik-schema --features reference --lib reference
 
-test-and-lint = $(LINTING_CARGO) test --locked $(1) -- --quiet && { $(call deny-warnings,$(LINTING_CARGO) test --locked --no-run $(1)); }
+test-and-lint = $(DENY_WARNINGS) $(LINTING_CARGO) test --locked $(1) -- --quiet
 
 .PHONY: test-rust-tools
 test-rust-tools: crates ## run the unit tests with all their cases, and test the fuzz targets and a small model
