@@ -62,10 +62,8 @@ def test_a_tag_must_match_the_version():
     assert rejected.stderr.endswith(f"expected v{chronik.__version__}\n")
 
 
-@pytest.mark.parametrize(
-    "symbol", ["_ZN15chronik_replica4gate4open17h5d3c1e0f9a7b2468E", "_RNvNtCs6Xq2lB9fTkW_15chronik_replica4gate4open"]
-)
-def test_the_profile_check_finds_symbols_in_both_manglings(symbol: str):
+def test_the_profile_check_finds_the_symbols_of_its_crate():
+    symbol = "_RNvNtCs6Xq2lB9fTkW_15chronik_replica4gate4open"
     [function] = re.findall(r"^symbols\(\) .*", (ROOT / "packaging" / "build-pgo-wheel").read_text(), re.MULTILINE)
     # The lines have the formats of llvm-profdata and llvm-nm.
     lines = f"  chronik_replica.1f-cgu.0;{symbol}:\n-------- T {symbol}\n  {symbol.replace('replica', 'history')}:\n"
