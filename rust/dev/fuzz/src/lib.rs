@@ -5,7 +5,7 @@
 //!
 //! - `tests/targets.rs` runs them on stable Rust in `make test-extended`. It uses their
 //!   [seeds](Target::seeds), the inputs saved in `corpus/`, random mutations of both, and random bytes.
-//! - The binaries in `fuzz/` run them under cargo-fuzz, which is coverage-guided and needs nightly Rust.
+//! - The binaries in `fuzz/` run them under cargo-fuzz, which is coverage-guided.
 //!
 //! An input that causes a crash is saved in `corpus/`, and the fix gets a regression test next to the
 //! affected code.
