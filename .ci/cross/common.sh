@@ -1,23 +1,19 @@
 # shellcheck shell=bash
 # Tool installation for the scripts in this folder, which check other platforms on an x86-64 Linux machine.
 #
-# Tools and build output are stored in CROSS_DIR. Only missing Debian packages are installed system-wide.
+# Tools and build output are stored in CROSS_DIR. Only missing Debian packages and rustup's targets are
+# installed elsewhere.
 
-# conda-forge has this version's standard library for macOS and ARM, and its source for Windows.
-RUST_VERSION=1.94.0
-TARGET_PYTHON_VERSION=3.12
+TARGET_PYTHON_VERSION=3.15
 
 CROSS_DIR="$(realpath --canonicalize-missing "${CROSS_DIR:-target/cross}")"
 # The Cargo profile of the wheels. The default is unoptimized and has debug assertions.
 CROSS_PROFILE="${CROSS_PROFILE:-dev}"
-RUST_DIR="$CROSS_DIR/rust-$RUST_VERSION"
 HOST_VENV="$CROSS_DIR/venv"
 
 export CARGO_TARGET_DIR="$CROSS_DIR/target" CARGO_PROFILE_DEV_DEBUG=false
 export PYO3_BUILD_EXTENSION_MODULE=1 PIP_DISABLE_PIP_VERSION_CHECK=1
-# Windows needs an unstable Cargo feature. Enabling it everywhere lets the targets share their build dependencies.
-export RUSTC_BOOTSTRAP=1
-export PATH="$RUST_DIR/bin:$HOST_VENV/bin:$PATH"
+export PATH="$HOST_VENV/bin:$PATH"
 # pip cannot compile bytecode for the other interpreter, so every process would compile its imports again.
 unset PYTHONDONTWRITEBYTECODE
 
@@ -45,16 +41,15 @@ install_conda_packages() { # folder, micromamba arguments
   local folder="$1"
   shift
   if [ -e "$folder/.ready" ]; then return; fi
-  command -v micromamba >/dev/null || missing "micromamba, to install Rust and Python for other platforms; add it to PATH"
+  command -v micromamba >/dev/null || missing "micromamba, to install Python for other platforms; add it to PATH"
   rm -rf "$folder"
   micromamba create --yes --quiet --prefix "$folder" --override-channels --channel conda-forge "$@"
   touch "$folder/.ready"
 }
 
-install_build_tools() {
+install_build_tools() { # Rust target
   [ "$(uname -sm)" = "Linux x86_64" ] || missing "x86-64 Linux; this machine is $(uname -sm), so run the tests natively"
-  install_conda_packages "$RUST_DIR" \
-    {rust,rust-src,rust-std-aarch64-apple-darwin,rust-std-aarch64-unknown-linux-gnu}"=$RUST_VERSION"
+  rustup --quiet target add "$1" || missing "Rust's standard library for $1; install rustup from https://rustup.rs"
   if [ ! -e "$HOST_VENV/bin/pip" ]; then "${PYTHON:-python3}" -m venv "$HOST_VENV"; fi
   pip install --quiet --constraint tests/requirements.txt maturin mypy pytest confluent-kafka
 }
