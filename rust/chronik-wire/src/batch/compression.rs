@@ -104,6 +104,8 @@ impl Compression {
                 let info = lz4_flex::frame::FrameInfo::new().block_size(lz4_flex::frame::BlockSize::Max64KB);
                 let mut encoder = lz4_flex::frame::FrameEncoder::with_frame_info(info, output);
                 io::copy(uncompressed, &mut encoder)?;
+                // Without this flush, a frame of one block would get a content size, unlike in release 0.8.
+                encoder.flush()?;
                 encoder.finish().map(drop).map_err(io::Error::other)
             }
             Compression::Zstd => {
@@ -117,5 +119,29 @@ impl Compression {
 
     pub(super) fn decompress_error(self, reason: impl fmt::Display) -> BatchError {
         BatchError::Decompress { codec: self, reason: reason.to_string() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::crc::crc32c;
+
+    /// Each replica compacts by itself, and a repair copies a part of a compacted file by its position. Replicas must
+    /// therefore write the same bytes during a rolling upgrade too. The checksums are those of release 0.8.
+    #[test]
+    fn the_output_of_each_codec_is_the_same_in_every_release() {
+        let checksum = |codec: Compression, records: u32| {
+            let text: String = (0..records).map(|id| format!("order {id} of {}\n", id * id % 997)).collect();
+            crc32c(&codec.compress(text.as_bytes()).unwrap())
+        };
+        let codecs = [Compression::Gzip, Compression::Snappy, Compression::Lz4, Compression::Zstd];
+        let expected = [
+            [0x77ba_0ed4, 0xea55_0007],
+            [0x15b3_52a7, 0x7c49_45e9],
+            [0x0b15_1d8e, 0x00e1_f629],
+            [0x15f2_c1a0, 0x678b_4f77],
+        ];
+        assert_eq!(codecs.map(|codec| [10, 10_000].map(|records| checksum(codec, records))), expected);
     }
 }
