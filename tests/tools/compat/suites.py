@@ -14,6 +14,7 @@ from xml.etree import ElementTree
 
 from tests.clients.builds import HERE as CLIENTS
 from tests.support.paths import ROOT
+from tests.support.ports import free_ports
 
 from .exceptions import EXCEPTIONS
 from .report import FAILED, PASSED, SKIPPED, SuiteResult
@@ -21,7 +22,7 @@ from .secured import make_certificates, secured_server
 from .server import server
 
 FOLDER = ROOT / "target" / "compat"
-KAFKA_PYTHON_VERSION = "3.0.12"
+KAFKA_PYTHON_VERSION = "3.0.13"
 # This kafka-python version forgets a subscription that is made while its first metadata request is in flight, and then
 # waits for five minutes. With any broker, a test that creates a consumer with `api_version` and subscribes immediately
 # therefore fails intermittently. Up to this many failed tests are printed and run once more; a larger number of
@@ -56,6 +57,23 @@ class SpawnedService:
     def __init__(self, *args, **kwargs):
         raise RuntimeError("this suite must run against an external broker")
 """
+# A stub for rdkafka's `tests/utils/containers.rs`. The original starts Apache Kafka in Docker.
+CONTAINERS_STUB = """
+#[derive(Debug)]
+pub struct KafkaContext {
+    pub bootstrap_servers: String,
+    pub version: String,
+}
+
+impl KafkaContext {
+    pub async fn shared() -> anyhow::Result<std::sync::Arc<Self>> {
+        let (bootstrap_servers, version) = (std::env::var("KAFKA_HOST")?, std::env::var("KAFKA_VERSION")?);
+        Ok(Self { bootstrap_servers, version }.into())
+    }
+}
+"""
+# The addresses at which rdkafka's tests assume that no server runs. A port that this process reserves replaces them.
+RDKAFKA_CLOSED_ADDRESSES = r'"(127\.0\.0\.1:1|localhost:47021|noexist)"'
 RUST_OUTCOMES = {"ok": PASSED, "FAILED": FAILED, "ignored": SKIPPED}
 
 
@@ -179,17 +197,34 @@ def run_rskafka_security_tests(sources: Path) -> dict[str, str]:
 
 
 def run_rdkafka_suite() -> SuiteResult:
-    """Runs the integration tests of the rdkafka crate, which require port 9092."""
+    """Runs the integration tests of the rdkafka crate."""
     sources, version = unpack_crate("rdkafka")
-    with server(FOLDER / "server-rdkafka", 9092, num_partitions=3, auto_create_topics_enable="true"):
-        environment = {"KAFKA_HOST": "localhost:9092", "KAFKA_VERSION": KAFKA_VERSION}
+    redirect_rdkafka_tests(sources)
+    # Test with the latest librdkafka, which users of the crate get, instead of the one in the crate's lock file.
+    subprocess.run(["cargo", "update", "--quiet", "--package", "rdkafka-sys"], cwd=sources, check=True)
+    with server(FOLDER / "server-rdkafka", node_id=1, auto_create_topics_enable="true") as port:
+        environment = {
+            "KAFKA_HOST": f"127.0.0.1:{port}",
+            "KAFKA_VERSION": KAFKA_VERSION,
+            "CLOSED_ADDRESS": f"127.0.0.1:{free_ports(1)[0]}",
+        }
         outcomes = cargo_test(sources, [], 2, environment, "rdkafka.log")
-    # This test expects records for a nonexistent topic to time out. With automatic topic creation, chronik creates the
-    # topic before the timeout.
-    timeout_test = ["test_base_producer_timeout", "--exact"]
-    with server(FOLDER / "server-rdkafka-strict", 9092, num_partitions=3, auto_create_topics_enable="false"):
-        outcomes |= cargo_test(sources, [], 2, environment, "rdkafka-strict.log", timeout_test)
     return suite_result("rdkafka", version, outcomes)
+
+
+def redirect_rdkafka_tests(sources: Path) -> None:
+    """Makes rdkafka's tests take every address from the environment."""
+    edit(sources / "tests" / "utils" / "containers.rs", r"(?s).+", CONTAINERS_STUB)
+    edit(sources / "Cargo.toml", r"\[dev-dependencies.testcontainers-modules\]\n(.+\n)+", "")
+    for file in (sources / "tests").glob("*.rs"):
+        edit(file, RDKAFKA_CLOSED_ADDRESSES, 'std::env::var("CLOSED_ADDRESS").unwrap().as_str()')
+
+
+def edit(file: Path, pattern: str, replacement: str) -> None:
+    """Writes the file only if it changes, because Cargo compiles a file again when its time changes."""
+    text = file.read_text()
+    if (edited := re.sub(pattern, replacement, text)) != text:
+        file.write_text(edited)
 
 
 def unpack_crate(name: str) -> tuple[Path, str]:
