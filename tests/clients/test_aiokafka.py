@@ -23,7 +23,7 @@ class TestAiokafka(
     SaslAuth,
     CertificateAuth,
 ):
-    name, version = "aiokafka", "0.14.0"
+    name, version = "aiokafka", "0.15.0"
     pinned_scenarios = (ConsumerGroups,)
     recipe = python("with_aiokafka.py")
     token_error = "Unable to bootstrap"

@@ -26,6 +26,6 @@ class TestConfluentClassic(
     SaslAuth,
     CertificateAuth,
 ):
-    name, version = "confluent-kafka", "2.16.1"
+    name, version = "confluent-kafka", "2.16.2"
     pinned_scenarios = (Transactions,)
     recipe = python("with_confluent.py")

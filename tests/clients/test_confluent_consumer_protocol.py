@@ -12,6 +12,6 @@ from .scenarios import FAST_HEARTBEATS, ConsumerGroups, ExactlyOnceCopy, ShareGr
 @FAST_HEARTBEATS
 @slow("starts dozens of client processes")
 class TestConfluentConsumerProtocol(ConsumerGroups, ExactlyOnceCopy, ShareGroups):
-    name, version = "confluent-kafka, KIP-848", "2.16.1"
+    name, version = "confluent-kafka, KIP-848", "2.16.2"
     pinned_scenarios = (ConsumerGroups, ShareGroups)
     recipe = python("with_confluent.py", GROUP_PROTOCOL="consumer")

@@ -32,6 +32,5 @@ class TestFranzGo(
     SaslAuth,
     CertificateAuth,
 ):
-    name, version = "franz-go", "1.22.2"
+    name, version = "franz-go", "1.22.6"
     recipe = go("franz")
-    token_error = "unexpected data in oauth response"

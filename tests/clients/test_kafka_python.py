@@ -27,7 +27,7 @@ class TestKafkaPython(
     SaslAuth,
     CertificateAuth,
 ):
-    name, version = "kafka-python", "3.0.12"
+    name, version = "kafka-python", "3.0.13"
     pinned_scenarios = (ExactlyOnceCopy,)
     recipe = python("with_kafka_python.py")
     # This version discards a response if it reads the response and the end of the connection together.

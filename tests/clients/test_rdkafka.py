@@ -21,7 +21,7 @@ pytestmark = [
 
 
 class TestRdkafka(ProduceConsume, RackFollowerReads, ConsumerGroups, Transactions, ExactlyOnceCopy, TopicAdmin):
-    name, version = "rdkafka", "0.39.0"
+    name, version = "rdkafka", "0.40.0"
     recipe = rust("with_rdkafka")
 
 

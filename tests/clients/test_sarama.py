@@ -30,5 +30,5 @@ class TestSarama(
     SaslAuth,
     CertificateAuth,
 ):
-    name, version = "sarama", "1.61.1"
+    name, version = "sarama", "1.63.0"
     recipe = go("sarama")

@@ -6,26 +6,28 @@
   <version>1</version>
   <description>The client of Apache Kafka and what it needs, copied into one folder; javac does the rest.</description>
   <dependencies>
+    <!-- Maven takes the version of slf4j-api from the first dependency that needs it. -->
+    <dependency>
+      <groupId>org.slf4j</groupId>
+      <artifactId>slf4j-simple</artifactId>
+      <version>2.0.20</version>
+    </dependency>
     <dependency>
       <groupId>org.apache.kafka</groupId>
       <artifactId>kafka-clients</artifactId>
       <version>4.4.0</version>
     </dependency>
-    <dependency>
-      <groupId>org.slf4j</groupId>
-      <artifactId>slf4j-simple</artifactId>
-      <version>1.7.36</version>
-    </dependency>
-    <!-- The client needs these libraries to parse tokens, but does not declare them as dependencies. -->
+    <!-- The client needs these libraries to parse tokens, but does not declare them as dependencies. It uses
+         the packages of Jackson 2. -->
     <dependency>
       <groupId>com.fasterxml.jackson.core</groupId>
       <artifactId>jackson-databind</artifactId>
-      <version>2.21.2</version>
+      <version>2.23.1</version>
     </dependency>
     <dependency>
       <groupId>org.bitbucket.b_c</groupId>
       <artifactId>jose4j</artifactId>
-      <version>0.9.6</version>
+      <version>0.9.7</version>
     </dependency>
   </dependencies>
 </project>
