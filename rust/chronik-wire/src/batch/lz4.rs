@@ -192,6 +192,13 @@ mod tests {
         }
     }
 
+    /// Also validates the end of the frame, as for a batch from a producer.
+    fn decode_as_produced(frame: Bytes) -> Option<Vec<u8>> {
+        let (mut reader, mut content) = (Compression::Lz4.decompressing_reader(frame).ok()?, Vec::new());
+        reader.read_to_end(&mut content).ok()?;
+        reader.decoder.validate_end().ok().map(|()| content)
+    }
+
     #[test]
     fn corrupt_frames_have_the_same_result_as_in_the_library() {
         for (_, frame) in frames(80).step_by(4) {
@@ -199,8 +206,7 @@ mod tests {
                 let (mut corrupt, mut expected) = (frame.to_vec(), Vec::new());
                 corrupt[bit / 8] ^= 1 << (bit % 8);
                 let is_valid = FrameDecoder::new(&corrupt[..]).read_to_end(&mut expected).is_ok();
-                let decoded = Compression::Lz4.decompress(&corrupt.into()).ok();
-                assert_eq!(decoded, is_valid.then(|| expected.into()), "bit {bit}");
+                assert_eq!(decode_as_produced(corrupt.into()), is_valid.then_some(expected), "bit {bit}");
             }
         }
     }

@@ -7,9 +7,6 @@ use crate::api::{ApiKey, Request};
 use crate::for_each_api;
 use crate::messages::*;
 
-/// The APIs that the `kafka-protocol` crate does not support yet.
-const APIS_UNKNOWN_TO_ORACLE: [ApiKey; 2] = [ApiKey::StreamsGroupHeartbeat, ApiKey::StreamsGroupDescribe];
-
 #[test]
 fn header_versions_match_kafka_schema() {
     fn check<R: Request, TheirRequest: HeaderVersion, TheirResponse: HeaderVersion>() {
@@ -22,12 +19,6 @@ fn header_versions_match_kafka_schema() {
     }
     let mut checked = Vec::new();
     macro_rules! each {
-        (StreamsGroupHeartbeatRequest, $response:ident) => {
-            checked.push(APIS_UNKNOWN_TO_ORACLE[0]);
-        };
-        (StreamsGroupDescribeRequest, $response:ident) => {
-            checked.push(APIS_UNKNOWN_TO_ORACLE[1]);
-        };
         ($request:ident, $response:ident) => {
             check::<$request, theirs::$request, theirs::$response>();
             checked.push($request::KEY);
@@ -43,8 +34,8 @@ fn api_keys_are_sorted_unique_and_match_kafka_schema() {
     for &api in ApiKey::ALL {
         assert_eq!(ApiKey::from_i16(api as i16), Some(api));
         let theirs = theirs::ApiKey::try_from(api as i16).map(|key| format!("{key:?}"));
-        let known = !APIS_UNKNOWN_TO_ORACLE.contains(&api);
-        assert_eq!(theirs.ok(), known.then(|| format!("{api:?}")));
+
+        assert_eq!(theirs, Ok(format!("{api:?}")));
     }
     assert_eq!(ApiKey::from_i16(-1), None);
     assert_eq!(ApiKey::from_i16(7), None);

@@ -1,5 +1,4 @@
-//! Tests the versions that the `kafka-protocol` crate does not support against golden bytes from another
-//! client's encoder.
+//! Tests recent message versions against golden bytes from another client's encoder.
 
 use bytes::Bytes;
 

@@ -1,5 +1,4 @@
-//! Tests the share group messages and records that the `kafka-protocol` crate does not support against golden
-//! bytes from Kafka's own encoder.
+//! Tests share group messages and records against golden bytes from Kafka's own encoder.
 
 use super::golden::{TOPIC, TOPIC_ID_BYTES, assert_encoding};
 use crate::error_code::ErrorCode;

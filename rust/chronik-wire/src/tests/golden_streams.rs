@@ -1,5 +1,4 @@
-//! Tests the messages and records of streams groups, which the `kafka-protocol` crate does not support,
-//! against golden bytes from Kafka's own encoder.
+//! Tests the messages and records of streams groups against golden bytes from Kafka's own encoder.
 
 use super::golden::assert_encoding;
 use crate::error_code::ErrorCode;

@@ -6,7 +6,7 @@
 //! unnoticed. The oracle gets only valid input, because its decoder aborts on huge lengths.
 
 use kafka_protocol::messages as theirs;
-use kafka_protocol::protocol::{Decodable, Encodable, Message as TheirMessage};
+use kafka_protocol::protocol::{Decodable, Encodable};
 use proptest::prelude::*;
 
 use super::{config_with_cases, encode_body, sample_sources};
@@ -15,20 +15,15 @@ use crate::for_each_api;
 use crate::messages::*;
 use crate::testing::sample::{Sample, SampleSource};
 
-fn check<Ours, Theirs>(source: &SampleSource)
+/// `make_valid` corrects the fields of a sample that cannot have an arbitrary value.
+fn check<Ours, Theirs>(source: &SampleSource, make_valid: fn(&mut Ours))
 where
     Ours: Message + Sample,
-    Theirs: TheirMessage + Encodable + Decodable + std::fmt::Debug,
+    Theirs: Encodable + Decodable + std::fmt::Debug,
 {
     for version in Ours::VERSIONS {
-        if version > Theirs::VERSIONS.max || version < Theirs::VERSIONS.min {
-            let known = VERSIONS_UNKNOWN_TO_ORACLE
-                .iter()
-                .any(|(api, lacks)| Ours::NAME.starts_with(api) && *lacks == version);
-            assert!(known, "{} version {version} is unknown to the other implementation", Ours::NAME);
-            continue;
-        }
-        let ours = Ours::sample(&mut source.clone(), Layout::new(version, Ours::FLEXIBLE_FROM));
+        let mut ours = Ours::sample(&mut source.clone(), Layout::new(version, Ours::FLEXIBLE_FROM));
+        make_valid(&mut ours);
         let bytes = encode_body(&ours, version);
         let mut rest = bytes.clone();
         let theirs = Theirs::decode(&mut rest, version)
@@ -44,38 +39,15 @@ where
     }
 }
 
-/// The versions that Kafka has but the oracle does not support yet. `golden.rs` and `golden_share.rs` test
-/// them, and the comparison with Apache Kafka tests those of release 4.4.
-const VERSIONS_UNKNOWN_TO_ORACLE: [(&str, i16); 13] = [
-    ("ApiVersions", 5),
-    ("DeleteGroups", 3),
-    ("TxnOffsetCommit", 6),
-    ("ListOffsets", 11),
-    ("OffsetCommit", 10),
-    ("OffsetFetch", 10),
-    ("WriteTxnMarkers", 2),
-    ("DescribeLogDirs", 5),
-    ("ShareFetch", 2),
-    ("ShareAcknowledge", 2),
-    ("WriteShareGroupState", 1),
-    ("ReadShareGroupStateSummary", 1),
-    ("DescribeShareGroupOffsets", 1),
-];
-
 /// The fields that only one side has, as pairs of message name prefix and field name. They are the oracle's
 /// container for unknown tags, fields of versions that one side does not support, and chronik's extension
 /// tags.
-const IGNORED_FIELDS: [(&str, &str); 27] = [
+const IGNORED_FIELDS: [(&str, &str); 17] = [
     ("", "unknown_tagged_fields"),
-    ("ApiVersions", "cluster_id"),
-    ("ApiVersions", "node_id"),
-    ("DeleteGroups", "error_message"),
-    ("TxnOffsetCommit", "topic_id"),
     ("InitProducerId", "enable_2_pc"),
     ("InitProducerId", "keep_prepared_txn"),
     ("InitProducerId", "ongoing_txn_producer_id"),
     ("InitProducerId", "ongoing_txn_producer_epoch"),
-    ("WriteTxnMarkers", "transaction_version"),
     ("DescribeCluster", "health_check"),
     ("DescribeCluster", "readmitted_node"),
     ("ElectLeaders", "allow_empty"),
@@ -83,16 +55,12 @@ const IGNORED_FIELDS: [(&str, &str); 27] = [
     ("ElectLeaders", "accept_loss"),
     ("ElectLeaders", "readmitted_node"),
     ("DescribeLogDirs", "include_diagnosis"),
-    ("DescribeLogDirs", "is_cordoned"),
     ("DescribeLogDirs", "include_progress"),
     ("DescribeLogDirs", "high_watermark"),
     ("DescribeLogDirs", "log_start_offset"),
     ("ShareFetchRequest", "partition_max_bytes"),
-    ("ShareFetchRequest", "share_acquire_mode"),
-    ("Share", "is_renew_ack"),
-    ("ShareAcknowledgeResponse", "acquisition_lock_timeout_ms"),
-    ("", "delivery_complete_count"),
-    ("DescribeShareGroupOffsetsResponse", "lag"),
+    // chronik has only the marker of a null description, which the oracle does not print.
+    ("StreamsGroupDescribeResponse", "topology_description"),
 ];
 
 /// Extracts the field names and scalar values from `Debug` output, in order, without the wrapper types that
@@ -114,8 +82,15 @@ fn comparable_tokens(message: &str, debug: &str) -> Vec<String> {
         if let Some(name) = name {
             skipping = is_ignored(name) || name == "records";
             if !is_ignored(name) {
-                // `match` is a Rust keyword, so each side renamed that field differently.
-                tokens.push(if name == "_match" { "match_name" } else { name }.to_owned());
+                tokens.push(
+                    match name {
+                        // `match` is a Rust keyword, so each side renamed that field differently.
+                        "_match" => "match_name",
+                        "generation_id_or_member_epoch" => "generation_id",
+                        name => name,
+                    }
+                    .to_owned(),
+                );
             }
         } else if !skipping && is_scalar(word) {
             tokens.push(if word.len() == 36 { word.replace('-', "") } else { word.to_owned() });
@@ -163,12 +138,15 @@ proptest! {
     #[test]
     fn every_message_matches_the_kafka_protocol_crate(source in sample_sources()) {
         macro_rules! each {
-            // The oracle does not support streams groups; `golden_streams.rs` tests them.
-            (StreamsGroupHeartbeatRequest, $response:ident) => {};
-            (StreamsGroupDescribeRequest, $response:ident) => {};
+            (StreamsGroupDescribeRequest, $response:ident) => {
+                check::<StreamsGroupDescribeRequest, theirs::StreamsGroupDescribeRequest>(&source, |_| ());
+                check::<$response, theirs::$response>(&source, |response| {
+                    response.groups.iter_mut().for_each(|group| group.topology_description = -1);
+                });
+            };
             ($request:ident, $response:ident) => {
-                check::<$request, theirs::$request>(&source);
-                check::<$response, theirs::$response>(&source);
+                check::<$request, theirs::$request>(&source, |_| ());
+                check::<$response, theirs::$response>(&source, |_| ());
             };
         }
         for_each_api!(each);
