@@ -177,6 +177,8 @@ def copy_libraries(binary: Path, root: Path) -> None:
         installed = root / library.lstrip("/")
         installed.parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(library, installed)
+    # The loader needs its cache to find a library outside the default directories, such as that of a newer GCC.
+    shutil.copy("/etc/ld.so.cache", root / "etc")
 
 
 @pytest.fixture
