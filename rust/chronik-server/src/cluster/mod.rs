@@ -94,7 +94,6 @@ enum ConfigChange {
         settings: Vec<String>,
     },
     /// Reset settings to their inherited values.
-    #[command(alias = "delete")]
     Unset {
         /// The names of the settings
         #[arg(required = true, value_name = "NAME")]
