@@ -460,7 +460,7 @@ def test_every_guarantee_and_input_of_a_deletion_names_tests_that_exist():
 
 
 def test_the_server_page_has_every_flag_and_variable():
-    help_output = help_text("chronik-server").partition("Accepted for old configurations")[0]
+    help_output = help_text("chronik-server")
     documented = set(inline_code((DOCS / "reference/chronik-server.md").read_text()))
     assert set(re.findall(r"--[a-z][\w-]*|\bCHRONIK_\w+|RUST_LOG", help_output)) - {"--help", "--version"} <= documented
 

@@ -13,11 +13,11 @@ use crate::accept_data_loss::AcceptDataLossOptions;
 use crate::cluster::ClusterOptions;
 use crate::disaster::DisasterCommand;
 use crate::dump::DumpOptions;
+use crate::env;
 use crate::health::HealthOptions;
 use crate::layers::VALUE_SEPARATOR;
 use crate::repair::RepairOptions;
 use crate::set_aside::SetAsideOptions;
-use crate::{compat, env};
 
 /// The output of `--version`. Scripts read its first line, so the supported cluster levels (versions of the
 /// disk and peer formats) have a line of their own.
@@ -200,10 +200,7 @@ pub(crate) fn parse(args: impl IntoIterator<Item = std::ffi::OsString>) -> Resul
     let parsed = CommandLine::from_arg_matches(&matches)?;
     let action = match parsed.command {
         Some(Command::Version) => return parse(["chronik-server", "--version"].map(Into::into)),
-        Some(Command::Cluster(options)) if options.has_known_command() => Action::Cluster(options),
-        Some(Command::Cluster(_)) => {
-            return Err(command.error(ErrorKind::InvalidSubcommand, compat::NO_CLUSTER_COMMAND));
-        }
+        Some(Command::Cluster(options)) => Action::Cluster(options),
         None | Some(Command::Start | Command::Standalone) => Action::Start,
         Some(Command::Health(options)) => Action::Health(options),
         Some(Command::Remove { cancel: false }) => Action::Remove,
@@ -304,13 +301,16 @@ mod tests {
     }
 
     #[test]
-    fn obsolete_commands_are_recognized() {
+    fn version_is_also_a_subcommand() {
         let message = |line: &str| parse_line(line).unwrap_err().to_string();
         assert_eq!(message("chronik-server version"), message("chronik-server --version"));
-        for line in ["cluster", "cluster status --config node1.toml", "cluster remove-node 4 --force"] {
-            let message = message(&format!("chronik-server {line}"));
-            assert!(message.contains("'remove' to remove one"), "{message}");
-        }
+    }
+
+    #[test]
+    fn cluster_requires_a_known_subcommand() {
+        let error = |line: &str| parse_line(&format!("chronik-server {line}")).unwrap_err();
+        assert_eq!(error("cluster remove-node 4").kind(), ErrorKind::InvalidSubcommand);
+        assert!(error("cluster").use_stderr() && error("cluster").to_string().contains("rebalance"));
     }
 
     #[test]

@@ -1,8 +1,6 @@
-//! The environment variables that configure `chronik-server`. Obsolete variables are listed in `compat`.
+//! The environment variables that configure `chronik-server`.
 //!
 //! `--help` prints this table, and `settings` reports every `CHRONIK_` variable that it does not recognize.
-
-use crate::compat;
 
 /// An environment variable that configures the server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -106,10 +104,6 @@ pub(crate) fn help_text() -> String {
     for variable in ALL {
         text.push_str(&format!("  {:<35} {}\n", variable.name, variable.help));
     }
-    text.push_str("Accepted for old configurations, but ignored:\n");
-    for (name, reason) in compat::IGNORED_VARIABLES {
-        text.push_str(&format!("  {name:<35} {reason}\n"));
-    }
     text
 }
 
@@ -123,7 +117,6 @@ mod tests {
         names.sort_unstable();
         names.dedup();
         assert_eq!(names.len(), ALL.len());
-        assert!(names.iter().all(|name| compat::reason_for_ignoring(name).is_none()));
         assert!(names.iter().all(|name| name.starts_with("CHRONIK_") || *name == "RUST_LOG"));
     }
 
@@ -138,6 +131,5 @@ mod tests {
     fn help_lists_every_variable() {
         let help = help_text();
         assert!(ALL.iter().all(|variable| help.contains(variable.name)));
-        assert!(compat::IGNORED_VARIABLES.iter().all(|(name, _)| help.contains(name)));
     }
 }

@@ -13,7 +13,7 @@ use toml::de::{DeTable, DeValue};
 
 use crate::findings::Findings;
 use crate::kafka::properties::{self, MalformedEscape, Property};
-use crate::{compat, misplaced};
+use crate::misplaced;
 
 /// The supported keys. A key inside a table is written as `table.key`.
 const KEYS: &[&str] = &[
@@ -48,7 +48,7 @@ const KEYS: &[&str] = &[
 /// The keys whose value may also be a list.
 const LIST_KEYS: &[&str] = &["join", "http_hosts"];
 /// Keys of a `[[peers]]` table.
-const PEER_KEYS: &[&str] = &["id", "addr", "raft_port", "kafka", "raft", compat::IGNORED_PEER_KEY];
+const PEER_KEYS: &[&str] = &["id", "addr", "raft_port", "kafka", "raft"];
 
 /// A value in the configuration file, and its location.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -194,7 +194,6 @@ impl TomlReader<'_> {
             // unknown keys.
             let location = self.location(key.span().start);
             match value.get_ref() {
-                _ if full_key == compat::IGNORED_TABLE => {}
                 DeValue::Table(inner) if full_key == "cluster" => self.read_table("", inner, file, findings),
                 DeValue::Table(inner) if full_key == "config" => {
                     self.read_kafka_config("", inner, file, findings)
@@ -294,7 +293,7 @@ impl TomlReader<'_> {
                 find_key_in_any_spelling(&key, KEYS).and_then(|known| Some((known, text_of(known)?)))
             {
                 file.variant_spellings.insert(known, FileValue { text, location });
-            } else if !compat::IGNORED_KEYS.contains(&key.as_str()) {
+            } else {
                 let all = KEYS.iter().copied().chain(["peers", "cluster", "config", "bind", "advertise"]);
                 findings.warn(location, unknown_key_message(&key, all));
             }
@@ -454,12 +453,16 @@ mod tests {
     }
 
     #[test]
-    fn bind_and_advertise_become_dotted_keys_and_obsolete_keys_do_not_warn() {
+    fn bind_and_advertise_become_dotted_keys_and_unknown_keys_only_warn() {
         let (file, findings) = read(
             "data_dir = \"/var/lib/chronik\"\n[bind]\nkafka = \"0.0.0.0:9092\"\nwal = \"0.0.0.0:9291\"\n\
              [advertise]\nkafka = \"node1:9092\"\n[gossip]\nport = 7946\n",
         );
-        assert_eq!(findings, Findings::default());
+        assert!(findings.errors.is_empty(), "{findings:?}");
+        let mut locations: Vec<_> =
+            findings.warnings.iter().map(|warning| warning.location.as_str()).collect();
+        locations.sort_unstable();
+        assert_eq!(locations, ["node.toml:4", "node.toml:7"]);
         assert_eq!(value(&file, "bind.kafka"), ("0.0.0.0:9092", "node.toml:3"));
         assert_eq!(value(&file, "advertise.kafka").0, "node1:9092");
     }

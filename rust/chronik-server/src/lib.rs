@@ -18,7 +18,6 @@
 mod accept_data_loss;
 mod cli;
 mod cluster;
-pub mod compat;
 mod disaster;
 mod dump;
 mod encoding;

@@ -13,14 +13,14 @@ use clap::{Args, Subcommand, value_parser};
 
 use self::terminal::Terminal;
 use crate::settings::Settings;
-use crate::{EXIT_FAILED, EXIT_OK, EXIT_USAGE, compat};
+use crate::{EXIT_FAILED, EXIT_OK, EXIT_USAGE};
 
 pub(crate) const TIMEOUT_SECONDS_MAX: u64 = 86_400;
 
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
 pub(crate) struct ClusterOptions {
     #[command(subcommand)]
-    command: Option<ClusterCommand>,
+    command: ClusterCommand,
     /// Print JSON
     #[arg(long, global = true)]
     json: bool,
@@ -80,9 +80,6 @@ enum ClusterCommand {
         #[arg(long, global = true)]
         topic: Option<String>,
     },
-    /// `status`, `add-node` and `remove-node` of older scripts, and mistyped commands.
-    #[command(external_subcommand)]
-    Unknown(Vec<String>),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
@@ -102,12 +99,8 @@ enum ConfigChange {
 }
 
 impl ClusterOptions {
-    pub(crate) fn has_known_command(&self) -> bool {
-        !matches!(self.command, None | Some(ClusterCommand::Unknown(_)))
-    }
-
     pub(crate) fn is_describe(&self) -> bool {
-        self.command == Some(ClusterCommand::Describe)
+        self.command == ClusterCommand::Describe
     }
 }
 
@@ -138,18 +131,18 @@ pub(crate) fn with_client(
 
 fn dispatch(options: &ClusterOptions, check: bool, client: &mut Client, terminal: &dyn Console) -> Result {
     match options.command.clone() {
-        Some(ClusterCommand::Describe) if check => chronik_admin::check(client),
-        Some(ClusterCommand::Describe) => terminal.print(&chronik_admin::describe(client)?),
-        Some(ClusterCommand::Rebalance { dry_run, exclude, topics, replication_factor, yes }) => {
+        ClusterCommand::Describe if check => chronik_admin::check(client),
+        ClusterCommand::Describe => terminal.print(&chronik_admin::describe(client)?),
+        ClusterCommand::Rebalance { dry_run, exclude, topics, replication_factor, yes } => {
             chronik_admin::rebalance(
                 client,
                 &RebalanceOptions { dry_run, yes, exclude, topics, replication_factor },
             )
         }
-        Some(ClusterCommand::Elect { unclean, allow_empty, topic, partitions, yes }) => {
+        ClusterCommand::Elect { unclean, allow_empty, topic, partitions, yes } => {
             chronik_admin::elect(client, &ElectOptions { unclean, allow_empty, topic, partitions, yes })
         }
-        Some(ClusterCommand::Configs { change, topic }) => {
+        ClusterCommand::Configs { change, topic } => {
             let resource = topic.as_deref().map_or(Resource::Cluster, Resource::Topic);
             match change {
                 None => configs::list(client, resource),
@@ -159,7 +152,6 @@ fn dispatch(options: &ClusterOptions, check: bool, client: &mut Client, terminal
                 Some(ConfigChange::Unset { names }) => configs::unset(client, resource, names),
             }
         }
-        None | Some(ClusterCommand::Unknown(_)) => Err(Error::Usage(compat::NO_CLUSTER_COMMAND.to_owned())),
     }
 }
 

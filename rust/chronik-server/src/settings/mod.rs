@@ -24,7 +24,6 @@ use chronik_node::config_catalogue::{nearest_among, server_keys};
 use chronik_node::{AutoReadmit, DirectoryContents, Durability};
 use chronik_sorted::SortedMap;
 
-use crate::compat;
 use crate::env;
 use crate::file::ConfigFile;
 use crate::findings::{Finding, Findings};
@@ -290,8 +289,8 @@ pub fn config_path(
     Some(Sourced { value: layers.expand_home(&path.value), source: path.source })
 }
 
-/// Checks the `CHRONIK_*` variables. An ignored variable causes a note, and an unknown one a warning. An
-/// unknown variable that looks like a security setting is an error.
+/// Checks the `CHRONIK_*` variables. An unknown variable causes a warning, or an error if it looks like a security
+/// setting.
 fn check_environment(environment: &SortedMap<String, String>, findings: &mut Findings) {
     for (name, value) in environment.iter().filter(|(name, _)| name.starts_with(VARIABLE_PREFIX)) {
         if env::is_kubernetes_service_link(value) {
@@ -305,15 +304,14 @@ fn check_environment(environment: &SortedMap<String, String>, findings: &mut Fin
         if env::find_variable(name).is_some() || env::CLIENT_VARIABLES.contains(&name.as_str()) {
             continue;
         }
-        match (compat::reason_for_ignoring(name), misplaced::find_security_setting(name, value)) {
-            (Some(reason), _) => findings.note(name, format!("no effect: {reason}")),
-            (None, Some(setting)) => {
+        match misplaced::find_security_setting(name, value) {
+            Some(setting) => {
                 findings.error(
                     name,
                     format!("unknown variable; set {setting} in the [config] table or with --set"),
                 );
             }
-            (None, None) => {
+            None => {
                 let text = match suggest_variables(name).as_slice() {
                     [] => "unknown variable is ignored".to_owned(),
                     suggestions => {

@@ -146,7 +146,7 @@ fn all_three_file_layouts_are_equivalent() {
     let bind_layout: String = (1..=3)
         .map(|id| {
             format!(
-                "[[peers]]\nid = {id}\nkafka = \"localhost:{}\"\nwal = \"localhost:929{id}\"\nraft = \
+                "[[peers]]\nid = {id}\nkafka = \"localhost:{}\"\nraft = \
                  \"localhost:{}\"\n",
                 9091 + id,
                 5000 + id
@@ -154,8 +154,8 @@ fn all_three_file_layouts_are_equivalent() {
         })
         .collect();
     let bind_layout = format!(
-        "node_id = 2\ndata_dir = \"./data\"\n[bind]\nkafka = \"127.0.0.1:9093\"\nwal = \"127.0.0.1:9292\"\n\
-         raft = \"127.0.0.1:5002\"\n[advertise]\nkafka = \"localhost:9093\"\nraft = \"localhost:5002\"\n{bind_layout}"
+        "node_id = 2\ndata_dir = \"./data\"\n[bind]\nkafka = \"127.0.0.1:9093\"\n\
+         raft = \"127.0.0.1:5002\"\n[advertise]\nkafka = \"localhost:9093\"\n{bind_layout}"
     );
     let flat = resolve_valid(&[], &[], &flat);
     for file in [nested, bind_layout] {
@@ -496,10 +496,9 @@ fn invalid_or_colliding_metrics_port_is_only_a_warning() {
 }
 
 #[test]
-fn obsolete_variables_cause_notes_and_unknown_variables_cause_warnings() {
+fn unknown_variables_cause_warnings() {
     let env = [
-        ("CHRONIK_SNAPSHOT_ENABLED", "true"),
-        ("CHRONIK_ADMIN_PORT", "9093"),
+        ("CHRONIK_WAL_PROFILE", "high"),
         ("CHRONIK_NODEID", "3"),
         ("CHRONIK_CONFIG", "node.toml"),
         ("CHRONIK_PEERS", "a:1:2"),
@@ -508,8 +507,6 @@ fn obsolete_variables_cause_notes_and_unknown_variables_cause_warnings() {
     ];
     let (settings, findings) = resolve(&[], &env, "");
     assert!(settings.is_some());
-    let notes: Vec<&str> = findings.notes.iter().map(|note| note.location.as_str()).collect();
-    assert_eq!(notes, ["CHRONIK_ADMIN_PORT", "CHRONIK_SNAPSHOT_ENABLED"]);
     let warnings: Vec<String> = findings.warnings.iter().map(ToString::to_string).collect();
     assert_eq!(
         warnings,
@@ -517,6 +514,7 @@ fn obsolete_variables_cause_notes_and_unknown_variables_cause_warnings() {
             "CHRONIK_CONFIG: unknown variable is ignored; did you mean CHRONIK_CLUSTER_CONFIG?",
             "CHRONIK_NODEID: unknown variable is ignored; did you mean CHRONIK_NODE_ID?",
             "CHRONIK_PEERS: unknown variable is ignored; did you mean CHRONIK_CLUSTER_PEERS or CHRONIK_RAFT_PEERS?",
+            "CHRONIK_WAL_PROFILE: unknown variable is ignored",
             "CHRONIK_ZEBRA: unknown variable is ignored",
         ]
     );

@@ -4,7 +4,7 @@
 use chronik_node::{DirectoryContents, config_catalogue};
 use chronik_server::settings::{ConfigInputs, Settings, format_errors};
 use chronik_server::table::format_settings_table;
-use chronik_server::{check_kafka_key, compat, env};
+use chronik_server::{check_kafka_key, env};
 use chronik_sorted::SortedMap;
 
 use crate::FuzzOutcome;
@@ -88,9 +88,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
                    [[peers]]\nid = 2\nkafka = \"b:9092\"\nraft = \"b:5001\"\n";
     let nested = "[cluster]\nenabled = false\nnode_id = 0x7\nrack = 'r'\nsegment_size = \"1GB\"\n\
                   [config]\nlog.retention.ms = 5\n\"num.partitions\" = \"3\"\n";
-    let ignored = compat::IGNORED_VARIABLES.iter().map(|(name, _)| *name);
-    let names = env::ALL.iter().map(|variable| variable.name).chain(ignored);
-    let variables: String = names.map(|name| format!("{name}=1\n")).collect();
+    let variables: String = env::ALL.iter().map(|variable| format!("{}=1\n", variable.name)).collect();
     let peers =
         "CHRONIK_CLUSTER_PEERS=a:9092:5001,b:9093:5002\nCHRONIK_NODE_ID=2\nCHRONIK_RAFT_PEERS=1@a:6001\n";
     let flags: String = FLAGS.iter().map(|flag| format!("{flag}=1\n")).collect();
