@@ -40,7 +40,6 @@ def test_a_single_node_is_described_and_configured(tmp_path):
         unset = run(server, "configs unset message.max.bytes log.retention")
         assert unset.errors == "warning: log.retention is not set for all brokers\n"
         assert "unrecognized subcommand 'delete'" in run(server, "configs delete log.retention.ms", code=2).errors
-        assert "pass --yes" in run(server, "elect --unclean", code=2).errors
         assert run(server, "configs").lines == ["NAME VALUE", "log.retention.ms 5000"]
         run(server, "configs set --topic orders retention.ms=7")
         (row,) = json.loads(run(server, "configs --topic orders --json").output)

@@ -15,7 +15,6 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 import chronik
 from chronik.testing import fetch_at, wait_for
 from tests.support.applications import SECONDS, produce
-from tests.support.backups import command
 from tests.support.platforms import skip_on_windows
 from tests.support.tiers import slow
 
@@ -90,14 +89,11 @@ def test_a_single_node_reports_lost_replicas_and_continues_once_the_loss_is_acce
         node.restart()
         wait_for(lambda: fetch_at(node, "orders", wait_ms=0).error_code == KAFKA_STORAGE_ERROR, SECONDS)
         wait_for(lambda: has_logged(node, "run `chronik-server repair`"), SECONDS)
-        assert "check --data-dir" in command(tmp_path, "accept-data-loss", code=1)
-        command(tmp_path / "node-1", "accept-data-loss", "--all")
-        command(tmp_path / "node-1", "accept-data-loss", "--cancel")
         node.stop()
         node.restart()
         wait_for(lambda: fetch_at(node, "orders", wait_ms=0).error_code == KAFKA_STORAGE_ERROR, SECONDS)
-        command(tmp_path / "node-1", "accept-data-loss")
         node.stop()
+        (tmp_path / "node-1/node/accept-data-loss").touch()
         node.restart()
         write(cluster, [b"new"])
         assert stored_values(node) == [b"new"]

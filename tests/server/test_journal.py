@@ -86,7 +86,7 @@ def test_a_corrupt_journal_fails_the_start_and_the_commands_that_read_the_direct
     assert "run `chronik-server repair`" in error
     for arguments in (["backup", tmp_path / "backup"], ["dump"], ["recover"]):
         assert "node/journal is corrupt at byte" in command(data, *arguments, code=1)
-    command(data, "accept-data-loss")
+    (data / "node/accept-data-loss").touch()
     assert "node/journal is corrupt at byte" in command(data, f"--bind=127.0.0.1:{free_ports(1)[0]}", code=1)
 
 

@@ -9,7 +9,6 @@ use chronik_wire::level::LevelSupport;
 use clap::error::ErrorKind;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 
-use crate::accept_data_loss::AcceptDataLossOptions;
 use crate::cluster::ClusterOptions;
 use crate::disaster::DisasterCommand;
 use crate::dump::DumpOptions;
@@ -61,10 +60,6 @@ enum Command {
     /// Repair offline partitions, corrupt replicas and nodes without a vote. Prints a plan, does all that loses
     /// nothing, and exits with 1 while something remains. If this node is stopped, checks its data directory instead.
     Repair(RepairOptions),
-    /// Make this node's next start keep what is readable of its corrupt replicas, and discard the rest. The node may
-    /// be running.
-    #[command(hide = true)]
-    AcceptDataLoss(AcceptDataLossOptions),
     /// Print the release and the cluster level of every node, or raise the level after an upgrade.
     Level {
         /// Raise the cluster to the highest level of this release. Older releases cannot be started afterwards
@@ -165,8 +160,6 @@ pub(crate) enum Action {
     SetAside(SetAsideOptions),
     /// Repair the running cluster, or the data directory of a stopped node.
     Repair(RepairOptions),
-    /// Make the next start discard corrupt data, or undo that.
-    AcceptDataLoss(AcceptDataLossOptions),
     /// Show the cluster level, after raising it if `raise` is set.
     Level { raise: bool },
     /// Describe or change the running cluster.
@@ -209,7 +202,6 @@ pub(crate) fn parse(args: impl IntoIterator<Item = std::ffi::OsString>) -> Resul
         Some(Command::Disaster(command)) => Action::Disaster(command),
         Some(Command::SetAside(options)) => Action::SetAside(options),
         Some(Command::Repair(options)) => Action::Repair(options),
-        Some(Command::AcceptDataLoss(options)) => Action::AcceptDataLoss(options),
         Some(Command::Level { raise }) => Action::Level { raise },
     };
     Ok(Invocation { action, ..Invocation::from(parsed.options) })
@@ -311,6 +303,13 @@ mod tests {
         let error = |line: &str| parse_line(&format!("chronik-server {line}")).unwrap_err();
         assert_eq!(error("cluster remove-node 4").kind(), ErrorKind::InvalidSubcommand);
         assert!(error("cluster").use_stderr() && error("cluster").to_string().contains("rebalance"));
+    }
+
+    #[test]
+    fn data_loss_cannot_be_accepted_without_a_plan() {
+        for line in ["accept-data-loss", "cluster elect --unclean", "cluster elect --allow-empty"] {
+            assert!(parse_line(&format!("chronik-server {line}")).is_err(), "{line}");
+        }
     }
 
     #[test]

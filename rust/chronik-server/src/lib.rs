@@ -15,7 +15,6 @@
     reason = "these macros panic on a closed pipe; use `output`"
 )]
 
-mod accept_data_loss;
 mod cli;
 mod cluster;
 mod disaster;
@@ -102,7 +101,6 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> i32 {
         Action::Level { raise } => Some(level::run(&settings, *raise).map_err(|error| error.to_string())),
         Action::Disaster(command) => Some(disaster::run(command, &settings)),
         Action::SetAside(options) => Some(set_aside::run(options, &settings.data_dir.value)),
-        Action::AcceptDataLoss(options) => Some(accept_data_loss::run(*options, &settings.data_dir.value)),
         _ => None,
     };
     if let Some(result) = finished {

@@ -3,19 +3,20 @@
 //!
 //! A stopped node never leads to a repair of its cluster, which would give up the records that are on its disk.
 
+use std::fs::File;
+use std::io::Write;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Instant;
 
 use chronik_admin::{format, limits};
-use chronik_broker::ACCEPT_DATA_LOSS;
 use chronik_broker::stopped_directory::{Cure, Fault, find_faults};
+use chronik_broker::{ACCEPT_ALL, ACCEPT_DATA_LOSS};
 use chronik_log::{Disk, ReadOnlyDisk};
 use chronik_node::Durability;
 use chronik_node::offline::StoppedDirectory;
 use clap::{Args, value_parser};
 
-use crate::accept_data_loss::{AcceptDataLossOptions, change_marker};
 use crate::settings::Settings;
 use crate::{EXIT_FAILED, EXIT_OK, cluster, output};
 
@@ -107,10 +108,23 @@ fn repair_directory(options: &RepairOptions, path: &Path, durability: Durability
                 .to_owned(),
         ),
         Some(cure) => {
-            change_marker(AcceptDataLossOptions { all: cure == Cure::AcceptAll, cancel: false }, path)?;
+            record_consent(path, if cure == Cure::AcceptAll { ACCEPT_ALL } else { "" })?;
             print("Start the node, which then performs this plan. To cancel it, delete node/accept-data-loss.")
         }
     }
+}
+
+/// Writes the file that makes the node's next start discard corrupt data.
+fn record_consent(data_dir: &Path, contents: &str) -> Result<(), String> {
+    let (directory, name) = ACCEPT_DATA_LOSS;
+    let path = data_dir.join(directory).join(name);
+    let written = File::create(&path).and_then(|mut file| {
+        file.write_all(contents.as_bytes())?;
+        file.sync_all()
+    });
+    written.map_err(|error| {
+        format!("cannot write {}: {error}; run the command as the node's user", path.display())
+    })
 }
 
 fn format_fault(Fault { partition, cure, plan }: &Fault) -> String {

@@ -54,21 +54,15 @@ enum ClusterCommand {
         #[arg(short, long)]
         yes: bool,
     },
-    /// Move leaders to the preferred replicas.
+    /// Move leaders to the preferred replicas. To rebuild partitions that have lost their majority, use `repair`.
     Elect {
-        /// Rebuild partitions that have lost their majority; may lose records
-        #[arg(long, hide = true)]
-        unclean: bool,
-        /// With --unclean: restart a partition empty if no replica is left
-        #[arg(long, hide = true)]
-        allow_empty: bool,
         /// Only this topic (default: all, including internal topics)
         #[arg(long)]
         topic: Option<String>,
         /// Only this partition; may be repeated
         #[arg(short, long = "partition", value_name = "N")]
         partitions: Vec<i32>,
-        /// Do not ask for confirmation
+        /// Has no effect, because this election needs no confirmation
         #[arg(short, long)]
         yes: bool,
     },
@@ -139,8 +133,8 @@ fn dispatch(options: &ClusterOptions, check: bool, client: &mut Client, terminal
                 &RebalanceOptions { dry_run, yes, exclude, topics, replication_factor },
             )
         }
-        ClusterCommand::Elect { unclean, allow_empty, topic, partitions, yes } => {
-            chronik_admin::elect(client, &ElectOptions { unclean, allow_empty, topic, partitions, yes })
+        ClusterCommand::Elect { topic, partitions, yes } => {
+            chronik_admin::elect(client, &ElectOptions { topic, partitions, yes, ..ElectOptions::default() })
         }
         ClusterCommand::Configs { change, topic } => {
             let resource = topic.as_deref().map_or(Resource::Cluster, Resource::Topic);
