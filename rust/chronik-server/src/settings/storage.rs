@@ -81,10 +81,9 @@ pub(super) fn resolve(
 
 /// Resolves the data directory.
 ///
-/// Earlier releases ignored variant spellings of `data_dir` and Kafka's `log.dirs` and `log.dir`, so a node
-/// that is configured that way may have its data in the default directory. Such a node keeps using the
-/// default directory, with a warning, instead of starting on an empty one. The same applies to `data_dir` in the
-/// image and the systemd unit, whose directory used to override the file, and to a volume at the path of Kafka's images.
+/// Up to release 0.8, a node stayed in the default directory if its data was there and another directory came from
+/// `log.dirs`, `log.dir`, a variant spelling of `data_dir`, a volume at the path of Kafka's images, or `data_dir` in the
+/// image or the systemd unit. That configuration is an error, because the node would start on an empty directory.
 fn resolve_data_dir(
     layers: &Layers<'_>,
     inputs: &ConfigInputs<'_>,
@@ -116,10 +115,10 @@ fn resolve_data_dir(
     {
         let (default_path, configured_path) = (default.value.display(), configured.value.display());
         let text = format!(
-            "using {default_path}, which contains this node's data; stop the node and move the data to \
-             {configured_path}"
+            "the data directory {configured_path} has no data, but the default directory {default_path} has; move the \
+             data to {configured_path}, or set --data-dir or CHRONIK_DATA_DIR to the directory that this node must use"
         );
-        findings.warn(configured.source.to_string(), text);
+        findings.error(configured.source.to_string(), text);
         return default;
     }
     if configured.value.to_string_lossy().starts_with('~') {

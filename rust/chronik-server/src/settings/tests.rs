@@ -689,14 +689,18 @@ fn kafka_log_dirs_rack_and_node_id_are_applied_or_reported_as_ignored() {
 }
 
 #[test]
-fn previously_ignored_data_dir_key_does_not_abandon_existing_data() {
-    let effective_data_dir = |before: &str, after: &str| {
-        resolve_valid(&[], &[], &format!("{before}{}{after}", node_config_toml(3))).data_dir.value
-    };
-    assert_eq!(effective_data_dir("data-dir = \"/srv\"\n", ""), Path::new("./data/node-3"));
-    assert_eq!(effective_data_dir("", "[config]\nlog.dirs = \"/srv\"\n"), Path::new("./data/node-3"));
-    assert_eq!(effective_data_dir("data-dir = \"/moved\"\n", ""), Path::new("/moved"));
-    assert_eq!(effective_data_dir("data_dir = \"/srv\"\n", ""), Path::new("/srv"));
+fn an_empty_data_directory_is_rejected_while_the_default_one_has_data() {
+    let file = |before: &str, after: &str| format!("{before}{}{after}", node_config_toml(3));
+    for file in [file("data-dir = \"/srv\"\n", ""), file("", "[config]\nlog.dirs = \"/srv\"\n")] {
+        let errors = resolve_errors(&[], &[], &file);
+        assert!(errors[0].contains("/srv has no data, but the default directory ./data"), "{errors:?}");
+        for path in ["./data/node-3", "/srv"] {
+            assert_eq!(resolve_valid(&[("--data-dir", path)], &[], &file).data_dir.value, Path::new(path));
+        }
+    }
+    let data_dir = |line: &str| resolve_valid(&[], &[], &file(line, "")).data_dir.value;
+    assert_eq!(data_dir("data-dir = \"/moved\"\n"), Path::new("/moved"));
+    assert_eq!(data_dir("data_dir = \"/srv\"\n"), Path::new("/srv"));
 }
 
 #[test]

@@ -86,9 +86,9 @@ fn image_uses_a_volume_at_the_default_path_of_a_kafka_image() {
         ("MOUNT=/tmp MOUNT=/var/lib MOUNT=/bitnami/kafka/config", "/image", ""),
         ("MOUNT=/var/lib/kafka STATE_DIRECTORY=/image", "/image", ""),
         (
-            "MOUNT=/bitnami CHRONIK_DEFAULT_DATA_DIR=/current",
+            "MOUNT=/bitnami CHRONIK_DEFAULT_DATA_DIR=/current CHRONIK_DATA_DIR=/current",
             "/current",
-            "move the data to /bitnami/kafka/data",
+            "is not used",
         ),
         ("MOUNT=/bitnami KAFKA_LOG_DIRS=/other", "/other", "the volume for /bitnami/kafka/data is not used"),
     ] {
@@ -98,6 +98,8 @@ fn image_uses_a_volume_at_the_default_path_of_a_kafka_image() {
         outcome.assert_warns(warning);
     }
     in_image("MOUNT=/bitnami MOUNT=/var/lib/kafka").assert_rejected("select one with CHRONIK_DATA_DIR");
+    in_image("MOUNT=/bitnami CHRONIK_DEFAULT_DATA_DIR=/current")
+        .assert_rejected("move the data to /bitnami/kafka/data");
 }
 
 #[test]
@@ -231,9 +233,9 @@ fn an_earlier_directory_ignores_variables_and_kraft_settings_until_the_operator_
     for changed in
         [format!("{variables} CHRONIK_KAFKA_VARIABLES=apply"), variables.replace("earlier", "current")]
     {
-        let outcome = resolve_file("", "", &changed, &flags);
+        resolve_file("", "", &changed, &flags).assert_rejected("move the data to /new");
+        let outcome = resolve_file("", "", &changed.replace("KAFKA_LOG_DIRS=/new ", ""), &flags);
         assert_eq!((outcome.value("log.retention.hours"), outcome.settings().peers.len()), (Some("1"), 2));
-        assert_ne!(outcome.settings().data_dir.value, Path::new("/new"), "the node keeps its data");
     }
     assert_eq!(
         resolve("", "KAFKA_NUM_PARTITIONS=2 CHRONIK_KAFKA_VARIABLES=ignore").value("num.partitions"),
@@ -321,14 +323,10 @@ fn every_other_setting_overrides_the_defaults_of_the_image() {
     assert_eq!(addresses("", &[]), "0.0.0.0:9092 127.0.0.1");
     assert_eq!(addresses("CHRONIK_NODE_ID=1 CHRONIK_CLUSTER_PEERS=a:1:2,b:1:2", &[]), "0.0.0.0:1 a");
     assert_eq!(addresses("", &[("--set", "listeners=A://c:3\0advertised.listeners=A://d:3")]), "c:3 d");
-    let data_dir = |default: &str| {
+    let with_default = |default: &str| {
         let variables = format!("CHRONIK_DEFAULT_DATA_DIR={default}");
-        resolve_file("node.toml", "data_dir = \"/mine\"", &variables, &[]).settings().data_dir.value.clone()
+        resolve_file("node.toml", "data_dir = \"/mine\"", &variables, &[])
     };
-    assert_eq!(data_dir("/empty"), Path::new("/mine"));
-    assert_eq!(
-        data_dir("/earlier"),
-        Path::new("/earlier"),
-        "an upgrade keeps the directory that has the data"
-    );
+    assert_eq!(with_default("/empty").settings().data_dir.value, Path::new("/mine"));
+    with_default("/earlier").assert_rejected("move the data to /mine");
 }
