@@ -134,7 +134,10 @@ def test_backup_that_lacks_partitions_fails_unless_that_is_allowed(tmp_path):
     node = next(tmp_path.rglob("node/identity")).parent.parent
     assert "pass --allow-incomplete" in command(node, "backup", tmp_path / "first", code=1)
     assert "no complete replica of 2 of 3" in command(node, "backup", tmp_path / "second", "--allow-incomplete")
-    assert command(tmp_path / "new", "restore", tmp_path / "first").count("LOST") == 2
+    error = command(tmp_path / "new", "restore", tmp_path / "first", code=1)
+    assert re.search(r"orders-\d, orders-\d would be empty .* use another backup, or pass --accept-loss", error)
+    assert not (tmp_path / "new").exists()
+    assert command(tmp_path / "new", "restore", tmp_path / "first", "--accept-loss").count("LOST") == 2
     # Release 0.6 wrote the stored file from such a node, and recorded nothing about its quality.
     for file in (tmp_path / "first", SAMPLE.with_stem("version-1-incomplete")):
         error = command(tmp_path / "none", "restore", file, "--dry-run", code=1)
@@ -209,10 +212,10 @@ def produce(server, topic, *records):
 
 
 @contextlib.contextmanager
-def restored(file):
+def restored(file, *flags):
     """Restores a backup next to its file, and runs the new cluster."""
     data = file.with_suffix(".restored")
-    node = re.search(r"Start it with node id (\d+)", command(data, "restore", file))[1]
+    node = re.search(r"Start it with node id (\d+)", command(data, "restore", file, *flags))[1]
     with serve(data, f"--node-id={node}") as server:
         yield server
 
@@ -337,8 +340,8 @@ def test_unavailable_partition_or_majority_fails_the_backup_and_the_remedies_wor
         command(data, "backup", tmp_path / "minority", "--allow-incomplete")
         servers.start()
         command(data, "backup", tmp_path / "complete")
-    for name, alone in [("partial", []), ("complete", [b"first"])]:
-        with restored(tmp_path / name) as server:
+    for name, flags, alone in [("partial", ["--accept-loss"], []), ("complete", [], [b"first"])]:
+        with restored(tmp_path / name, *flags) as server:
             assert (values(server.address, "orders"), values(server.address, "alone")) == ([b"first"], alone)
 
 
@@ -372,7 +375,7 @@ def test_single_node_with_corrupt_metadata_and_a_corrupt_partition_backs_up_the_
         assert re.search("refunds-0 is corrupt.* pass --allow-incomplete", error)
         assert not file.exists()
         command(data, "backup", file, "--allow-incomplete")
-        with restored(file) as new:
+        with restored(file, "--accept-loss") as new:
             assert (values(new.address, "orders"), values(new.address, "refunds")) == ([b"first"], [])
 
     with single_server(data) as server:

@@ -20,7 +20,8 @@ def register(server, subject):
 
 def restore(tmp_path, *backup_flags):
     command(tmp_path / "old", "backup", tmp_path / "backup", *backup_flags)
-    assert "skips a range of schema ids" in command(tmp_path / "new", "restore", tmp_path / "backup")
+    consent = ["--accept-loss"] if "--allow-incomplete" in backup_flags else []
+    assert "skips a range of schema ids" in command(tmp_path / "new", "restore", tmp_path / "backup", *consent)
     return serve(tmp_path / "new")
 
 

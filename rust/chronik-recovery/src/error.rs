@@ -25,6 +25,11 @@ pub enum RecoveryError {
     )]
     UnacceptedLoss { losses: String, flag: &'static str },
     #[error(
+        "records would be lost, because {partitions} would be empty or incomplete; {remedy}, or pass --accept-loss to \
+         continue without them"
+    )]
+    IncompletePartitions { partitions: String, remedy: &'static str },
+    #[error(
         "{0}; repeat the command with the same directories, or pass this one to `chronik-server restore`"
     )]
     CannotResume(String),

@@ -13,6 +13,7 @@ use chronik_replica::{MemberId, OfflineReplica};
 use chronik_wire::types::{DirectoryId, NodeId, Offset, PartitionKey};
 
 use crate::error::RecoveryError;
+use crate::limits::LISTED_PARTITIONS_MAX;
 use crate::logs::{open_frozen, size_of_files};
 use crate::progress::Progress;
 
@@ -237,6 +238,20 @@ impl Inventory {
     /// Returns the partitions of which there is no complete replica.
     pub fn incomplete_partitions(&self) -> impl Iterator<Item = &PartitionData> {
         self.partitions.iter().filter(|partition| partition.condition != Condition::Intact)
+    }
+
+    /// Checks that every partition is intact.
+    ///
+    /// # Errors
+    /// A partition is missing, incomplete or corrupt. The message suggests `remedy`.
+    pub fn reject_incomplete(&self, remedy: &'static str) -> Result<(), RecoveryError> {
+        let mut all = self.incomplete_partitions().map(PartitionData::name);
+        let mut listed: Vec<_> = all.by_ref().take(LISTED_PARTITIONS_MAX).collect();
+        listed.extend(all.next().map(|_| "and more".to_owned()));
+        if listed.is_empty() {
+            return Ok(());
+        }
+        Err(RecoveryError::IncompletePartitions { partitions: listed.join(", "), remedy })
     }
 
     /// Fails if a replica is corrupt.

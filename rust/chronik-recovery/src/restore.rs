@@ -9,7 +9,7 @@ use chronik_sorted::{SortedMap, SortedSet};
 
 use crate::archive::{BackupReader, Item};
 use crate::error::RecoveryError;
-use crate::inventory::{Inventory, PartitionData, metadata_directory};
+use crate::inventory::{Inventory, metadata_directory};
 use crate::new_cluster::{NewCluster, found_cluster};
 use crate::progress::Progress;
 
@@ -32,17 +32,17 @@ pub fn begin_restore(disk: &dyn Disk) -> Result<(), RecoveryError> {
     Ok(())
 }
 
-/// Restores a backup to `disk`, after [`begin_restore`]. Returns the report for the operator, and the names of the
-/// partitions that the backup lacks.
+/// Restores a backup to `disk`, after [`begin_restore`]. Returns the report for the operator.
 ///
 /// # Errors
-/// The backup is truncated or corrupt, or the disk fails.
+/// The backup is truncated or corrupt, it lacks a partition and `accept_loss` is not set, or the disk fails.
 pub fn restore(
     mut backup: BackupReader<impl Read>,
     disk: &Arc<dyn Disk>,
     cluster: &NewCluster,
+    accept_loss: bool,
     progress: &Progress,
-) -> Result<(String, Vec<String>), RecoveryError> {
+) -> Result<String, RecoveryError> {
     progress.begin("extracting", backup.header().data_bytes);
     let (mut inventory, next) = extract_metadata(&mut backup, &**disk, progress)?;
     let mut targets = SortedMap::new();
@@ -58,9 +58,11 @@ pub fn restore(
     extract(&mut backup, next, &**disk, target, progress)?;
     inventory.verify(&**disk, progress)?;
     inventory.reject_corruption()?;
+    if !accept_loss {
+        inventory.reject_incomplete("use another backup")?;
+    }
     let warning = backup.header().warning.clone().or_else(|| inventory.backup_warning());
-    let report = found_cluster(disk, &inventory, cluster, inventory.report(warning), progress)?;
-    Ok((report, inventory.incomplete_partitions().map(PartitionData::name).collect()))
+    found_cluster(disk, &inventory, cluster, inventory.report(warning), progress)
 }
 
 /// Reads a backup without storing it. Returns a warning unless it is complete and current.

@@ -202,20 +202,18 @@ def test_only_the_named_records_are_lost_with_consent(site, disk):
 
 
 @restarts_nodes
-@pytest.mark.parametrize("adds_directory", [False, True], ids=["keep", "add a directory"])
-def test_lost_partitions_cause_a_warning_but_no_failure(prepare, adds_directory):
-    """Released scripts run `restore` without --accept-loss."""
+@pytest.mark.covers("RecoveryError::IncompletePartitions")
+@pytest.mark.parametrize("adds_directory", [False, True], ids=["accept", "add a directory"])
+def test_a_lost_partition_needs_consent_or_another_directory(prepare, adds_directory):
     site = prepare(3).seed(single=[3])
     first, _, third = site.take_disks()
-    done = site.try_run("restore", first)
-    assert done.returncode == 0, done.stderr
-    assert "single-0" in done.stderr
+    error = site.run("restore", first, code=1)
+    assert "single-0" in error
     if adds_directory:
-        site.take_disk(1)
-        finish(site, follow(site, done.stderr, "add the directory of another node", sources=[first], other=third))
+        finish(site, follow(site, error, "add the directory of another node", sources=[first], other=third))
     else:
-        site.expect_loss(done.stdout, "single", "LOST", kept=[])
-        finish(site, done.stdout)
+        site.expect_loss(error, "single", "empty or incomplete", kept=[])
+        finish(site, follow(site, error, "pass --accept-loss to continue without them", sources=[first]))
 
 
 @restarts_nodes
@@ -228,8 +226,7 @@ def test_the_report_names_the_groups_that_keep_their_offsets(prepare):
     disk = site.take_disk(1)
     (segment,) = (path for path in disk.glob("*/*.log") if other.encode() in path.read_bytes())
     shutil.rmtree(segment.parent)
-    done = site.try_run("restore", disk)
-    assert done.returncode == 0, done.stderr
-    assert "__consumer_offsets" in done.stderr
-    assert (GROUP in done.stdout, other in done.stdout) == (True, False)
-    finish(site, done.stdout)
+    assert "__consumer_offsets" in site.run("restore", disk, code=1)
+    report = site.run("restore", disk, "--accept-loss")
+    assert (GROUP in report, other in report) == (True, False)
+    finish(site, report)

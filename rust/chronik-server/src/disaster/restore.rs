@@ -9,7 +9,7 @@ use chronik_admin::format;
 use chronik_log::{ReadOnlyDisk, recovery_marker};
 use chronik_node::offline::{LockedDirectory, mark_for_restore};
 use chronik_recovery::{
-    BackupReader, NewCluster, PartitionData, RecoveryError, Survivors, begin_restore, restore, verify_backup,
+    BackupReader, NewCluster, RecoveryError, Survivors, begin_restore, restore, verify_backup,
 };
 
 use super::common::{CommandResult, STANDARD_STREAM, describe_backup, new_cluster, print_outcome};
@@ -43,8 +43,8 @@ pub(super) fn run(
             let (cluster, description) =
                 (new_cluster(settings, backup.header().node), describe_backup(backup.header()));
             check_free_space(target, backup.header().data_bytes)?;
-            let (report, lost) = with_progress(|progress| restore(backup, &target.disk, &cluster, progress))?;
-            warn_of_unaccepted_loss(&lost, accept_loss, "use another backup");
+            let report =
+                with_progress(|progress| restore(backup, &target.disk, &cluster, accept_loss, progress))?;
             Ok((format!("Restored {description}.\n\n{report}"), cluster))
         }),
         None if dry_run => check_directories(sources, accept_loss),
@@ -54,28 +54,19 @@ pub(super) fn run(
             fill_data_directory(settings, |target| {
                 let survivors = verify_directories(sources)?;
                 if !accept_loss {
-                    survivors.reject_losses(ACCEPT_LOSS)?;
+                    reject_losses(&survivors)?;
                 }
                 let cluster = new_cluster(settings, survivors.inventory().node);
-                let lost: Vec<_> =
-                    survivors.inventory().incomplete_partitions().map(PartitionData::name).collect();
                 let report = with_progress(|progress| survivors.restore(&target.disk, &cluster, progress))?;
-                warn_of_unaccepted_loss(&lost, accept_loss, "add the directory of another node");
                 Ok((report, cluster))
             })
         }
     }
 }
 
-/// The command still succeeds, because scripts for release 0.7 rely on that.
-fn warn_of_unaccepted_loss(partitions: &[String], accept_loss: bool, remedy: &str) {
-    if !partitions.is_empty() && !accept_loss {
-        output::write_stderr_line(format_args!(
-            "chronik-server: warning: these partitions are empty or incomplete in the new cluster: {}; to keep their \
-             records, {remedy} and restore again, or pass {ACCEPT_LOSS} to accept the loss",
-            partitions.join(", ")
-        ));
-    }
+fn reject_losses(survivors: &Survivors) -> CommandResult {
+    survivors.reject_losses(ACCEPT_LOSS)?;
+    Ok(survivors.inventory().reject_incomplete("add the directory of another node")?)
 }
 
 fn check_backup(path: &Path, accept_loss: bool) -> CommandResult {
@@ -95,17 +86,7 @@ fn check_directories(sources: &[PathBuf], accept_loss: bool) -> CommandResult {
     let _locks = lock_all(sources)?;
     let survivors = verify_directories(sources)?;
     print_dry_run(&survivors)?;
-    if accept_loss {
-        return Ok(());
-    }
-    survivors.reject_losses(ACCEPT_LOSS)?;
-    if survivors.inventory().incomplete_partitions().next().is_none() {
-        return Ok(());
-    }
-    Err(format!(
-        "partitions are lost or incomplete; add the directory of another node, or pass {ACCEPT_LOSS}"
-    )
-    .into())
+    if accept_loss { Ok(()) } else { reject_losses(&survivors) }
 }
 
 fn verify_directories(paths: &[PathBuf]) -> CommandResult<Survivors> {

@@ -35,7 +35,7 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     begin_restore(&*disk).expect("an empty disk");
     let restored =
         with_memory_limit("restoring a backup", BYTES_PER_INPUT_BYTE * data.len() + SLACK_BYTES, || {
-            restore(backup, &disk, &cluster, &Progress::default())
+            restore(backup, &disk, &cluster, true, &Progress::default())
         });
     for dir in disk.list_dirs().expect("a disk in memory") {
         assert!(dir == "node" || partition_of_directory(&dir).is_some(), "{dir}");

@@ -250,6 +250,7 @@ impl Simulation {
             BackupReader::open(archive.as_slice())?,
             &disk,
             &new_cluster(node, now_ms, random),
+            true,
             &progress,
         )?;
         files.crash(UnsyncedPolicy::Drop);
