@@ -31,19 +31,20 @@ def test_preferred_election_moves_the_leader_back(chronik_cluster, topic):
 
 
 def test_unclean_election_is_rejected_with_the_reason(chronik_cluster, topic, monkeypatch):
-    result = run(chronik_cluster, "cluster elect --unclean --topic", topic, code=1)
+    result = run(chronik_cluster, "cluster elect --unclean --yes --topic", topic, code=1)
     assert "A majority of its voters is alive" in result.lines[0]
-    assert "has a live majority" in run(chronik_cluster, "cluster elect --unclean", code=1).errors
+    assert "has a live majority" in run(chronik_cluster, "cluster elect --unclean --yes", code=1).errors
     assert "requires --topic" in run(chronik_cluster, "cluster elect --unclean --partition 0", code=2).errors
     assert "does not exist" in run(chronik_cluster, "cluster elect --unclean --topic absent", code=1).errors
     assert "has no partition 9" in run(chronik_cluster, "cluster elect -p 9 --topic", topic, code=1).errors
+    monkeypatch.setattr(terminal, "is_interactive", lambda: True)
     monkeypatch.setattr(terminal, "confirm", lambda _: False)
     assert "no election was held" in run(chronik_cluster, "cluster elect --unclean", code=1).errors
 
 
-def test_unclean_election_without_a_terminal_announces_that_it_will_need_yes(chronik_cluster, topic):
+def test_unclean_election_without_a_terminal_needs_yes(chronik_cluster, topic):
     line = f"cluster elect --unclean --allow-empty --topic {topic}"
-    assert "pass --yes, which a future release will require" in run(chronik_cluster, line, code=1).errors
+    assert "nothing was changed; pass --yes" in run(chronik_cluster, line, code=2).errors
     assert "--yes" not in run(chronik_cluster, line, "--yes", code=1).errors
 
 
@@ -58,7 +59,7 @@ def test_unclean_election_rebuilds_topics_and_committed_offsets(tmp_path):
         dead.kill()
         wait_until_down(cluster, dead.id)
 
-        rows = run_json(cluster, "cluster elect --unclean")
+        rows = run_json(cluster, "cluster elect --unclean --yes")
         assert {row["topic"] for row in rows} == {"__consumer_offsets", "orders"}
         assert all(row["elected"] and "with acks=all is lost" in row["message"] for row in rows)
         assert "unclean leader election: Rebuilt from" in str(cluster.logs())
@@ -86,6 +87,6 @@ def test_node_without_a_replica_forgets_the_schemas_that_an_election_lost():
         survivor.restart()
         wait_until_down(cluster, leader.id, follower.id)
 
-        assert "may be lost" in run(cluster, "cluster elect --unclean").lines[0]
+        assert "may be lost" in run(cluster, "cluster elect --unclean --yes").lines[0]
         Registry.of(survivor).register("new", record(name="New"))
         wait_for(lambda: all(other.get("/subjects") == ["kept", "new"] for other in others), 60)

@@ -27,9 +27,10 @@ def test_dry_run_prints_the_plan_that_fills_a_new_node(cluster):
     lines = run(cluster, "cluster rebalance --dry-run").lines
     assert lines[0] == "TOPIC PARTITION REPLICAS NEW-REPLICAS COPY-TO SIZE"
     assert lines[-1].startswith("6 replicas to move")
+    assert "nothing was changed; pass --yes" in run(cluster, "cluster rebalance", code=2).errors
     assert counts(cluster, "replicas") == {1: 8, 2: 8, 3: 8, 4: 0}
 
-    assert run(cluster, "cluster rebalance").lines[-1] == "the cluster is balanced"
+    assert run(cluster, "cluster rebalance --yes").lines[-1] == "the cluster is balanced"
     assert counts(cluster, "replicas") == {1: 6, 2: 6, 3: 6, 4: 6}
     wait_for(lambda: counts(cluster, "leaders") == {1: 2, 2: 2, 3: 2, 4: 2}, 30)
     assert len(cluster.records("orders")) == 8
@@ -40,7 +41,7 @@ def test_replicas_leave_a_dead_node(cluster):
     cluster.node(3).kill()
     survivor = cluster.node(1)
     wait_for(lambda: counts(survivor, "state")[3] == "down", 30)
-    assert "node 3 is down" in run(survivor, "cluster rebalance").errors
+    assert "node 3 is down" in run(survivor, "cluster rebalance --yes").errors
     assert counts(survivor, "replicas") == {1: 8, 2: 8, 3: 0, 4: 8}
 
 
@@ -48,7 +49,7 @@ def test_replicas_leave_a_dead_node(cluster):
 def test_a_throttled_run_shows_progress_and_can_be_resumed(cluster, tmp_path):
     run(cluster, "configs set --cluster chronik.replication.throttled.all.topics=true")
     run(cluster, "configs set --broker 4 follower.replication.throttled.rate=0")
-    arguments, output = command_arguments(cluster, "cluster rebalance"), tmp_path / "output"
+    arguments, output = command_arguments(cluster, "cluster rebalance --yes"), tmp_path / "output"
     with run_in_background(arguments, output):
         wait_for_text(output, "moving 6 partitions")
     assert "6 reassignments in progress" in run(cluster, "cluster rebalance --dry-run", code=1).errors
@@ -73,14 +74,14 @@ def test_a_partition_without_a_leader_does_not_block_the_others(cluster):
     survivor = cluster.node(1)
     wait_for(lambda: counts(survivor, "state")[3] == "down", 30)
     assert [row["partition"] for row in run_json(survivor, "cluster rebalance --dry-run")["stuck"]] == [index]
-    errors = run(survivor, "cluster rebalance --exclude 3", code=1).errors
+    errors = run(survivor, "cluster rebalance --yes --exclude 3", code=1).errors
     assert f"balanced except for 1 partition: single/{index} has no leader (replicas 3)" in errors
     assert "chronik-server repair" in errors
     assert counts(survivor, "replicas") == {1: 9, 2: 9, 3: 1, 4: 9}
 
     cluster.node(3).restart()
     wait_for(lambda: counts(survivor, "state")[3] != "down", 30)
-    assert run(survivor, "cluster rebalance").lines[-1] == "the cluster is balanced"
+    assert run(survivor, "cluster rebalance --yes").lines[-1] == "the cluster is balanced"
 
 
 def test_replicas_of_partitions_without_a_leader_count_towards_the_balance():
@@ -107,7 +108,7 @@ def test_a_move_to_a_dead_node_does_not_block_the_others(cluster):
     with Connection(survivor.bootstrap_servers, timeout=30) as connection:
         connection.ask("AlterPartitionReassignments", 0, timeout_ms=30_000, topics=[move])
     wait_for(lambda: counts(survivor, "state")[target] == "down", 30)
-    errors = run(survivor, "cluster rebalance --timeout 3", code=1).errors
+    errors = run(survivor, "cluster rebalance --yes --timeout 3", code=1).errors
     assert f"single/0 is moving to node {target}, which is down. Start or remove" in errors
     assert counts(survivor, "replicas")[target] == 1
 
@@ -120,7 +121,7 @@ def test_a_topic_raised_from_two_to_three_replicas_survives_a_stopped_node(clust
     cluster.create_topic("pairs", partitions=4, replication_factor=2)
     cluster.produce("pairs", b"before", partition=0)
     before, others = replicas_of(cluster, "pairs"), replicas_of(cluster, "orders")
-    line = "cluster rebalance --topic pairs --replication-factor"
+    line = "cluster rebalance --yes --topic pairs --replication-factor"
     assert run(cluster, line, 3, "--dry-run").lines[-1].startswith("4 replicas to move")
     assert replicas_of(cluster, "pairs") == before
 
@@ -142,7 +143,7 @@ def test_several_topics_get_one_factor_and_internal_topics_can_too():
         cluster.create_topic("orders", replication_factor=1)
         cluster.produce("orders", b"record")
         run(cluster, "groups reset billing --topic orders --to latest")
-        line = "cluster rebalance --topic orders --topic __consumer_offsets --replication-factor"
+        line = "cluster rebalance --yes --topic orders --topic __consumer_offsets --replication-factor"
         for factor, copies in [(3, 3), (2, 0)]:
             assert sum(len(move["copy_to"]) for move in run_json(cluster, line, factor)["moves"]) == copies
             assert [len(replicas_of(cluster, topic)[0]) for topic in ("orders", "__consumer_offsets")] == [factor] * 2

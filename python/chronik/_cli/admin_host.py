@@ -81,12 +81,8 @@ class Host(contextlib.AbstractContextManager["Host"]):
         sys.stdout.flush()
 
     def confirm(self, prompt: str) -> bool:
-        # `chronik-server` already requires --yes without a terminal.
         if not terminal.is_interactive():
-            self.notice(
-                "warning: continuing without confirmation, because there is no terminal; pass --yes, which a future "
-                "release will require"
-            )
+            raise UsageError("cannot ask for confirmation without a terminal, so nothing was changed; pass --yes")
         return terminal.confirm(prompt)
 
     def format_table(self, rows: str, columns: list[str]) -> list[str]:
