@@ -502,7 +502,6 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
         """
         runtime = self._runtime
         stopped = [node.id for node in self.nodes if not node.is_running]
-        runtime.faults.recovered_nodes.update(stopped)
         # A snapshot or another process may have stopped a node, which then has no fault in the table.
         runtime.faults.add(Entry("stop of nodes", {Part(Kind.STOP, (id,)): True for id in stopped}))
         # Not only the links in the table, because a process that shares the cluster may have injected faults.

@@ -249,24 +249,22 @@ class Node(RuntimeHandle):
         faults.forget(self._runtime, [Kind.VOTE], self._id)
 
     def restart(self) -> None:
-        """Starts a stopped node with the same addresses and the data on its disk.
+        """Starts the node with the same addresses and the data on its disk, after a :meth:`stop` if it is running.
 
         Alternative:
             Prefer the ``with`` block of the :class:`Fault`. Use this method for a node that was stopped in a snapshot,
             or to run a wiped node before :meth:`readmit`.
 
         Raises:
-            ClusterStateError: The node is already running, unless :meth:`Cluster.recover` has started it.
+            ClusterStateError: The node is frozen.
 
         Example:
             node.kill()
             node.restart()
         """
-        # In release 0.6, recover() left nodes stopped, so programs restart them afterwards.
-        recovered = self._runtime.faults.recovered_nodes
-        if not (self._id in recovered and self.is_running):
-            faults.restart(self._runtime, self._id)
-        recovered.discard(self._id)
+        if self.is_running:
+            self.stop()
+        faults.restart(self._runtime, self._id)
         faults.forget(self._runtime, [Kind.STOP, Kind.FREEZE], self._id)
 
     def freeze(self) -> Fault:

@@ -1,7 +1,9 @@
 """Every fault is a `Fault`, and ends with its block, `remove()`, its scope or `recover()`, whatever overlaps it."""
 
 import asyncio
+import contextlib
 import gc
+import socket
 
 import pytest
 from confluent_kafka import Producer
@@ -149,12 +151,18 @@ def test_recover_ends_faults_that_need_each_other_and_keeps_counting(chronik_clu
     assert_healthy(chronik_cluster)
 
 
-def test_a_program_may_restart_a_node_once_after_recover(chronik_cluster):
-    chronik_cluster.node(1).kill()
+def test_restart_stops_a_running_node_and_starts_it_again(chronik_cluster):
+    node = chronik_cluster.node(1)
+    node.kill()
     chronik_cluster.recover()
-    chronik_cluster.node(1).restart()
-    with pytest.raises(chronik.ClusterStateError, match="already running"):
-        chronik_cluster.node(1).restart()
+    host, _, port = node.bootstrap_servers.rpartition(":")
+    with socket.create_connection((host, int(port)), timeout=60) as connection:
+        node.restart()
+        with contextlib.suppress(ConnectionResetError):
+            assert connection.recv(1) == b""
+    assert_healthy(chronik_cluster)
+    with node.freeze(), pytest.raises(chronik.ClusterStateError, match="frozen"):
+        node.restart()
 
 
 @pytest.mark.parametrize("end", ["remove", "restart"])

@@ -67,7 +67,6 @@ class FaultTable:
     Attributes:
         id: Identifies the table in the result of :func:`noted_faults`.
         deferred: The parts whose faults have ended, but which other faults keep from becoming healthy.
-        recovered_nodes: The nodes that ``recover()`` has restarted, and for which ``restart()`` was not called since.
     """
 
     def __init__(self) -> None:
@@ -77,7 +76,6 @@ class FaultTable:
         self._entries: list[Entry] = []
         self.id = next(_table_ids)
         self.deferred: set[Part] = set()
-        self.recovered_nodes: set[int] = set()
 
     def add(self, entry: Entry) -> None:
         """Adds the newest fault. At the limit, the faults that no longer have an effect are forgotten."""
