@@ -2,7 +2,7 @@
 
 `cases.py` generates the inputs, and `Identities.java` passes them to Kafka's own classes; no broker is needed. The
 results are recorded in `kafka-VERSION/identities`, and `rust/chronik-security/tests/parity.rs` compares chronik
-with them.
+with them. That file also lists the intentional differences, which `on_purpose.toml` does only for responses.
 """
 
 import json
