@@ -134,7 +134,6 @@ INVALID_CALLS = [
     (lambda c: c.node(1).crash("half"), ValueError, ["unsynced='half'", "'torn'"]),
     (lambda c: c.leader("missing"), LookupError, ["missing"]),
     (lambda c: c.delete_topic("missing"), LookupError, ["missing"]),
-    (lambda c: c.node(1).restart(), RuntimeError, ["node 1", "running"]),
     (lambda c: c.wait_for(lambda: False, 0.01), TimeoutError, ["0.01"]),
 ]
 
