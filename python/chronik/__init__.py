@@ -28,7 +28,6 @@ lazy from ._cluster.option_types import (
     Unsynced,
 )
 lazy from ._cluster.serialization import Data, Headers
-lazy from ._common import suggestions as _suggestions
 lazy from ._common.durations import Duration
 lazy from .acl import Acl
 lazy from .aio import AsyncApplication, AsyncCluster, AsyncFault, AsyncInterception, AsyncNode
@@ -114,14 +113,3 @@ __all__ = [
     "Unsynced",
     "__version__",
 ]
-
-# Importing this name from `typing` would take longer than the rest of `import chronik`.
-TYPE_CHECKING = False
-
-# Hidden from type checkers, which accept any attribute name of a module that has a `__getattr__`.
-if not TYPE_CHECKING:
-
-    def __getattr__(name: str) -> object:
-        # `from . import _submodule` looks up the attribute first. Skip the costly suggestion for such names.
-        suggestion = "" if name.startswith("_") else _suggestions.did_you_mean(name, __all__)
-        raise AttributeError(f"module 'chronik' has no attribute {name!r}{suggestion}")

@@ -14,7 +14,6 @@ from typing import Any, Concatenate, Self, Unpack
 from ._cluster.async_records import AsyncRecords
 from ._cluster.group_waits import GroupWait, create_commit_wait, create_members_wait
 from ._cluster.records import connect_function
-from ._cluster.unknown_names import SuggestsAttributes
 from ._common.durations import Duration
 from ._waiting.asynchronous import (
     AsyncWrapper,
@@ -91,7 +90,7 @@ def _as_fault[Blocking, **Arguments](
     return opening(run)
 
 
-class AsyncNode(AsyncWrapper[Node], SuggestsAttributes):
+class AsyncNode(AsyncWrapper[Node]):
     """A node of an :class:`AsyncCluster`. It has the methods of :class:`chronik.Node` as coroutines.
 
     Example:
@@ -328,7 +327,7 @@ class AsyncScope:
         await run_to_completion(lambda: self._scope.__exit__(kind, error, traceback))
 
 
-class AsyncCluster(AsyncRecords, SuggestsAttributes):
+class AsyncCluster(AsyncRecords):
     """A cluster for async programs. It has the methods of :class:`chronik.Cluster` as coroutines.
 
     Args:

@@ -1,6 +1,7 @@
 """`Cluster.scope()` shows only later records, and ends only the faults that were injected through it."""
 
 import asyncio
+from traceback import format_exception_only
 
 import pytest
 from confluent_kafka import Producer
@@ -139,7 +140,7 @@ def test_the_views_are_accepted_like_the_cluster_and_its_nodes(chronik_cluster):
         assert fetch_at(leader, "orders").high_watermark == 1
         chronik_cluster.transfer_leader("orders", 0, scoped.followers("orders")[0])
         assert repr(scoped).startswith("<scope of chronik.Cluster of 3 nodes")
-        with pytest.raises(AttributeError, match="did you mean 'records'"):
+        with pytest.raises(AttributeError, check=lambda error: "'.records'" in format_exception_only(error)[-1]):
             scoped.record("orders")
 
 

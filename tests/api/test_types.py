@@ -122,8 +122,10 @@ def test_literal_types_match_the_accepted_values():
 )
 @pytest.mark.chronik(nodes=1, topics=["orders"])
 def test_an_unknown_name_gets_a_suggestion(chronik_cluster, call, kind, suggestion):
-    with pytest.raises(kind, match=f"did you mean '{suggestion}'"):
+    with pytest.raises(kind) as caught:
         call(chronik_cluster)
+    # Python adds its suggestion for an attribute when it prints the error, so chronik must not add a second one.
+    assert re.findall(r"[Dd]id you mean:? '\.?([\w-]+)'", caught.exconly()) == [suggestion]
 
 
 def test_unknown_option_error_lists_the_valid_options_and_hides_the_value():

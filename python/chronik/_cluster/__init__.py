@@ -11,7 +11,7 @@
 - ``listeners``: the listeners of a container;
 - ``launch``: the options that the pytest plugin and ``chronik run`` share;
 - ``topic_admin``: the base class for topics and leadership;
-- ``option_types`` and ``unknown_names``: the types of options, and errors for misspelled options and attributes;
+- ``option_types`` and ``unknown_names``: the types of options, and errors for misspelled options;
 - ``auth``: users, certificates, and the settings with which clients authenticate;
 - ``client_files``: temporary files for client settings that must be paths;
 - ``client_faults`` and ``kafka_names``: faults between clients and brokers;

@@ -1,10 +1,9 @@
 """The base class that connects ``chronik.Cluster`` and ``chronik.Node`` to the cluster's ``Runtime``."""
 
-from .unknown_names import SuggestsAttributes
 lazy from .runtime import Runtime
 
 
-class RuntimeHandle(SuggestsAttributes):
+class RuntimeHandle:
     """A public object through which users operate on a cluster: a ``Cluster`` or a ``Node``."""
 
     _runtime: Runtime

@@ -1,8 +1,8 @@
-"""Errors with a suggestion for misspelled options and attributes."""
+"""Errors with a suggestion for misspelled options."""
 
 import functools
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 from .._common.suggestions import did_you_mean
 from ..errors import InvalidTypeError
@@ -25,18 +25,3 @@ def suggests_options[F: Callable[..., Any]](method: F) -> F:
         return method(*args, **options)
 
     return cast(F, checked)
-
-
-class SuggestsAttributes:
-    """Suggests the most similar public name in the ``AttributeError`` for an unknown attribute."""
-
-    # Hidden from type checkers, which accept any attribute of a class that has a `__getattr__`.
-    if not TYPE_CHECKING:
-
-        def __getattr__(self, name: str) -> object:
-            kind = type(self)
-            if name.startswith("_") or hasattr(kind, name):
-                # Raises Python's own error, or the one from inside a property.
-                return object.__getattribute__(self, name)
-            public = [known for known in dir(kind) if not known.startswith("_")]
-            raise AttributeError(f"{kind.__name__!r} object has no attribute {name!r}{did_you_mean(name, public)}")
