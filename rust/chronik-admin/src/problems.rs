@@ -197,6 +197,9 @@ fn explain_finding(survey: &Survey, Finding { kind, node, cause }: &Finding) -> 
         Finding::SETTING_DISAGREEMENT => {
             "give all nodes the same value, and restart the changed ones one at a time"
         }
+        Finding::LEVEL_HELD => {
+            "when all nodes are upgraded and you no longer need to roll back, run `chronik-server level --raise`"
+        }
         Finding::CLOCK_DEVIATION => "synchronize the clock of its machine",
         _ => "if this persists, see the node's log",
     };

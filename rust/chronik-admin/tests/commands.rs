@@ -210,10 +210,10 @@ fn each_finding_is_reported_once_even_if_its_kind_is_unknown() {
 }
 
 #[test]
-fn no_repair_is_requested_from_an_earlier_release() {
+fn no_repair_is_requested_if_no_node_reports_its_replicas() {
     let mut cluster = FakeCluster::new(1);
     let result = cluster.run(&Screen::default(), |client| chronik_admin::repair(client, &Default::default()));
-    assert!(result.unwrap_err().to_string().contains("upgrade one to release 0.7"));
+    assert!(result.unwrap_err().to_string().contains("no node has reported its replicas"));
     assert!(!cluster.requests.contains(&ApiKey::ElectLeaders));
 }
 

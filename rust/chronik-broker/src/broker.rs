@@ -29,13 +29,13 @@ use crate::shard::cluster::registration::Registration;
 use crate::shard::cluster::removal::RemovalError;
 use crate::shard::cluster::{rollback, unclean_stop};
 use crate::shard::context::ShardContext;
-use crate::shard::data_directory;
 use crate::shard::internal_rpc::controller::ControllerError;
 use crate::shard::internal_rpc::peer_requests::LocalRequestHandler;
 use crate::shard::partitions::metadata_replica;
 use crate::shard::response_memory;
 use crate::shard::schemas::client::RegistryClient;
 use crate::shard::scrub::pass::start_scrubbing;
+use crate::shard::{data_directory, upgrade};
 use crate::state::connection::{Connection, RequestClass};
 use crate::state::fences::requester::Requester;
 use crate::state::hosts::Hosts;
@@ -59,7 +59,6 @@ impl Broker {
         hosts: Hosts,
     ) -> Result<Rc<Broker>, ReplicaError> {
         membership::start_as_learner_unless_member(&node.membership, &mut hosts.own_host().borrow_mut());
-        hosts.own_host().borrow_mut().set_level(node.membership.active_level());
         hosts.own_host().borrow_mut().set_throttle(Arc::clone(&node.replication_throttle));
         hosts.own_host().borrow_mut().set_status_board(Arc::clone(&node.statuses));
         hosts.own_host().borrow_mut().set_announcements(node.view.clone());
@@ -69,8 +68,10 @@ impl Broker {
             let disk = Arc::clone(hosts.own_host().borrow().disk());
             data_directory::check_identity_or_prepare_new_disk(&disk)
                 .map_err(|source| ReplicaError::Identity { source })?;
-            membership::open_identity(config.node, membership, &hosts, DirectoryId(random_u128(&*runtime)))?;
             let sync = hosts.own_host().borrow().config().sync;
+            upgrade::upgrade_directory(&disk, config.node, config.min_level, sync)
+                .map_err(|source| ReplicaError::Identity { source })?;
+            membership::open_identity(config.node, membership, &hosts, DirectoryId(random_u128(&*runtime)))?;
             replicas.set_registry(data_directory::open_replica_registry(
                 config.node,
                 membership,
@@ -136,6 +137,7 @@ impl Broker {
             runtime.spawn(Box::pin(readiness::track_catch_up(Rc::clone(&self.parts))));
             runtime.spawn(Box::pin(Rc::clone(&registration).replace_replicas_of_other_disks()));
             runtime.spawn(Box::pin(registration.raise_metadata_level_forever()));
+            runtime.spawn(Box::pin(Rc::clone(cluster).raise_level_when_due()));
             runtime.spawn(Box::pin(Rc::clone(cluster).warn_if_disk_unadmitted()));
         }
     }

@@ -144,6 +144,10 @@ pub const CONTROLLER_DETOUR_PEER_TIMEOUTS: u64 = 3;
 pub const PEER_DUPLICATES_MAX: usize = 16;
 /// How often a request to raise the cluster level checks the reports of the other nodes.
 pub const LEVEL_POLL_MS: u64 = 10;
+/// The interval between two checks whether the cluster level is due to rise.
+pub const LEVEL_RISE_POLL_MS: u64 = 100;
+/// The default of `chronik.level.rise.delay.ms` in a cluster of several nodes.
+pub const LEVEL_RISE_DELAY_MS: u64 = 600_000;
 /// Pause between the retries of each step of a node removal: catching up with the metadata, the safety check,
 /// and querying whether the metadata group has reached its target members.
 pub const QUORUM_POLL_MS: u64 = 50;

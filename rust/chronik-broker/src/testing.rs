@@ -10,10 +10,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
 
+use crate::{LevelReport, LogicalTime, NodeCondition, NodeMessage};
+use chronik_log::StoredLevels;
 use chronik_metadata::Endpoint;
 use chronik_security::{SecretRandom, SecurityProtocol};
 use chronik_sorted::SortedMap;
-use chronik_wire::level::Level;
+use chronik_wire::level::{Level, LevelSupport};
+use chronik_wire::types::DirectoryId;
 use chronik_wire::types::NodeId;
 
 use crate::state::config::BrokerConfig;
@@ -198,6 +201,7 @@ pub fn broker_config(node: NodeId, voters: &[NodeId], incarnation: u64, gate_cap
         peer: None,
         contacts: Vec::new(),
         requests_admission: false,
+        min_level: Level::OLDEST,
         max_level: Level::LATEST,
         rack: Some(format!("rack-{node}")),
         cluster_id_proposal: "AAAAAAAAAAAAAAAAAAAAAA".to_owned(),
@@ -216,5 +220,24 @@ pub fn broker_config(node: NodeId, voters: &[NodeId], incarnation: u64, gate_cap
         memory: chronik_replica::MemoryBudget::new(4 << 30),
         timeline: Some(Arc::default()),
         producer_id_base: Arc::default(),
+    }
+}
+
+/// The levels of a node that runs this release on a new disk.
+pub const LEVEL_REPORT: LevelReport = LevelReport {
+    support: LevelSupport::CURRENT,
+    stored: StoredLevels::at(Level::OLDEST),
+    origin: DirectoryId(0),
+};
+
+/// Returns a heartbeat of a healthy node.
+pub fn heartbeat() -> NodeMessage {
+    NodeMessage::Heartbeat {
+        incarnation: 1,
+        leadership_version: 2,
+        levels: LEVEL_REPORT,
+        condition: NodeCondition::default(),
+        time: LogicalTime { incarnation: 1, tick: 3 },
+        holds_level: Some(false),
     }
 }

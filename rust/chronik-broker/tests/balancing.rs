@@ -197,14 +197,6 @@ fn moves_to_a_node_that_dies_are_replaced() {
 }
 
 #[test]
-fn balancing_settings_can_be_changed_only_from_level_4() {
-    let mut cluster = TestCluster::start_at_level_1(1, &Options::default());
-    assert!(!configure(&mut cluster, ConfigResource::Broker(None), &[CONTINUOUS]));
-    cluster.raise_level_to_latest(ONE).expect("the node supports it");
-    assert!(configure(&mut cluster, ConfigResource::Broker(None), &[CONTINUOUS]));
-}
-
-#[test]
 fn internal_topics_grow_to_their_configured_replication_factor() {
     let mut cluster = start(1, &[("offsets.topic.num.partitions", "4")]);
     cluster.call(ONE, 3, &FindCoordinatorRequest { key: "group".to_owned(), ..Default::default() });

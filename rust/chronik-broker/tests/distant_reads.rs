@@ -65,8 +65,9 @@ fn a_read_takes_one_round_trip_at_any_distance_and_applied_records_none_with_tai
 }
 
 #[test]
-fn late_read_index_responses_are_accepted_below_level_6() {
-    let mut cluster = with_topic(TestCluster::start_at_level_1(3, &server_options()), "linearizable");
+fn late_read_index_responses_are_accepted() {
+    let mut cluster =
+        with_topic(TestCluster::start(3, &Options { rounds_only: true, ..server_options() }), "linearizable");
     cluster.round_trip_ms = 300;
     cluster.advance_ms(500);
     for (node, expected) in [(LEADER, 1), (FOLLOWER, 2)] {

@@ -97,18 +97,6 @@ fn a_node_without_settings_keeps_what_the_cluster_keeps() {
 }
 
 #[test]
-fn after_an_upgrade_the_member_that_deletes_least_decides() {
-    let mut cluster = TestCluster::start_at_level_1(3, &Options::default());
-    restart(&mut cluster, &ALL[1..], &[("log.retention.ms", "1")]);
-    cluster.create_topic("t", 1, &[]);
-    cluster.produce_value("t", "kept");
-    cluster.raise_level_to_latest(NodeId(1)).expect("the level is raised");
-    assert!(!expires_at(&mut cluster, NodeId(1)) && !expires_at(&mut cluster, LEADER));
-    restart(&mut cluster, &ALL[..1], &[("log.retention.ms", "1")]);
-    assert!(expires_at(&mut cluster, LEADER));
-}
-
-#[test]
 fn the_dynamic_override_of_one_broker_deletes_nothing() {
     let mut cluster = start(&[]);
     set(&mut cluster, ConfigResource::Broker(Some(LEADER)), "log.retention.ms", "1");

@@ -31,11 +31,7 @@ const OFFSETS: &str = "__consumer_offsets";
 const TRANSACTIONS: &str = "__transaction_state";
 const COMMIT_VERSION: i16 = 8;
 
-type Start = fn(i32, &Options) -> TestCluster;
-/// Starts a cluster with fences in its messages, or one without.
-const BOTH_LEVELS: [Start; 2] = [TestCluster::start, TestCluster::start_at_level_1];
-
-fn start_with(start: Start) -> TestCluster {
+fn start_with(start: fn(i32, &Options) -> TestCluster) -> TestCluster {
     let topics = ["offsets.topic", "transaction.state.log", "share.coordinator.state.topic"];
     let config = topics.map(|topic| (format!("{topic}.num.partitions"), "1".to_owned())).into();
     let mut cluster = start(3, &Options { config, ..Options::default() });
@@ -163,18 +159,17 @@ fn assert_next_transaction_aborts(
 
 #[test]
 fn a_late_marker_does_not_end_the_next_transaction() {
-    for mut cluster in BOTH_LEVELS.map(start_with) {
-        lead(&mut cluster, TRANSACTIONS, TWO);
-        let mut producer = cluster.init_producer();
-        open_transaction(&mut cluster, &mut producer);
-        let marker = abandon(&mut cluster, 3, &commit_transaction_request(&producer));
-        assert_next_transaction_aborts(&mut cluster, producer, marker);
-    }
+    let mut cluster = start();
+    lead(&mut cluster, TRANSACTIONS, TWO);
+    let mut producer = cluster.init_producer();
+    open_transaction(&mut cluster, &mut producer);
+    let marker = abandon(&mut cluster, 3, &commit_transaction_request(&producer));
+    assert_next_transaction_aborts(&mut cluster, producer, marker);
 }
 
 #[test]
 fn a_transaction_and_its_late_marker_survive_the_raise_of_the_level() {
-    let mut cluster = start_with(TestCluster::start_at_level_1);
+    let mut cluster = start_with(TestCluster::start_at_previous_level);
     lead(&mut cluster, TRANSACTIONS, TWO);
     let mut producer = cluster.init_producer();
     open_transaction(&mut cluster, &mut producer);
@@ -226,12 +221,11 @@ fn a_marker_follows_a_failover_immediately() {
 
 #[test]
 fn a_late_commit_does_not_replace_a_later_one_of_its_connection() {
-    for mut cluster in BOTH_LEVELS.map(start_with) {
-        let late = abandon(&mut cluster, COMMIT_VERSION, &commit_request(1));
-        commit(&mut cluster, TWO, 2);
-        arrive(&mut cluster, late);
-        assert_eq!(committed(&mut cluster), 2);
-    }
+    let mut cluster = start();
+    let late = abandon(&mut cluster, COMMIT_VERSION, &commit_request(1));
+    commit(&mut cluster, TWO, 2);
+    arrive(&mut cluster, late);
+    assert_eq!(committed(&mut cluster), 2);
 }
 
 #[test]
@@ -300,18 +294,16 @@ fn a_lost_commit_fails_and_does_not_run_at_the_next_coordinator() {
 
 #[test]
 fn a_commit_of_a_closed_connection_runs_unless_a_later_one_has() {
-    for mut cluster in BOTH_LEVELS.map(start_with) {
-        for node in [ONE, TWO] {
-            let closed = closed_connection(&mut cluster, node);
-            let [first, second] = [1, 2].map(|offset| {
-                cluster.start_request_on(&closed, node, COMMIT_VERSION, &commit_request(offset))
-            });
-            cluster.run(first).unwrap();
-            assert_eq!(committed(&mut cluster), 1);
-            commit(&mut cluster, node, 100);
-            cluster.run(second).unwrap();
-            assert_eq!(committed(&mut cluster), 100);
-        }
+    let mut cluster = start();
+    for node in [ONE, TWO] {
+        let closed = closed_connection(&mut cluster, node);
+        let [first, second] = [1, 2]
+            .map(|offset| cluster.start_request_on(&closed, node, COMMIT_VERSION, &commit_request(offset)));
+        cluster.run(first).unwrap();
+        assert_eq!(committed(&mut cluster), 1);
+        commit(&mut cluster, node, 100);
+        cluster.run(second).unwrap();
+        assert_eq!(committed(&mut cluster), 100);
     }
 }
 
@@ -358,28 +350,26 @@ fn the_commits_of_a_pinned_connection_overlap_and_keep_their_order() {
 
 #[test]
 fn a_late_batch_is_not_appended_after_a_later_one() {
-    for mut cluster in BOTH_LEVELS.map(start_with) {
-        let request = |value| produce_request("t", 0, single_record(value), -1, 1_000);
-        let late = abandon(&mut cluster, PRODUCE_VERSION, &request("old"));
-        call_pinned(&mut cluster, TWO, PRODUCE_VERSION, &request("new"));
-        arrive(&mut cluster, late);
-        assert_eq!(record_values(&cluster.fetch(ONE, "t", 0, 0)), ["new"]);
-    }
+    let mut cluster = start();
+    let request = |value| produce_request("t", 0, single_record(value), -1, 1_000);
+    let late = abandon(&mut cluster, PRODUCE_VERSION, &request("old"));
+    call_pinned(&mut cluster, TWO, PRODUCE_VERSION, &request("new"));
+    arrive(&mut cluster, late);
+    assert_eq!(record_values(&cluster.fetch(ONE, "t", 0, 0)), ["new"]);
 }
 
 #[test]
 fn an_overtaken_batch_is_still_rejected_after_its_sender_has_restarted() {
-    for mut cluster in BOTH_LEVELS.map(start_with) {
-        let request = |value| produce_request("t", 0, single_record(value), -1, 1_000);
-        let late = abandon(&mut cluster, PRODUCE_VERSION, &request("old"));
-        call_pinned(&mut cluster, TWO, PRODUCE_VERSION, &request("before"));
-        cluster.kill(TWO);
-        cluster.restart(TWO);
-        cluster.advance_ms(2_000);
-        call_pinned(&mut cluster, TWO, PRODUCE_VERSION, &request("after"));
-        arrive(&mut cluster, late);
-        assert_eq!(record_values(&cluster.fetch(ONE, "t", 0, 0)), ["before", "after"]);
-    }
+    let mut cluster = start();
+    let request = |value| produce_request("t", 0, single_record(value), -1, 1_000);
+    let late = abandon(&mut cluster, PRODUCE_VERSION, &request("old"));
+    call_pinned(&mut cluster, TWO, PRODUCE_VERSION, &request("before"));
+    cluster.kill(TWO);
+    cluster.restart(TWO);
+    cluster.advance_ms(2_000);
+    call_pinned(&mut cluster, TWO, PRODUCE_VERSION, &request("after"));
+    arrive(&mut cluster, late);
+    assert_eq!(record_values(&cluster.fetch(ONE, "t", 0, 0)), ["before", "after"]);
 }
 
 #[test]

@@ -1,7 +1,6 @@
 //! Tests of reads after a write with `acks=1`, which the leader acknowledges before its commit.
 
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::level::Level;
 use chronik_wire::messages::delete_records::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic,
 };
@@ -168,14 +167,6 @@ fn a_write_is_lost_with_its_leader_and_the_next_leader_ends_the_wait_for_it() {
     scene.cluster.kill(scene.leader);
     scene.cluster.heal_links();
     assert_eq!(scene.cluster.run(pending), (ErrorCode::NONE, 1));
-}
-
-#[test]
-fn below_level_7_the_leader_states_only_its_commit_index() {
-    let mut scene = Scene::new("linearizable");
-    scene.cluster.node(scene.leader).host.borrow_mut().set_level(Level::V6);
-    scene.write_without_commit();
-    assert_eq!(scene.cluster.list_offset(scene.follower, "t", LATEST), (ErrorCode::NONE, 1));
 }
 
 /// Checks that the scenario fails when its mutant (injected bug) is enabled.

@@ -8,7 +8,7 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{NodeId, PartitionKey};
 
 use crate::harness::client::{record_values, single_record};
-use crate::harness::{Options, TestCluster};
+use crate::harness::{Options, TestCluster, store_level_1};
 
 /// Longer than any election, and longer than the delay before a replica is replaced.
 const LONG_MS: u64 = 5_000;
@@ -86,21 +86,31 @@ fn assert_no_data_loss_in(
 }
 
 #[test]
-fn a_replica_without_its_directory_does_not_vote_and_is_replaced() {
-    assert_no_data_loss(|disk, key| disk.remove_dir(&replica_directory(key)).expect("removed"));
+fn the_upgrade_detects_the_loss_of_a_replica_that_release_0_1_created() {
+    assert_no_data_loss(|disk, key| {
+        remove_and_unregister(disk, key);
+        store_level_1(disk);
+        // Release 0.1 truncates the state file after its second slot.
+        let state = disk.open(&replica_directory(PartitionKey::META), "state").expect("a state file");
+        state.truncate(512 + 72).expect("truncated");
+    });
 }
 
 #[test]
-fn a_missing_directory_is_detected_at_level_1_and_after_the_level_is_raised() {
-    for raises_level in [false, true] {
-        let (mut cluster, key) = create_test_topics(TestCluster::start_at_level_1(3, &Options::default()));
-        if raises_level {
-            cluster.raise_level_to_latest(NodeId(1)).expect("the level is raised");
-        }
-        assert_no_data_loss_in((cluster, key), |disk, key| {
-            disk.remove_dir(&replica_directory(key)).expect("removed")
-        });
-    }
+fn the_upgrade_does_not_report_a_replica_as_lost_that_was_assigned_just_before_a_crash() {
+    let (mut cluster, key) = cluster_with_small_segments(3);
+    let node = NodeId(3);
+    cluster.kill(node);
+    remove_and_unregister(cluster.stopped_disk(node), key);
+    store_level_1(cluster.stopped_disk(node));
+    cluster.restart(node);
+    cluster.advance_ms(LONG_MS);
+    assert!(cluster.node(node).host.borrow().replica(key).is_some_and(|new| new.member_id().generation == 0));
+}
+
+#[test]
+fn a_replica_without_its_directory_does_not_vote_and_is_replaced() {
+    assert_no_data_loss(|disk, key| disk.remove_dir(&replica_directory(key)).expect("removed"));
 }
 
 /// Makes a disk look as if the node had not yet created the replica of `key`.
@@ -108,40 +118,6 @@ fn remove_and_unregister(disk: &MemDisk, key: PartitionKey) {
     disk.remove_dir(&replica_directory(key)).expect("removed");
     let registry = ReplicaRegistry::open(Arc::new(disk.clone())).expect("a registry");
     registry.remove([(key, 0)]).expect("unregistered");
-}
-
-#[test]
-fn loss_of_a_replica_created_after_a_downgrade_is_detected_on_the_next_upgrade() {
-    assert_no_data_loss_in(
-        create_test_topics(TestCluster::start_at_level_1(3, &Options::default())),
-        |disk, key| {
-            remove_and_unregister(disk, key);
-            // Release 0.1 truncates the state file after its second slot.
-            let state = disk.open(&replica_directory(PartitionKey::META), "state").expect("a state file");
-            state.truncate(512 + 72).expect("truncated");
-        },
-    );
-}
-
-#[test]
-fn at_level_1_a_replica_that_was_never_created_is_not_reported_as_lost() {
-    // Two cases: a crash just after the replica was assigned, and the first upgrade of a single node.
-    for (nodes, is_first_upgrade) in [(3, false), (1, true)] {
-        let (mut cluster, key) =
-            create_test_topics(TestCluster::start_at_level_1(nodes, &Options::default()));
-        let node = NodeId(nodes);
-        cluster.kill(node);
-        remove_and_unregister(cluster.stopped_disk(node), key);
-        if is_first_upgrade {
-            cluster.stopped_disk(node).remove("node", "replicas").expect("removed");
-        }
-        cluster.restart(node);
-        cluster.advance_ms(LONG_MS);
-        assert!(
-            cluster.node(node).host.borrow().replica(key).is_some_and(|new| new.member_id().generation == 0)
-        );
-        assert!(!cluster.node(node).disk.list(&replica_directory(key)).expect("files").is_empty());
-    }
 }
 
 #[test]

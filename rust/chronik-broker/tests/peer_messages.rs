@@ -10,7 +10,7 @@ use chronik_replica::{
     Checkpoint, ChecksumComparison, LeaderChange, PrefixPosition, ReadIndexOutcome, ReplicaMessage,
     SnapshotId, Ticket, gate,
 };
-use chronik_wire::level::Level;
+use chronik_wire::level::{Level, LevelSupport, ReleaseVersion};
 use chronik_wire::types::{DirectoryId, LeaderEpoch, NodeId, Offset, PartitionIndex, PartitionKey, TopicId};
 use raft::eraftpb::{Entry, Message, MessageType};
 
@@ -21,22 +21,20 @@ fn node_messages() -> Vec<NodeMessage> {
     use NodeMessage::*;
     let (call_id, incarnation, applied, directory) = (301, 302, Offset(303), DirectoryId(304));
     let stored = StoredLevels { required: Level::V3, active: Level::V2 };
-    let levels = Some(LevelReport { stored, origin: DirectoryId(9), ..LevelReport::RELEASE_0_1 });
+    let release = ReleaseVersion { major: 0, minor: 1, patch: 0 };
+    let support = LevelSupport { release, min: Level::V1, max: Level::V1 };
+    let levels = LevelReport { support, stored, origin: DirectoryId(9) };
     let change = |leader, isr| LeaderChange { key: KEY, leader, epoch: LeaderEpoch(5), isr };
     let changes = vec![change(Some(NodeId(0)), vec![NodeId(0), NodeId(2)]), change(None, vec![])];
     let client = |address| Some(ForwardedClient { principal: "User:a".to_owned(), address });
     let checked = DiskEpoch { rollbacks: 1, start: 2, token: 3, step: 4 };
-    let condition = Some(NodeCondition { disk_latency_ms: 306, needs_detour: true, is_isolated: false });
+    let condition = NodeCondition { disk_latency_ms: 306, needs_detour: true, is_isolated: false };
     let time = LogicalTime { incarnation, tick: 307 };
-    let fence = |connection| Some(RequestFence { connection, sequence: 308, time });
+    let fence = |connection| RequestFence { connection, sequence: 308, time };
     let mut lineage = Lineage::default();
     lineage.record_start(305);
     vec![
-        Heartbeat { incarnation, leadership_version: 4, levels: None, condition: None, time: None },
-        Heartbeat { incarnation, leadership_version: 4, levels, condition: None, time: None },
         LeadershipRequest,
-        Leadership { from_version: 1, to_version: 2, changes, incarnation: None, time: None },
-        ControllerCall { call_id, fence: None, command: PAYLOAD },
         ControllerReply { call_id, reply: None },
         ControllerReply { call_id, reply: Some(PAYLOAD) },
         AwaitTopics { call_id, applied, topics: vec![TopicId(1), TopicId(2)] },
@@ -48,7 +46,6 @@ fn node_messages() -> Vec<NodeMessage> {
         ForwardReply { call_id, frame: Some(Bytes::new()) },
         ForwardReply { call_id, frame: Some(PAYLOAD) },
         VoterStatusRequest { incarnation },
-        VoterStatusReply { incarnation, directory, members: [].into(), levels: None },
         VoterStatusReply { incarnation, directory, members: [(NodeId(1), DirectoryId(2))].into(), levels },
         QuorumStatusRequest { call_id, applied },
         QuorumStatusReply { call_id, has_reached_target: true },
@@ -56,7 +53,6 @@ fn node_messages() -> Vec<NodeMessage> {
         DiskHistoryReply { incarnation, checked, missing: None },
         DiskHistoryReply { incarnation, checked, missing: Some(DiskEpoch { step: 5, ..checked }) },
         RegistryRead { call_id, from: applied },
-        RegistryWrite { call_id, fence: None, command: PAYLOAD },
         RegistryReply { call_id, reply: Some(PAYLOAD) },
         SurveyRequest { call_id, applied, partitions: vec![KEY] },
         SurveyReply { call_id, reply: Some(PAYLOAD) },
@@ -69,31 +65,19 @@ fn node_messages() -> Vec<NodeMessage> {
             address: EntryAddress::Compacted { prefix: (Offset(1), Offset(2)), number: 3, position: 4 },
         },
         ReplicaReply { call_id, reply: Some(PAYLOAD) },
-        Heartbeat { incarnation, leadership_version: 4, levels, condition, time: None },
         Relayed { from: NodeId(1), to: NodeId(2), message: PAYLOAD },
         DetourProbe { incarnation, leadership_version: 4, is_response: true },
         ClockRequest { call_id },
         Stopping { incarnation },
-        Leadership {
-            from_version: 0,
-            to_version: 2,
-            changes: vec![],
-            incarnation: Some(incarnation),
-            time: None,
-        },
-        Heartbeat { incarnation, leadership_version: 4, levels, condition, time: Some(time) },
-        Leadership {
-            from_version: 0,
-            to_version: 2,
-            changes: vec![],
-            incarnation: Some(incarnation),
-            time: Some(time),
-        },
-        ForwardRequest { call_id, fence: fence(Some(309)), client: None, frame: PAYLOAD },
+        Heartbeat { incarnation, leadership_version: 4, levels, condition, time, holds_level: None },
+        Leadership { from_version: 0, to_version: 2, changes: vec![], incarnation, time },
+        ForwardRequest { call_id, fence: Some(fence(Some(309))), client: None, frame: PAYLOAD },
         ControllerCall { call_id, fence: fence(None), command: PAYLOAD },
         RegistryWrite { call_id, fence: fence(None), command: PAYLOAD },
         StaleFence { call_id, time },
         EmptyEntryRequest { call_id, partition: KEY },
+        Leadership { from_version: 1, to_version: 2, changes, incarnation, time },
+        Heartbeat { incarnation, leadership_version: 4, levels, condition, time, holds_level: Some(true) },
     ]
 }
 

@@ -291,26 +291,24 @@ fn cancel_node_removal(cluster: &mut TestCluster, node: i32) -> Result<(), Strin
 }
 
 #[test]
-fn a_node_that_the_majority_needs_is_not_removed_at_either_level() {
-    for start in [TestCluster::start, TestCluster::start_at_level_1] {
-        let mut cluster = start(3, &Options::default());
-        cluster.kill(NodeId(3));
-        cluster.advance_ms(2_000);
-        let response = cluster.call(NodeId(1), 0, &UnregisterBrokerRequest { broker_id: 2 });
-        assert_eq!(response.error_code, ErrorCode::INVALID_REQUEST);
-        assert!(response.error_message.is_some_and(|message| message.contains("the metadata quorum")));
-        cluster.create_topic("t", 1, &[]);
-        let error = start_node_removal(&mut cluster, 2).expect_err("node 3 is down");
-        assert!(error.contains("partition t-0") && error.contains("node 3 is down"), "{error}");
-        // Bypass the removal's safety check, as if node 3 had failed just after it. The Raft leaders must
-        // then delay the membership changes.
-        cluster.call_controller(NodeId(1), Action::DrainBroker(DrainBroker { id: NodeId(2), live: vec![] }));
-        let error = finish_node_removal(&mut cluster, 2).expect_err("node 3 is down");
-        assert!(error.contains("waiting for partition t-0 to move; node 3 is down"), "{error}");
-        assert_eq!(cluster.produce_value("t", "0"), 0);
-        cluster.restart(NodeId(3));
-        assert_eq!(finish_node_removal(&mut cluster, 2), Ok(()));
-    }
+fn a_node_that_the_majority_needs_is_not_removed() {
+    let mut cluster = TestCluster::start(3, &Options::default());
+    cluster.kill(NodeId(3));
+    cluster.advance_ms(2_000);
+    let response = cluster.call(NodeId(1), 0, &UnregisterBrokerRequest { broker_id: 2 });
+    assert_eq!(response.error_code, ErrorCode::INVALID_REQUEST);
+    assert!(response.error_message.is_some_and(|message| message.contains("the metadata quorum")));
+    cluster.create_topic("t", 1, &[]);
+    let error = start_node_removal(&mut cluster, 2).expect_err("node 3 is down");
+    assert!(error.contains("partition t-0") && error.contains("node 3 is down"), "{error}");
+    // Bypass the removal's safety check, as if node 3 had failed just after it. The Raft leaders must
+    // then delay the membership changes.
+    cluster.call_controller(NodeId(1), Action::DrainBroker(DrainBroker { id: NodeId(2), live: vec![] }));
+    let error = finish_node_removal(&mut cluster, 2).expect_err("node 3 is down");
+    assert!(error.contains("waiting for partition t-0 to move; node 3 is down"), "{error}");
+    assert_eq!(cluster.produce_value("t", "0"), 0);
+    cluster.restart(NodeId(3));
+    assert_eq!(finish_node_removal(&mut cluster, 2), Ok(()));
 }
 
 #[test]
@@ -326,16 +324,4 @@ fn a_removal_is_cancelled_after_the_node_has_left_every_group() {
         assignment(&cluster).replicas.contains(&NodeId(3)) && !assignment(&cluster).replicas.contains(&FOUR)
     );
     assert_eq!(record_values(&cluster.fetch(NodeId(3), "t", 0, 1_000)).len(), 5);
-}
-
-#[test]
-fn a_removal_at_level_1_warns_of_the_old_rules_and_cannot_be_cancelled() {
-    let mut cluster = TestCluster::start_at_level_1(3, &Options::default());
-    cluster.create_topic("t", 1, &[]);
-    assert!(
-        start_node_removal(&mut cluster, 3).is_ok_and(|warnings| warnings[0].contains("drops permanently"))
-    );
-    assert!(cancel_node_removal(&mut cluster, 3).is_err_and(|error| error.contains("needs cluster level 2")));
-    assert_eq!(finish_node_removal(&mut cluster, 3), Ok(()));
-    assert_eq!(assignment(&cluster).replication_factor(), 2);
 }

@@ -7,14 +7,13 @@ use chronik_broker::PeerMessage;
 use chronik_log::{Disk, DiskFault, FaultPlan, FileScope, MemDisk};
 use chronik_replica::{LogTaskKind, ReplicaMessage};
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::level::Level;
 use chronik_wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
 use chronik_wire::types::{NodeId, PartitionIndex, PartitionKey, TopicId};
 
 /// Starts a cluster whose topic `t` is led by node 2, which is neither the controller nor node 3, the node
 /// that the tests restart.
-fn cluster_with_topic_led_by_node_2() -> TestCluster {
-    let mut cluster = TestCluster::start(3, &Options::default());
+fn cluster_with_topic_led_by_node_2(options: &Options) -> TestCluster {
+    let mut cluster = TestCluster::start(3, options);
     cluster.create_topic("first", 1, &[]);
     cluster.create_topic("t", 1, &[]);
     assert_eq!(cluster.leader(cluster.partition_key("t", 0)), Some(NodeId(2)));
@@ -23,14 +22,11 @@ fn cluster_with_topic_led_by_node_2() -> TestCluster {
 
 #[test]
 fn read_index_response_for_an_earlier_incarnation_does_not_open_the_read_gate() {
-    let mut cluster = cluster_with_topic_led_by_node_2();
+    let mut cluster = cluster_with_topic_led_by_node_2(&Options { rounds_only: true, ..Options::default() });
     let (leader, follower) = (NodeId(2), NodeId(3));
     let key = cluster.partition_key("t", 0);
     cluster.produce_value("t", "old");
     cluster.advance_ms(100);
-    // Below level 6, every read uses a ReadIndex round.
-    let use_rounds = |cluster: &TestCluster| cluster.node(follower).host.borrow_mut().set_level(Level::V5);
-    use_rounds(&cluster);
     let is_read_index_response = move |message: &PeerMessage| {
         matches!(
             message,
@@ -59,7 +55,6 @@ fn read_index_response_for_an_earlier_incarnation_does_not_open_the_read_gate() 
         cluster.node(follower).host.borrow().view(key).is_ok()
     });
     let offset = cluster.produce_value("t", "new");
-    use_rounds(&cluster);
     // The heartbeat identifies the current leader, the second incarnation sends its ReadIndex request, and
     // then the old response arrives.
     cluster.release_messages_before(leader, follower, is_read_index_response);
@@ -108,7 +103,7 @@ fn kill_and_leave_an_orphan(cluster: &mut TestCluster) -> String {
 
 #[test]
 fn data_of_a_topic_deleted_during_downtime_is_removed_after_metadata_catch_up() {
-    let mut cluster = cluster_with_topic_led_by_node_2();
+    let mut cluster = cluster_with_topic_led_by_node_2(&Options::default());
     let node = NodeId(3);
     let orphan = kill_and_leave_an_orphan(&mut cluster);
     cluster.isolate(node);
@@ -132,7 +127,7 @@ fn data_of_a_topic_deleted_during_downtime_is_removed_after_metadata_catch_up() 
 
 #[test]
 fn a_node_serves_while_a_slow_disk_removes_a_deleted_topic() {
-    let mut cluster = cluster_with_topic_led_by_node_2();
+    let mut cluster = cluster_with_topic_led_by_node_2(&Options::default());
     let (node, key) = (NodeId(3), cluster.partition_key("t", 0));
     cluster.slow_down_disks(2_000);
     let topics = vec![DeleteTopicState { name: Some("t".to_owned()), topic_id: TopicId::ZERO }];
@@ -173,7 +168,7 @@ fn the_end_offset_does_not_decrease_after_a_power_failure() {
 
 #[test]
 fn a_node_that_lost_its_metadata_deletes_nothing() {
-    let mut cluster = cluster_with_topic_led_by_node_2();
+    let mut cluster = cluster_with_topic_led_by_node_2(&Options::default());
     let node = NodeId(3);
     let orphan = kill_and_leave_an_orphan(&mut cluster);
     cluster.stopped_disk(node).remove_dir(&replica_directory(PartitionKey::META)).expect("removed");
@@ -194,7 +189,7 @@ fn restart_with_broken_disk(break_disk: impl FnOnce(&MemDisk, FileScope)) -> Tes
 }
 
 fn cluster_with_broken_disk_on_node_3(break_disk: impl FnOnce(&MemDisk, FileScope)) -> TestCluster {
-    let mut cluster = cluster_with_topic_led_by_node_2();
+    let mut cluster = cluster_with_topic_led_by_node_2(&Options::default());
     cluster.produce_value("t", "v");
     cluster.advance_ms(500);
     cluster.kill(NodeId(3));
@@ -399,7 +394,7 @@ fn restart_with_stale_metadata(cluster: &mut TestCluster) -> PartitionKey {
 
 #[test]
 fn node_with_stale_metadata_does_not_recreate_a_deleted_topic() {
-    let mut cluster = cluster_with_topic_led_by_node_2();
+    let mut cluster = cluster_with_topic_led_by_node_2(&Options::default());
     let node = NodeId(3);
     let key = restart_with_stale_metadata(&mut cluster);
     let topics = vec![DeleteTopicState { name: Some("t".to_owned()), topic_id: TopicId::ZERO }];
@@ -421,7 +416,7 @@ fn node_with_stale_metadata_does_not_recreate_a_deleted_topic() {
 
 #[test]
 fn node_with_stale_metadata_recreates_a_replica_that_is_still_assigned() {
-    let mut cluster = cluster_with_topic_led_by_node_2();
+    let mut cluster = cluster_with_topic_led_by_node_2(&Options::default());
     let node = NodeId(3);
     let key = restart_with_stale_metadata(&mut cluster);
     cluster.heal_links();

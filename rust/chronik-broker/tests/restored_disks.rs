@@ -148,21 +148,6 @@ fn a_restored_node_of_two_recovers() {
 }
 
 #[test]
-fn at_level_1_the_leader_reveals_a_rollback_and_no_history_is_written() {
-    let mut cluster = TestCluster::start_at_level_1(3, &Options::default());
-    cluster.create_topic("t", 1, &[]);
-    cluster.advance_ms(LONG_MS);
-    let copy = cluster.node(RESTORED).disk.capture_image();
-    wait_and_produce(&mut cluster, RESTORED, "b");
-    stop_and_restore_disk(&mut cluster, RESTORED, &copy);
-    cluster.restart(RESTORED);
-    cluster.wait_for("the detection", |cluster| is_recovering(cluster, RESTORED));
-    cluster.wait_for("the recovery", |cluster| !is_recovering(cluster, RESTORED));
-    assert_serves_values(&mut cluster, RESTORED, &["b"]);
-    assert!(!cluster.node(RESTORED).disk.list("node").unwrap().contains(&"history".to_owned()));
-}
-
-#[test]
 fn a_power_failure_at_any_write_is_no_rollback() {
     let mut cluster = cluster_with_one_record(3);
     for changes in 0..24 {

@@ -33,16 +33,6 @@ fn assert_write_fails(cluster: &mut TestCluster, remedy: &str) {
 }
 
 #[test]
-fn registry_is_empty_and_rejects_writes_until_the_level_is_raised() {
-    let mut cluster = TestCluster::start_at_level_1(3, &Options::default());
-    assert_write_fails(&mut cluster, "chronik-server level --raise");
-    assert!(cluster.node(ONE).broker.node().image().topic(SCHEMAS_TOPIC).is_none());
-    cluster.raise_level_to_latest(ONE).unwrap();
-    assert_eq!(set_read_only(&mut cluster), Ok(Outcome::Done));
-    assert_eq!(mode_at(&mut cluster, NodeId(3)), Mode::ReadOnly);
-}
-
-#[test]
 fn application_topic_named_like_the_registry_topic_stays_an_ordinary_topic() {
     let mut cluster = TestCluster::start(1, &Options::default());
     // Creates the topic as an earlier release did, without the handler's check of reserved names.

@@ -198,14 +198,6 @@ fn a_replica_that_only_the_requesting_node_cannot_reach_is_not_lost() {
 }
 
 #[test]
-fn an_election_needs_cluster_level_4() {
-    let mut cluster = TestCluster::start_at_level_1(3, &Options::default());
-    create_topic(&mut cluster, &[3, 2]);
-    cluster.kill(NodeId(3));
-    elect(&mut cluster, ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE, "needs cluster level 4");
-}
-
-#[test]
 fn of_two_concurrent_requests_only_one_election_takes_effect() {
     let mut cluster = start(3, &[3, 2]);
     cluster.kill(NodeId(3));

@@ -222,7 +222,7 @@ pub struct SendArgs {
     #[serde(default = "acks_all")]
     pub acks: i16,
     /// Whether reads may miss the records until they are committed, although they were acknowledged with `acks=1`. This
-    /// holds for Apache Kafka, and below cluster level 7.
+    /// holds for Apache Kafka.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub ungated: bool,
     /// Present if the producer is idempotent, in which case retries must not store the batch twice.

@@ -126,7 +126,7 @@ impl NodeIdentity {
         node: NodeId,
     ) -> Result<NodeIdentity, LogError> {
         if !disk.list(DIR)?.iter().any(|name| name == FILE) {
-            let levels = StoredLevels::at(Level::V1);
+            let levels = StoredLevels::at(Level::OLDEST);
             let record = IdentityRecord {
                 directory: new_directory,
                 members: InitialMembers::new(),
@@ -514,7 +514,8 @@ mod tests {
     fn levels_are_durable_never_decrease_and_lock_out_release_0_1() {
         let disk = MemDisk::new();
         let magic = || disk.open(DIR, FILE).unwrap().read_at(0, 8, 8).unwrap();
-        open(&disk, 7).set_initial_members(members(IDENTITY_MEMBERS_MAX), LEVEL_1).unwrap();
+        store_without_owner(&disk, members(IDENTITY_MEMBERS_MAX));
+        open(&disk, 7);
         assert_eq!(magic(), MAGIC[..]);
         for levels in [StoredLevels { required: Level::V2, ..LEVEL_1 }, StoredLevels::at(Level::V2)] {
             open(&disk, 8).raise_levels(levels).unwrap();

@@ -6,7 +6,6 @@ use chronik_log::journal::{Journal, JournalConfig, JournaledDisk, ReplayMode, is
 use chronik_log::limits::{JOURNAL_APPEND_BYTES_MAX, JOURNAL_WRITEBACK_BYTES};
 use chronik_log::*;
 use chronik_sorted::SortedMap;
-use chronik_wire::level::Level;
 use chronik_wire::types::{DirectoryId, NodeId};
 
 const LOGS: [&str; 3] = ["t-1", "t-10", "t-2"];
@@ -32,9 +31,8 @@ struct Node {
 }
 
 impl Node {
-    fn new(files: Arc<dyn Disk>, level: Level, bytes: u64) -> Node {
-        let mut identity = NodeIdentity::open(Arc::clone(&files), DirectoryId(1), NodeId(1)).unwrap();
-        identity.raise_levels(StoredLevels::at(level)).unwrap();
+    fn new(files: Arc<dyn Disk>, bytes: u64) -> Node {
+        NodeIdentity::open(Arc::clone(&files), DirectoryId(1), NodeId(1)).unwrap();
         let disk = JournaledDisk::new(files, JournalConfig { bytes, create_after_syncs: 3 }, || ());
         let (journal, disk): (_, Arc<dyn Disk>) = (disk.shared_journal(), Arc::new(disk));
         let logs = LOGS.map(|dir| (dir, open_log(Arc::clone(&disk), dir).unwrap())).into();
@@ -46,7 +44,7 @@ impl Node {
     }
 
     fn with_journal(files: &MemDisk, bytes: u64) -> Node {
-        let node = Node::new(Arc::new(files.clone()), Level::V7, bytes);
+        let node = Node::new(Arc::new(files.clone()), bytes);
         node.journal.maintain().unwrap();
         node
     }
@@ -174,29 +172,25 @@ fn only_a_busy_segment_is_written_back_before_the_checkpoint() {
 }
 
 #[test]
-fn journal_needs_level_5_and_free_space() {
-    for (level, quota, exists) in
-        [(Level::V4, None, false), (Level::V5, Some(8 * SMALL_RING), false), (Level::V5, None, true)]
-    {
+fn journal_needs_free_space() {
+    for (quota, exists) in [(Some(8 * SMALL_RING), false), (None, true)] {
         let files = MemDisk::new();
         files.set_quota(quota);
-        let node = Node::new(Arc::new(files), level, SMALL_RING);
+        let node = Node::new(Arc::new(files), SMALL_RING);
         node.journal.maintain().unwrap();
         assert_eq!(node.journal.exists(), exists);
     }
 }
 
 #[test]
-fn votes_share_the_sync_from_level_7() {
-    for (level, syncs) in [(Level::V6, 4), (Level::V7, 1)] {
-        let files = MemDisk::new();
-        let mut node = Node::new(Arc::new(files.clone()), level, SMALL_RING);
-        node.journal.maintain().unwrap();
-        node.term += 1;
-        assert_eq!(syncs_of_one_round(&mut node, &files), syncs);
-        files.crash(UnsyncedPolicy::Drop);
-        node.assert_durable(&files, "");
-    }
+fn votes_share_the_sync() {
+    let files = MemDisk::new();
+    let mut node = Node::new(Arc::new(files.clone()), SMALL_RING);
+    node.journal.maintain().unwrap();
+    node.term += 1;
+    assert_eq!(syncs_of_one_round(&mut node, &files), 1);
+    files.crash(UnsyncedPolicy::Drop);
+    node.assert_durable(&files, "");
 }
 
 #[test]
@@ -246,7 +240,7 @@ fn power_cut_at_any_point_loses_no_synced_entry() {
         let mut is_complete = false;
         for seed in 0..6 {
             let files = MemDisk::new();
-            let mut node = Node::new(Arc::new(files.clone()), Level::V7, SMALL_RING);
+            let mut node = Node::new(Arc::new(files.clone()), SMALL_RING);
             files.cut_power_after(changes);
             is_complete = node.run_scenario().is_ok();
             assert!(is_complete || files.is_power_cut());
@@ -276,7 +270,7 @@ fn failure_of_any_write_or_sync_loses_no_synced_entry() {
     {
         for skip in 0.. {
             let files = MemDisk::new();
-            let mut node = Node::new(Arc::new(files.clone()), Level::V7, SMALL_RING);
+            let mut node = Node::new(Arc::new(files.clone()), SMALL_RING);
             files.inject_fault(FaultPlan { fault, scope: FileScope::everywhere(), skip, times: 1 });
             let _ = node.run_scenario();
             if files.faults_fired(fault) == 0 {
@@ -469,7 +463,7 @@ fn concurrent_commits_checkpoints_and_revocations_survive_a_power_cut() {
 fn real_files_are_restored_after_the_ring_has_wrapped() {
     let root = tempfile::tempdir().unwrap();
     let files: Arc<dyn Disk> = Arc::new(FileDisk::open(root.path()).unwrap());
-    let mut node = Node::new(Arc::clone(&files), Level::V7, SMALL_RING);
+    let mut node = Node::new(Arc::clone(&files), SMALL_RING);
     node.journal.maintain().unwrap();
     node.write_rounds(4).unwrap();
     node.journal.checkpoint().unwrap();
@@ -504,8 +498,7 @@ fn a_running_node_cannot_release_the_reserve_for_a_replay() {
     const MIB: u64 = 1 << 20;
     let folder = tempfile::tempdir().unwrap();
     let files: Arc<dyn Disk> = Arc::new(FileDisk::open(folder.path()).unwrap());
-    let mut identity = NodeIdentity::open(Arc::clone(&files), DirectoryId(1), NodeId(1)).unwrap();
-    identity.raise_levels(StoredLevels::at(Level::LATEST)).unwrap();
+    files.create_dir("node").unwrap();
     let disk =
         JournaledDisk::new(Arc::clone(&files), JournalConfig { bytes: MIB, create_after_syncs: 0 }, || ());
     disk.shared_journal().maintain().unwrap();

@@ -15,10 +15,10 @@ use bytes::Bytes;
 use chronik_sorted::SortedMap;
 use chronik_wire::codec::DecodeError;
 use chronik_wire::coded::encoded_bytes;
-use chronik_wire::level::Level;
 use chronik_wire::types::Offset;
 
 use crate::apply;
+use crate::apply::old_rules;
 use crate::command::{Action, Command, CommandId};
 use crate::image::MetaImage;
 use crate::limits;
@@ -68,9 +68,7 @@ impl Controller {
         self.publish_image();
         let reply = CommandReply { offset, body };
         self.replies.push(command.id, reply.clone());
-        // At cluster level 1 the reply cache must hold exactly the same commands as in release 0.1, which has
-        // no byte limit.
-        if self.state.image.level >= Level::V2 {
+        if !old_rules::caches_replies_of_any_size(self.state.image.level) {
             self.replies.enforce_byte_limit();
         }
         reply
@@ -148,7 +146,7 @@ impl Controller {
 }
 
 /// The most recent replies, oldest first. The cache is limited by the number of replies, by their total
-/// number of items and, from cluster level 2, by their encoded size.
+/// number of items and by their encoded size.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct ReplyCache {
     order: VecDeque<CommandId>,

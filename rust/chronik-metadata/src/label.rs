@@ -135,7 +135,7 @@ impl MetaImage {
             image.next_producer_id = image.next_producer_id.max(label.next_producer_id);
             image.cluster_id = image.cluster_id.take().or_else(|| label.cluster_id.clone());
             // Only this level has labels.
-            image.level = image.level.max(Level::V8);
+            image.level = image.level.max(Level::OLDEST);
         }
         // A topic that was created again replaces its predecessor, so the oldest topic goes first.
         for label in &labels {

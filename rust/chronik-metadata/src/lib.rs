@@ -38,6 +38,7 @@ mod size;
 mod snapshot;
 pub mod unclean_election;
 
+pub use apply::old_rules;
 pub use apply::quotas::is_quota_name;
 pub use apply::topics::{INTERNAL_TOPICS, SCHEMAS_TOPIC, check_legal_topic_name, check_topic_name};
 pub use assignment::{Assignment, Member};

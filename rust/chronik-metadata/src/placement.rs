@@ -13,6 +13,8 @@ use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 
+use crate::apply::old_rules;
+
 /// The ring of brokers that replicas are assigned to.
 #[derive(Debug)]
 pub(crate) struct Placement<'a> {
@@ -98,10 +100,9 @@ fn interleave_racks(brokers: Vec<Candidate<'_>>, level: Level) -> Vec<Candidate<
         *rank += 1;
         let position = match broker.rack {
             None => (0, broker.node),
+            Some(_) if old_rules::orders_ranks_by_broker(level) => (*rank, broker.node),
             // Followers are balanced only if every rank has the racks in the same order.
-            Some(_) if level >= Level::V7 => (*rank, *first_in_rack),
-            // Stored commands must have the same result as in earlier releases.
-            Some(_) => (*rank, broker.node),
+            Some(_) => (*rank, *first_in_rack),
         };
         ranked.push((position, broker));
     }

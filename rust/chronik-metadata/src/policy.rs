@@ -365,6 +365,28 @@ mod tests {
     }
 
     #[test]
+    fn after_an_upgrade_a_short_retention_does_not_spread_before_all_members_have_declared() {
+        let (mut policy, members) = (ClusterPolicy::default(), [1, 2, 3].map(NodeId).into());
+        let mut declare = |node, settings: &[(&str, &str)]| {
+            let settings =
+                settings.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect();
+            let declaration = PolicyDeclaration {
+                node: NodeId(node),
+                directory: DirectoryId(1),
+                is_founder: true,
+                settings,
+            };
+            policy.declare(&declaration, &members).unwrap();
+            applied(&policy, HOURS).map(str::to_owned)
+        };
+        assert_eq!(
+            [declare(2, &[(HOURS, "1")]), declare(3, &[(HOURS, "1")]), declare(1, &[])],
+            [None, None, None]
+        );
+        assert_eq!(declare(1, &[(HOURS, "1")]).as_deref(), Some("1"));
+    }
+
+    #[test]
     fn equal_values_in_different_units_agree() {
         assert_eq!(
             founded_with([&[(HOURS, "168")], &[("log.retention.minutes", "10080")], &[]]).disagreements(),

@@ -9,12 +9,9 @@
 //! 3. `UnregisterBroker` removes the broker once it holds no replicas. Until then, `CancelRemoval` gives it
 //!    its replicas back.
 //!
-//! Vacancies and `CancelRemoval` require cluster level 2.
-//!
 //! The prediction applies the real `DrainBroker` command to a copy of the image. It is separate from applying
-//! commands because it depends on which nodes the caller considers alive, and it therefore also works at
-//! cluster level 1. A node can still fail after the prediction, so the leader of each Raft group checks every
-//! membership change again.
+//! commands because it depends on which nodes the caller considers alive. A node can still fail after the
+//! prediction, so the leader of each Raft group checks every membership change again.
 //!
 //! `DrainBroker` prefers the brokers that it lists as live. The prediction leaves out those that lack disk space,
 //! until the remaining ones can hold what they receive.
@@ -25,7 +22,6 @@ use std::fmt;
 
 use chronik_sorted::SortedSet;
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, PartitionKey};
 
 use crate::apply::reassignments;
@@ -241,14 +237,9 @@ impl RemovalCheck<'_> {
         }
         let mut warnings = Vec::from_iter(self.describe_offline_partitions(node));
         if !shrinking.is_empty() {
-            let consequence = if after.level >= Level::V2 {
-                "they stay under-replicated until a node joins, which then receives the missing replicas"
-            } else {
-                "at cluster level 1 their replication factor drops permanently, so reassign them after a \
-                 node has joined"
-            };
             warnings.push(format!(
-                "no other node can take the replicas of {shrinking} from node {node}; {consequence}"
+                "no other node can take the replicas of {shrinking} from node {node}; they stay under-replicated \
+                 until a node joins, which then receives the missing replicas"
             ));
         }
         if !fewer_racks.is_empty() {

@@ -234,10 +234,7 @@ pub fn plan(
     });
     let empty = empty.as_ref().map(|(node, log)| Candidate { node: *node, log, kind: "an empty replica" });
     let Some(survivor) = best.filter(is_eligible).or(empty) else {
-        return Err(unavailable(
-            "Start a node that has the records, or run `chronik-server repair`. Giving up the records needs cluster \
-             level 6.",
-        ));
+        return Err(unavailable("Start a node that has the records, or run `chronik-server repair`."));
     };
     let known_term = all.iter().map(|candidate| candidate.log.term).fold(assignment.first_term(), u64::max);
     // If no log is left, the gap alone must cover the terms of the old group.

@@ -55,6 +55,8 @@ pub(crate) struct NodeSetup {
     /// Whether the node requests the admission of its disk if the cluster has another disk registered for its
     /// id.
     pub(crate) requests_admission: bool,
+    /// See [`BrokerConfig::min_level`].
+    pub(crate) min_level: Level,
     pub(crate) rack: Option<String>,
     /// The broker configuration, already validated against the catalogue.
     pub(crate) config: SortedMap<String, String>,
@@ -132,6 +134,7 @@ impl NodeSetup {
             peer: self.peer.clone(),
             contacts: self.contacts.clone(),
             requests_admission: self.requests_admission,
+            min_level: self.min_level,
             max_level: Level::LATEST,
             rack: self.rack.clone(),
             cluster_id_proposal: new_cluster_id(),
@@ -177,7 +180,6 @@ impl NodeSetup {
                 tail_bytes_max: memory.share(MemoryUse::Caches) / shards.len(),
                 catch_up_bytes_max: memory.catch_up_bytes(shards.len()),
                 snapshot_chunk_bytes: chronik_replica::limits::SNAPSHOT_CHUNK_BYTES_MAX,
-                snapshot_message_bytes_max: chronik_replica::limits::SNAPSHOT_MESSAGE_BYTES_MAX,
                 faults: Faults { gate: self.gate },
             },
             client_memory: ClientMemory::new(memory),
@@ -352,6 +354,7 @@ mod tests {
     #[test]
     fn config_keys_override_options() {
         let setup = NodeSetup {
+            min_level: Level::LATEST,
             node: NodeId(1),
             voters: vec![NodeId(1)],
             advertised: Endpoint { host: "h".to_owned(), port: 1 },

@@ -5,15 +5,13 @@
 //! This state records what must be compacted, and each replica's log records what has been compacted.
 //!
 //! A tombstone must outlive the values that it deletes by `delete.retention.ms`, so that period begins with a second
-//! entry, which confirms the compaction (see `replica/tombstones`). Lower cluster levels than 8 lack that entry, and count
-//! from the proposal of the plan.
+//! entry, which confirms the compaction (see `replica/tombstones`).
 
 use bytes::BytesMut;
 use chronik_log::compaction::{CompactionPlan, CompactionRules};
 use chronik_log::{PartitionLog, compaction::CompactedInfo};
 use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::codec::{DecodeError, Reader, put_unsigned_varlong, put_varlong};
-use chronik_wire::level::Level;
 use chronik_wire::types::Offset;
 
 use crate::limits;
@@ -41,7 +39,7 @@ impl TombstoneMark {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct CompactionState {
     current_plan: Option<CompactionPlan>,
-    /// When a plan was proposed.
+    /// When a plan was proposed. Nothing ages from it, but it is part of the snapshot format.
     proposed: Option<TombstoneMark>,
     /// When the replicas had executed a plan.
     confirmed: Option<TombstoneMark>,
@@ -97,9 +95,9 @@ impl CompactionState {
     /// Returns the offset below which tombstones may be removed, because consumers have had
     /// `delete_retention_ms` to read them since they were first compacted. Only one mark is tracked at a
     /// time, so tombstones that are compacted after the current mark can be kept about twice as long.
-    fn tombstone_removal_limit(&self, now_ms: i64, rules: &CompactionRules, level: Level) -> Offset {
-        let is_confirmable = level >= Level::V8 && !is_injected(Mutant::TombstonesAgeFromProposal);
-        let mark = if is_confirmable { self.confirmed } else { self.proposed };
+    fn tombstone_removal_limit(&self, now_ms: i64, rules: &CompactionRules) -> Offset {
+        let mark =
+            if is_injected(Mutant::TombstonesAgeFromProposal) { self.proposed } else { self.confirmed };
         let current_limit = self.current_plan.map_or(Offset::ZERO, |plan| plan.tombstones_below);
         let limit_ms = i64::try_from(rules.delete_retention_ms).unwrap_or(i64::MAX);
         let expired_mark = mark.filter(|mark| now_ms.saturating_sub(mark.since_ms) >= limit_ms);
@@ -115,7 +113,6 @@ impl CompactionState {
         now_ms: i64,
         rules: &CompactionRules,
         limit: Offset,
-        level: Level,
     ) -> Option<CompactionPlan> {
         let allows_age = |age_ms: u64| log.config().can_reach_age(age_ms, now_ms);
         if !allows_age(rules.min_lag_ms) {
@@ -130,7 +127,7 @@ impl CompactionState {
             },
             ..*rules
         };
-        let tombstones_below = self.tombstone_removal_limit(now_ms, rules, level);
+        let tombstones_below = self.tombstone_removal_limit(now_ms, rules);
         let file_bytes = log.config().segment_bytes.clamp(1, limits::COMPACTED_FILE_BYTES_MAX);
         let current = self.current_plan;
         let new_end = log.due_compaction_end(now_ms, rules, limit);
@@ -201,24 +198,6 @@ mod tests {
 
     fn plan(up_to: i64, tombstones_below: i64) -> CompactionPlan {
         CompactionPlan { up_to: Offset(up_to), tombstones_below: Offset(tombstones_below), file_bytes: 7 }
-    }
-
-    #[test]
-    fn below_level_8_tombstones_age_from_the_proposal_of_their_first_compaction() {
-        let rules = CompactionRules { delete_retention_ms: 100, ..CompactionRules::default() };
-        let mut state = CompactionState::default();
-        assert_eq!(state.tombstone_removal_limit(1_000_000, &rules, Level::V7), Offset(0));
-        state.apply_plan(plan(50, 0), 1_000);
-        state.apply_plan(plan(80, 0), 1_050);
-        assert_eq!(state.tombstone_removal_limit(1_099, &rules, Level::V7), Offset(0));
-        assert_eq!(
-            state.tombstone_removal_limit(1_100, &rules, Level::V7),
-            Offset(50),
-            "not 80: those were compacted later"
-        );
-        state.apply_plan(plan(90, 50), 1_110);
-        assert_eq!(state.tombstone_removal_limit(1_209, &rules, Level::V7), Offset(50));
-        assert_eq!(state.tombstone_removal_limit(1_210, &rules, Level::V7), Offset(90));
     }
 
     #[test]

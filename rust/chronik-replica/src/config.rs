@@ -42,6 +42,8 @@ pub enum GateMode {
     /// Every read that depends on the end of the log waits at the read gate.
     #[default]
     On,
+    /// Like `On`, but every read takes the fallback, a ReadIndex round. Exists to test the rounds, which are otherwise rare.
+    RoundsOnly,
     /// Requests pass immediately, so reads can be stale. Exists to show that a test detects stale reads.
     Off,
 }
@@ -113,8 +115,6 @@ pub struct HostConfig {
     /// Size of the chunks in which a larger snapshot is transferred, in bytes; at most
     /// [`limits::SNAPSHOT_CHUNK_BYTES_MAX`].
     pub snapshot_chunk_bytes: usize,
-    /// Largest snapshot that is sent at cluster level 1, where snapshots cannot be chunked, in bytes.
-    pub snapshot_message_bytes_max: usize,
     pub faults: Faults,
     pub reached_limits: Arc<ReachedLimits>,
 }
@@ -140,7 +140,6 @@ impl HostConfig {
             tail_bytes_max: limits::TAIL_BYTES_MAX,
             catch_up_bytes_max: limits::CATCH_UP_BYTES_MAX,
             snapshot_chunk_bytes: limits::SNAPSHOT_CHUNK_BYTES_MAX,
-            snapshot_message_bytes_max: limits::SNAPSHOT_MESSAGE_BYTES_MAX,
             faults: Faults::default(),
         }
     }

@@ -1,9 +1,7 @@
 //! Classifies the free space of a node's disk into three states, which decide which member should lead a
 //! group (see `replica/disk_handover`).
 //!
-//! Followers report their state to the leader in the `priority` field of their Raft responses. Release 0.1
-//! transmits that field, ignores it in responses and always sends 0, so the report needs no new cluster
-//! level.
+//! Followers report their state to the leader in the `priority` field of their Raft responses.
 
 use chronik_log::Disk;
 

@@ -88,22 +88,20 @@ pub(crate) enum Control {
         /// Producers that were last used before this wall-clock time are removed.
         forget_before_ms: i64,
     },
-    /// Removes up to `count` producers that were last used before this wall-clock time. Requires cluster level 7.
+    /// Removes up to `count` producers that were last used before this wall-clock time.
     ExpireProducers { before_ms: i64, count: u16 },
     /// Starts a compaction.
     Compact {
         /// How far to compact, and which tombstones to remove.
         plan: CompactionPlan,
-        /// The leader's wall-clock time, in milliseconds. Below cluster level 8, the retention period of newly
-        /// compacted tombstones is measured from it.
+        /// The leader's wall-clock time, in milliseconds.
         now_ms: i64,
     },
-    /// Begins the retention period of tombstones, because the replicas have compacted them. Requires cluster level 8.
+    /// Begins the retention period of tombstones, because the replicas have compacted them.
     Compacted(TombstoneMark),
     /// Resets the log checksum to zero on all replicas, because one of them does not know its checksum.
-    /// Requires cluster level 2.
     RestartChecksum,
-    /// Records that the offsets `below` were written by the wall-clock time `now_ms`. Requires cluster level 7.
+    /// Records that the offsets `below` were written by the wall-clock time `now_ms`.
     WriteTime { below: Offset, now_ms: i64 },
 }
 

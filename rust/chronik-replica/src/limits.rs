@@ -128,9 +128,6 @@ pub const EXPECTED_RETRIES_MAX: usize = 1_024;
 pub const EXPECTED_RETRY_TIMEOUT_MS: u64 = 10_000;
 /// Maximum size of the state machine's part of a snapshot that is accepted when decoding, in bytes.
 pub const SNAPSHOT_BYTES_MAX: usize = MAX_STORED_STATE_BYTES;
-/// Maximum size of a snapshot that is sent as one message, in bytes. Messages get this large only at cluster
-/// level 1, the format version that cannot send snapshots in chunks.
-pub const SNAPSHOT_MESSAGE_BYTES_MAX: usize = MESSAGE_BYTES_MAX - MESSAGE_HEADER_BYTES_MAX;
 /// Default and maximum size of a snapshot chunk, in bytes.
 pub const SNAPSHOT_CHUNK_BYTES_MAX: usize = 256 * 1024;
 /// Maximum number of chunks of one snapshot that a follower has requested and not yet reassembled.
@@ -192,9 +189,6 @@ const _: () = {
     assert!(ENTRY_DATA_BYTES_MAX + APPEND_MESSAGE_BYTES_MAX as usize <= payload_max);
     assert!(PREFIX_CHUNK_BYTES_MAX <= payload_max);
     assert!(SNAPSHOT_CHUNK_BYTES_MAX <= payload_max);
-    // A state machine's state of the maximum size must fit into one message, because cluster level 1 cannot
-    // send snapshots in chunks.
-    assert!(MAX_STATE_BYTES < SNAPSHOT_MESSAGE_BYTES_MAX);
 };
 /// Maximum size of the `context` field of a Raft message, which holds a read context or a campaign type, in
 /// bytes.

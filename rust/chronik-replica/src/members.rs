@@ -59,7 +59,7 @@ pub(crate) enum MemberChange {
     Promote(MemberId),
     /// Removes the member.
     Remove(MemberId),
-    /// Makes the member a voter and removes all others, after an unclean election. Requires cluster level 4.
+    /// Makes the member a voter and removes all others, after an unclean election.
     Reset(MemberId),
 }
 

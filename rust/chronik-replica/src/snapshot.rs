@@ -20,11 +20,11 @@ use crate::limits;
 use crate::producers::{AbortedTransactions, AppliedProducers, capacity};
 
 const VERSION: u8 = 3;
-/// The format of [`VERSION`], preceded by the log checksum. Requires cluster level 2.
+/// The format of [`VERSION`], preceded by the log checksum.
 const VERSION_WITH_CHECKSUM: u8 = 4;
-/// The write times, followed by a snapshot of one of the other versions. Only entries of cluster level 7 create them.
+/// The write times, followed by a snapshot of one of the other versions.
 const VERSION_WITH_WRITE_TIMES: u8 = 5;
-/// A confirmed tombstone mark, followed by a snapshot of an earlier version. Only entries of cluster level 8 create one.
+/// A confirmed tombstone mark, followed by a snapshot of an earlier version.
 const VERSION_WITH_TOMBSTONE_MARK: u8 = 6;
 
 /// The state that depends only on the applied entries, and is therefore the same at every replica.

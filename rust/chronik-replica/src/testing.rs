@@ -15,7 +15,6 @@ use bytes::{Bytes, BytesMut};
 use chronik_log::{LogConfig, MemDisk, UnsyncedPolicy};
 use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::batch::{BatchBuilder, BatchHeader, EndTransaction};
-use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset, PartitionIndex, PartitionKey, TopicId};
 use parking_lot::Mutex;
 
@@ -98,7 +97,6 @@ pub struct World {
     pub log_config: Arc<LogConfig>,
     /// New groups have nodes 1 to `initial_members` as their initial voters.
     pub initial_members: usize,
-    level: Level,
     pub delivered: u64,
     /// If set, records each message that is delivered, held, or lost to a cut link or an unavailable node.
     /// Random drops are not recorded.
@@ -154,7 +152,6 @@ impl World {
             duplicate_percent: 0,
             log_config: Arc::new(LogConfig::default()),
             initial_members: count as usize,
-            level: Level::LATEST,
             delivered: 0,
             journal: None,
             random_state: 0x1234_5678,
@@ -175,10 +172,12 @@ impl World {
         world
     }
 
-    /// Sets the cluster level of all nodes, also for later restarts.
-    pub fn at_level(mut self, level: Level) -> World {
-        self.level = level;
-        self.nodes.values_mut().filter_map(|node| node.host.as_mut()).for_each(|host| host.set_level(level));
+    /// Makes every read use a ReadIndex round, also after restarts.
+    pub fn with_rounds_only(mut self) -> World {
+        for node in self.nodes.values_mut() {
+            node.config.faults.gate = crate::GateMode::RoundsOnly;
+            node.host.iter_mut().for_each(|host| host.set_gate_mode(crate::GateMode::RoundsOnly));
+        }
         self
     }
 
@@ -243,7 +242,6 @@ impl World {
         }));
         host.on_tick(self.now_ms);
         host.set_voter_status(node.voter_status);
-        host.set_level(self.level);
         node.host = Some(host);
         let partitions = node.partitions.clone();
         for (key, settings) in partitions {

@@ -6,16 +6,14 @@ use chronik_log::LogConfig;
 use chronik_replica::testing::*;
 use chronik_replica::*;
 use chronik_wire::batch::BatchBuilder;
-use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset};
 
 const MINUTE_MS: i64 = 60_000;
 
 /// Returns three nodes with different memory limits, of which the leader has the largest.
-fn start(level: Level, segment_bytes: u64) -> World {
+fn start(segment_bytes: u64) -> World {
     let memory = |node: NodeId| MemoryBudget::new(if node == NodeId(1) { 1_200_000 } else { 1 << 10 });
-    let mut world =
-        World::with_config(3, |config| HostConfig { memory: memory(config.node), ..config }).at_level(level);
+    let mut world = World::with_config(3, |config| HostConfig { memory: memory(config.node), ..config });
     world.log_config = Arc::new(LogConfig { segment_bytes, ..LogConfig::default() });
     world.create_on_all_nodes(
         KEY,
@@ -42,34 +40,28 @@ fn producer_counts(world: &mut World) -> [usize; 3] {
 
 #[test]
 fn a_full_partition_rejects_new_producers_and_evicts_only_idle_ones() {
-    for level in [Level::V6, Level::LATEST] {
-        let mut world = start(level, 1 << 20);
-        let count = fill_with_producers(&mut world);
-        let newcomer =
-            |world: &mut World, sequence| world.produce(1, idempotent_batch(5_000, 0, sequence, "x"));
-        assert_eq!(newcomer(&mut world, 0), Err(AppendError::TooManyProducers(KEY, count)));
-        check_at(&mut world, 1);
-        check_at(&mut world, 6);
-        assert_eq!(producer_counts(&mut world), [count; 3]);
-        assert_eq!(world.produce(1, idempotent_batch(0, 0, 0, "x")).unwrap().base_offset, Offset(0));
+    let mut world = start(1 << 20);
+    let count = fill_with_producers(&mut world);
+    let newcomer = |world: &mut World, sequence| world.produce(1, idempotent_batch(5_000, 0, sequence, "x"));
+    assert_eq!(newcomer(&mut world, 0), Err(AppendError::TooManyProducers(KEY, count)));
+    check_at(&mut world, 1);
+    check_at(&mut world, 6);
+    assert_eq!(producer_counts(&mut world), [count; 3]);
+    assert_eq!(world.produce(1, idempotent_batch(0, 0, 0, "x")).unwrap().base_offset, Offset(0));
 
-        world.produce(1, idempotent_batch(1, 0, 1, "x")).unwrap();
-        check_at(&mut world, 7);
-        assert_eq!(producer_counts(&mut world), [1; 3]);
-        assert!(newcomer(&mut world, 1).is_err(), "a batch must not overtake a rejected one");
-        newcomer(&mut world, 0).unwrap();
-        let config = world.host(1).config();
-        assert_eq!(
-            Vec::from_iter(config.reached_limits.counts()),
-            [("producer_evictions", 1), ("producers", 2)]
-        );
-        assert!(config.memory.used(MemoryUse::Producers) < 1_000);
-    }
+    world.produce(1, idempotent_batch(1, 0, 1, "x")).unwrap();
+    check_at(&mut world, 7);
+    assert_eq!(producer_counts(&mut world), [1; 3]);
+    assert!(newcomer(&mut world, 1).is_err(), "a batch must not overtake a rejected one");
+    newcomer(&mut world, 0).unwrap();
+    let config = world.host(1).config();
+    assert_eq!(Vec::from_iter(config.reached_limits.counts()), [("producer_evictions", 1), ("producers", 2)]);
+    assert!(config.memory.used(MemoryUse::Producers) < 1_000);
 }
 
 #[test]
 fn a_full_partition_leaves_memory_for_the_producers_of_another() {
-    let mut world = start(Level::LATEST, 1 << 20);
+    let mut world = start(1 << 20);
     fill_with_producers(&mut world);
     world.create_on_all_nodes(key(3), TopicSettings::default());
     world.tick_until("a leader", |world| world.established_leader(key(3)) == Some(NodeId(1)));
@@ -81,7 +73,7 @@ fn a_full_partition_leaves_memory_for_the_producers_of_another() {
 
 #[test]
 fn frequent_checks_do_not_add_an_entry_for_each_batch_of_many_producers() {
-    let mut world = start(Level::LATEST, 1 << 20);
+    let mut world = start(1 << 20);
     let last_index = |world: &mut World| world.host(1).replica(KEY).unwrap().log().last_index().0;
     let (before, producers) = (last_index(&mut world), 2 * limits::PRODUCERS_GUARANTEED as i64);
     for id in 0..producers {
@@ -94,7 +86,7 @@ fn frequent_checks_do_not_add_an_entry_for_each_batch_of_many_producers() {
 
 #[test]
 fn large_snapshots_stay_a_fraction_of_the_log_and_still_allow_its_deletion() {
-    let mut world = start(Level::LATEST, 32 << 10);
+    let mut world = start(32 << 10);
     for id in 0..800 {
         world.produce(1, idempotent_batch(i64::MAX - id, 0, 0, "x")).unwrap();
     }
@@ -112,7 +104,7 @@ fn large_snapshots_stay_a_fraction_of_the_log_and_still_allow_its_deletion() {
 
 #[test]
 fn records_without_timestamps_age_from_the_first_check_also_across_restarts() {
-    let mut world = start(Level::LATEST, 1_000);
+    let mut world = start(1_000);
     for minutes in [100, 130] {
         for _ in 0..10 {
             world.produce(1, BatchBuilder::new().record(-1, None, Some(b"x")).build_mut().unwrap()).unwrap();

@@ -6,7 +6,6 @@ use std::cell::Cell;
 use chronik_replica::testing::*;
 use chronik_replica::*;
 use chronik_sorted::SortedSet;
-use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset, PartitionKey};
 use raft::eraftpb::{Entry, MessageType};
 
@@ -130,8 +129,8 @@ fn entries_of(envelope: &Envelope) -> &[Entry] {
 fn reads_do_not_overrun_the_append_window_and_lost_appends_are_resent() {
     for status in [VoterStatus::Voter, VoterStatus::Learner] {
         for (last_delivered_index, in_flight) in [(1, 1), (4, limits::APPEND_MESSAGES_IN_FLIGHT_MAX)] {
-            // At level 5 every read sends heartbeats, and each response to one can trigger an append.
-            let mut world = world_with_a_lagging_follower(status, last_delivered_index).at_level(Level::V5);
+            // Every ReadIndex round sends heartbeats, and each response to one can trigger an append.
+            let mut world = world_with_a_lagging_follower(status, last_delivered_index).with_rounds_only();
             if status == VoterStatus::Voter {
                 // Without node 2, only the heartbeat responses of the lagging node 3 can confirm the reads.
                 world.isolate(2);

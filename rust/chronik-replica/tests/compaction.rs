@@ -9,7 +9,6 @@ use chronik_replica::testing::*;
 use chronik_replica::{Cleanup, CompactionRules, MemoryUse, ReadError, ReplicaMessage, TopicSettings};
 use chronik_sorted::SortedMap;
 use chronik_wire::batch::{BatchBuilder, BatchView};
-use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset};
 
 const HOUR_MS: i64 = 3_600_000;
@@ -480,7 +479,7 @@ fn an_idle_segment_is_closed_by_age_and_compacted() {
 }
 
 fn is_compaction_caught_up_on_all_nodes(world: &mut World, now_ms: i64) -> bool {
-    (1..=3).all(|node| world.host(node).replica(KEY).unwrap().is_compaction_caught_up(now_ms, Level::LATEST))
+    (1..=3).all(|node| world.host(node).replica(KEY).unwrap().is_compaction_caught_up(now_ms))
 }
 
 /// Configures all nodes to roll the active segment when it is one minute old.

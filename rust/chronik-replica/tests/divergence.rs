@@ -6,7 +6,6 @@ use std::sync::Arc;
 use chronik_log::{LogConfig, PartitionLog, UnsyncedPolicy, is_marked_diverged};
 use chronik_replica::testing::*;
 use chronik_replica::*;
-use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset};
 
 fn replica(world: &World, node: i32) -> &Replica {
@@ -145,12 +144,11 @@ fn a_rollback_detected_after_the_divergence_does_not_block_the_majority() {
     assert_only_node_1_diverges(&mut world);
 }
 
-/// Returns a cluster at the given cluster level (format version), with small segments and 40 records, of
+/// Returns a cluster  with small segments and 40 records, of
 /// which the first 30 are deleted.
-fn world_with_snapshots(level: Level) -> World {
+fn world_with_snapshots() -> World {
     let mut world = World::new(3);
     world.log_config = Arc::new(LogConfig { segment_bytes: 4 * 1024, ..LogConfig::default() });
-    (1..=3).for_each(|node| world.host(node).set_level(level));
     world.journal = Some(Vec::new());
     world.create_on_all_nodes(KEY, TopicSettings::default());
     for _ in 0..40 {
@@ -175,7 +173,7 @@ fn wait_for_equal_checksums(world: &mut World) {
 
 #[test]
 fn the_checksum_survives_retention_a_restart_and_the_installation_of_a_snapshot() {
-    let mut world = world_with_snapshots(Level::V2);
+    let mut world = world_with_snapshots();
     let checksum = replica(&world, 1).checksum();
     world.crash(2, UnsyncedPolicy::Drop);
     world.restart(2);
@@ -186,46 +184,17 @@ fn the_checksum_survives_retention_a_restart_and_the_installation_of_a_snapshot(
 }
 
 #[test]
-fn logs_of_level_1_get_a_common_checksum_after_the_upgrade_to_level_2() {
-    // A snapshot written at cluster level 1 has no log checksum, so a restarted replica no longer knows its
-    // checksum. Restart either one follower or all nodes.
-    for restarted in [&[2][..], &[1, 2, 3]] {
-        let mut world = world_with_snapshots(Level::V1);
-        world.pass_gate(2).unwrap();
-        assert!(
-            world
-                .journal
-                .take()
-                .unwrap()
-                .iter()
-                .all(|(_, envelope)| envelope.message.required_level() == Level::V1)
-        );
-        for node in restarted {
-            world.kill(*node);
-            world.restart(*node);
-            assert_eq!(
-                replica(&world, *node).checksum(),
-                None,
-                "a level 1 snapshot must not have a checksum"
-            );
+fn logs_without_a_checksum_get_a_common_one() {
+    // A snapshot of cluster level 1 has no checksum. Either one follower or all nodes start from such a snapshot.
+    for upgraded in [&[2][..], &[1, 2, 3]] {
+        let mut world = world_with_snapshots();
+        for node in upgraded {
+            world.host(*node).forget_checksum(KEY);
+            assert_eq!(replica(&world, *node).checksum(), None);
         }
-        (1..=3).for_each(|node| world.host(node).set_level(Level::V2));
+        world.produce(1, batch(&["after the upgrade"])).unwrap();
         wait_for_equal_checksums(&mut world);
     }
-}
-
-#[test]
-fn at_level_1_a_conflict_with_a_committed_entry_stops_reads_and_changes_nothing() {
-    let mut world = world_with_diverged_logs(&[&["b"], &["b"]], &[]);
-    [2, 3].into_iter().for_each(|node| world.kill(node));
-    restart_pair_and_commit(&mut world, [2, 3], &[]);
-    world.restart(1);
-    (1..=3).for_each(|node| world.host(node).set_level(Level::V1));
-    world.tick_until("the conflict", |world| world.sum_counter(|counters| &counters.log_conflicts) > 0);
-    assert!(world.pass_gate(1).is_err());
-    assert_eq!(stopped_nodes(&world), []);
-    (1..=3).for_each(|node| world.host(node).set_level(Level::V2));
-    assert_only_node_1_diverges(&mut world);
 }
 
 /// Checks that each of these tests fails with the corresponding mutant enabled.

@@ -5,7 +5,6 @@ use bytes::Bytes;
 use chronik_log::{Index, UnsyncedPolicy};
 use chronik_replica::testing::*;
 use chronik_replica::*;
-use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset};
 
 const RESERVE_BYTES: u64 = 64 * 1024;
@@ -54,9 +53,8 @@ fn wait_for_leader_other_than(world: &mut World, node: i32) -> i32 {
 
 #[test]
 fn a_leader_with_a_full_disk_transfers_leadership_and_writes_continue() {
-    for (level, free_bytes) in [(Level::V1, RESERVE_BYTES - 1024), (Level::V2, 0)] {
+    for free_bytes in [RESERVE_BYTES - 1024, 0] {
         let mut world = world_with_one_record();
-        (1..=3).for_each(|node| world.host(node).set_level(level));
         set_free_disk_bytes(&mut world, 1, Some(free_bytes));
         assert_eq!(world.produce(1, batch(&["rejected"])), Err(AppendError::Storage));
         let leader = wait_for_leader_other_than(&mut world, 1);

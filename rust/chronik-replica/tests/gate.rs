@@ -1,22 +1,20 @@
 //! Tests the read gate in complete Raft groups: every replica serves all acknowledged writes, no stale read
-//! passes, and every read ends with a result or an error. The tests of ReadIndex rounds run at level 5, at which
-//! every read uses them. `statuses` tests the confirmation that level 6 adds.
+//! passes, and every read ends with a result or an error. The tests of ReadIndex rounds run in a mode in which
+//! every read uses them. `statuses` tests the confirmation by statuses.
 
 use chronik_replica::testing::*;
 use chronik_replica::*;
-use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset};
 use raft::eraftpb::MessageType;
 
-const LEVELS: [Level; 2] = [Level::V5, Level::V6];
+const GATES: [GateMode; 2] = [GateMode::RoundsOnly, GateMode::On];
 
 fn world_with_rounds() -> World {
-    World::with_leader().at_level(Level::V5)
+    World::with_leader().with_rounds_only()
 }
 
-fn world_with_gate_mode(gate: GateMode, level: Level) -> World {
-    let mut world =
-        World::with_config(3, |config| HostConfig { faults: Faults { gate }, ..config }).at_level(level);
+fn world_with_gate_mode(gate: GateMode) -> World {
+    let mut world = World::with_config(3, |config| HostConfig { faults: Faults { gate }, ..config });
     world.create_on_all_nodes(KEY, TopicSettings::default());
     world
 }
@@ -30,8 +28,8 @@ fn raft_type(envelope: &Envelope) -> Option<MessageType> {
 
 /// Reads at node 3 while it still lacks an acknowledged record. Returns the high watermark that the read
 /// sees, and the number of ReadIndex rounds at node 3.
-fn read_at_a_lagging_follower(gate: GateMode, level: Level) -> (Offset, u64) {
-    let mut world = world_with_gate_mode(gate, level);
+fn read_at_a_lagging_follower(gate: GateMode) -> (Offset, u64) {
+    let mut world = world_with_gate_mode(gate);
     world.hold = Some(Box::new(|envelope| {
         envelope.to == NodeId(3) && raft_type(envelope) == Some(MessageType::MsgAppend)
     }));
@@ -48,20 +46,16 @@ fn read_at_a_lagging_follower(gate: GateMode, level: Level) -> (Offset, u64) {
 
 #[test]
 fn a_lagging_follower_serves_acknowledged_records_only_with_the_read_gate() {
-    for level in LEVELS {
-        assert_eq!(read_at_a_lagging_follower(GateMode::On, level), (Offset(1), 1));
-        assert_eq!(
-            read_at_a_lagging_follower(GateMode::Off, level),
-            (Offset(0), 0),
-            "stale without the gate"
-        );
+    for gate in GATES {
+        assert_eq!(read_at_a_lagging_follower(gate), (Offset(1), 1));
+        assert_eq!(read_at_a_lagging_follower(GateMode::Off), (Offset(0), 0), "stale without the gate");
     }
 }
 
 /// Isolates the leader and lets a new leader acknowledge a record. Returns whether a read then passes the
 /// gate at the old leader.
-fn read_passes_at_a_deposed_leader(gate: GateMode, level: Level) -> bool {
-    let mut world = world_with_gate_mode(gate, level);
+fn read_passes_at_a_deposed_leader(gate: GateMode) -> bool {
+    let mut world = world_with_gate_mode(gate);
     world.produce(1, batch(&["v1"])).unwrap();
     world.isolate(1);
     world.no_ticks.insert(NodeId(1));
@@ -79,9 +73,9 @@ fn read_passes_at_a_deposed_leader(gate: GateMode, level: Level) -> bool {
 
 #[test]
 fn a_deposed_leader_never_passes_the_gate() {
-    for level in LEVELS {
-        assert!(!read_passes_at_a_deposed_leader(GateMode::On, level));
-        assert!(read_passes_at_a_deposed_leader(GateMode::Off, level), "stale without the gate");
+    for gate in GATES {
+        assert!(!read_passes_at_a_deposed_leader(gate));
+        assert!(read_passes_at_a_deposed_leader(GateMode::Off), "stale without the gate");
     }
 }
 
@@ -194,11 +188,11 @@ fn without_a_leader_a_read_is_rejected_at_its_deadline() {
 
 #[test]
 fn a_reader_waits_for_the_leader_to_commit_in_its_own_term() {
-    LEVELS.into_iter().for_each(read_before_the_leader_commits_in_its_own_term);
+    GATES.into_iter().for_each(read_before_the_leader_commits_in_its_own_term);
 }
 
-fn read_before_the_leader_commits_in_its_own_term(level: Level) {
-    let mut world = World::with_leader().at_level(level);
+fn read_before_the_leader_commits_in_its_own_term(gate: GateMode) {
+    let mut world = if gate == GateMode::On { World::with_leader() } else { world_with_rounds() };
     world.produce(1, batch(&["v1"])).unwrap();
     world.cut_link_one_way(3, 1);
     world.cut_link_one_way(1, 3);
@@ -401,8 +395,8 @@ fn the_read_gate_and_the_leaders_read_index_queue_are_bounded() {
 
 /// Runs one seed with random faults, writes, and reads at every node. Returns the number of stale reads and
 /// the total number of reads that passed the gate.
-fn run_with_random_faults(seed: u64, gate: GateMode, level: Level) -> (u64, u64) {
-    let mut world = world_with_gate_mode(gate, level);
+fn run_with_random_faults(seed: u64, gate: GateMode) -> (u64, u64) {
+    let mut world = world_with_gate_mode(gate);
     world.seed(seed);
     let (mut acked, mut stale, mut passes) = (0, 0, 0);
     let mut writes: Vec<AppendReceiver> = Vec::new();
@@ -463,19 +457,19 @@ fn run_with_random_faults(seed: u64, gate: GateMode, level: Level) -> (u64, u64)
 #[test]
 #[ignore = "long; `make test-rust-long` runs it"]
 fn random_faults_never_release_a_stale_read() {
-    for (seed, level) in (1..=24).zip(LEVELS.into_iter().cycle()) {
-        let (stale, passes) = run_with_random_faults(seed, GateMode::On, level);
+    for (seed, gate) in (1..=24).zip(GATES.into_iter().cycle()) {
+        let (stale, passes) = run_with_random_faults(seed, gate);
         assert_eq!(stale, 0, "seed {seed}");
         assert!(passes > 300, "seed {seed} passed only {passes} readers");
     }
-    let stale: u64 = (1..=4).map(|seed| run_with_random_faults(seed, GateMode::Off, Level::V6).0).sum();
+    let stale: u64 = (1..=4).map(|seed| run_with_random_faults(seed, GateMode::Off).0).sum();
     assert!(stale > 0, "without the gate the same runs show stale reads");
 }
 
 #[test]
 fn one_seed_releases_no_stale_read() {
-    for level in LEVELS {
-        let (stale, passes) = run_with_random_faults(1, GateMode::On, level);
+    for gate in GATES {
+        let (stale, passes) = run_with_random_faults(1, gate);
         assert!(stale == 0 && passes > 300, "{stale} of {passes} reads were stale");
     }
 }

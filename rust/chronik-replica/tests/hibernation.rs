@@ -4,7 +4,6 @@
 use chronik_log::UnsyncedPolicy;
 use chronik_replica::testing::*;
 use chronik_replica::*;
-use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset};
 
 fn are_all_hibernating(world: &World) -> bool {
@@ -59,17 +58,15 @@ fn an_occasional_record_costs_no_heartbeats() {
 
 #[test]
 fn a_member_without_a_vote_finds_its_hibernating_leader() {
-    for level in [Level::V1, Level::LATEST] {
-        let mut world = hibernating_world().at_level(level);
-        // The leader is not notified, and the first requests are lost.
-        world.isolate(3);
-        world.restart_wiped(3, VoterStatus::Learner);
-        world.run_ticks(100);
-        world.heal_network();
-        world.tick_until("the group hibernates", are_all_hibernating);
-        assert_eq!(world.record_values(3), ["a"]);
-        assert_eq!(world.view(1).in_sync, [NodeId(1), NodeId(2)]);
-    }
+    let mut world = hibernating_world();
+    // The leader is not notified, and the first requests are lost.
+    world.isolate(3);
+    world.restart_wiped(3, VoterStatus::Learner);
+    world.run_ticks(100);
+    world.heal_network();
+    world.tick_until("the group hibernates", are_all_hibernating);
+    assert_eq!(world.record_values(3), ["a"]);
+    assert_eq!(world.view(1).in_sync, [NodeId(1), NodeId(2)]);
 }
 
 #[test]
@@ -170,7 +167,7 @@ fn a_read_at_any_replica_wakes_the_group_only_for_a_read_index_round() {
         world.run_ticks(500);
         world.pass_gate(node).unwrap();
         assert!(are_all_hibernating(&world));
-        let mut world = world.at_level(Level::V5);
+        let mut world = world.with_rounds_only();
         world.pass_gate(node).unwrap();
         assert!(world.counters(1).read_index_calls.get() > 0, "the leader ran a ReadIndex round");
         assert!(!are_all_hibernating(&world));

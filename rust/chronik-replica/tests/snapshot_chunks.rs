@@ -7,7 +7,6 @@ use chronik_log::{LogConfig, UnsyncedPolicy};
 use chronik_replica::limits::SNAPSHOT_CHUNKS_IN_FLIGHT_MAX;
 use chronik_replica::testing::*;
 use chronik_replica::*;
-use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset};
 
 const CHUNK_BYTES: usize = 16;
@@ -15,11 +14,8 @@ const END: Offset = Offset(40);
 
 /// Returns a cluster in which node 3 is isolated and needs a snapshot of a few dozen chunks.
 fn world_with_a_follower_behind() -> World {
-    let mut world = World::with_config(3, |config| HostConfig {
-        snapshot_chunk_bytes: CHUNK_BYTES,
-        snapshot_message_bytes_max: 100,
-        ..config
-    });
+    let mut world =
+        World::with_config(3, |config| HostConfig { snapshot_chunk_bytes: CHUNK_BYTES, ..config });
     world.log_config = Arc::new(LogConfig { segment_bytes: 1_000, ..LogConfig::default() });
     world.create_on_all_nodes(KEY, TopicSettings::default());
     world.tick_until("node 1 leads", |world| world.established_leader(KEY) == Some(NodeId(1)));
@@ -126,21 +122,6 @@ fn an_installed_snapshot_is_not_fetched_again_when_its_acknowledgement_is_lost()
     (world.hold, world.held) = (None, Vec::new());
     assert_catches_up(&mut world);
     assert_eq!(world.counters(1).snapshot_chunks_sent.get(), chunks);
-}
-
-#[test]
-fn level_1_reports_a_snapshot_that_is_too_large_and_level_2_sends_it() {
-    let mut world = world_with_a_follower_behind();
-    (1..=3).for_each(|node| world.host(node).set_level(Level::V1));
-    world.heal_network();
-    world.tick_until("the oversized snapshot is reported", |world| {
-        world.counters(1).snapshots_too_large.get() >= 2
-    });
-    assert_eq!(world.counters(1).snapshots_sent.get(), 0);
-    // Raise only the leader to cluster level 2, which allows snapshots in chunks. The follower has not
-    // learned of the new level yet.
-    world.host(1).set_level(Level::V2);
-    assert_catches_up(&mut world);
 }
 
 #[cfg(feature = "mutants")]

@@ -9,7 +9,6 @@ use std::sync::Arc;
 use chronik_log::{LogConfig, MemDisk, UnsyncedPolicy};
 use chronik_replica::testing::*;
 use chronik_replica::*;
-use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset};
 use raft::eraftpb::MessageType;
 
@@ -119,7 +118,7 @@ fn an_acknowledgement_of_a_learner_commits_nothing() {
 /// Node 2 becomes the leader and commits "new" with node 3 while node 1 is frozen. Node 3 then loses its
 /// disk, and a read starts at node 1. Returns whether a ReadIndex round confirms that read.
 fn stale_read_passes_with_a_wiped_node(voter_status: VoterStatus) -> bool {
-    let mut world = World::new(3).at_level(Level::V5);
+    let mut world = World::new(3).with_rounds_only();
     // Node 1 never receives a response from node 3, so its heartbeats to node 3 carry no commit index, which
     // would reveal the lost disk.
     world.cut_link_one_way(1, 3);

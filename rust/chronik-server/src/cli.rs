@@ -62,7 +62,7 @@ enum Command {
     Repair(RepairOptions),
     /// Print the release and the cluster level of every node, or raise the level after an upgrade.
     Level {
-        /// Raise the cluster to the highest level of this release. Older releases cannot be started afterwards
+        /// Raise the cluster to the level of this release now, even if a node holds it. This ends the rollback
         #[arg(long)]
         raise: bool,
     },

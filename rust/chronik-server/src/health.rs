@@ -17,9 +17,7 @@ use chronik_node::address::HostPort;
 use chronik_node::kafka_client::{ClientError, ClientOptions, KafkaClient};
 use chronik_wire::api::Request;
 use chronik_wire::frame::FrameLimits;
-use chronik_wire::messages::describe_cluster::{
-    DescribeClusterRequest, DescribeClusterResponse, HealthCheck,
-};
+use chronik_wire::messages::describe_cluster::{DescribeClusterRequest, HealthCheck};
 use clap::Args;
 use thiserror::Error;
 
@@ -72,24 +70,12 @@ pub(crate) enum HealthError {
     /// The node did not respond within [`TIMEOUT`].
     #[error("node {node} at {address} did not respond within {} seconds", TIMEOUT.as_secs())]
     TimedOut { node: i32, address: HostPort },
-    /// The node is running but cannot reach a quorum of the metadata group.
-    #[error(
-        "node {0} is listening, but its cluster has no controller; check that a majority of the nodes is \
-         running"
-    )]
-    NoController(i32),
-    /// The response does not list this node: the listener belongs to another cluster, or the cluster
-    /// considers this node dead.
-    #[error("{address} responded, but node {node} is not among the live nodes of that cluster")]
-    NotListed { node: i32, address: HostPort },
     /// The listener belongs to another node.
     #[error("expected node {node} at {address}, but found node {found}; check --node-id and the address")]
     WrongNode { node: i32, address: HostPort, found: i32 },
-    /// The node ignored the request for `--safe-to-stop`.
-    #[error(
-        "node {0} runs a release before 0.4, which lacks this check; wait until no partition is under-replicated"
-    )]
-    Unsupported(i32),
+    /// The broker has ignored the check in the request.
+    #[error("the broker at {0} has no health check; check that the address is that of a chronik node")]
+    Unsupported(HostPort),
     /// The node ran the check and reported this problem.
     #[error("{0}")]
     Failed(String),
@@ -143,10 +129,7 @@ fn check_once(target: &Target, check: HealthCheck) -> Result<i32, HealthError> {
     let (address, response) =
         send_to(target, HealthCheck::VERSION, DescribeClusterRequest::for_check(check))?;
     match response.checked_by {
-        ..0 if check == HealthCheck::Ready => {
-            check_controller_and_registration(node, address, &response).map(|()| node)
-        }
-        ..0 => Err(HealthError::Unsupported(node)),
+        ..0 => Err(HealthError::Unsupported(address)),
         found if found != node && is_id_configured => Err(HealthError::WrongNode { node, address, found }),
         found if response.health_problem.is_empty() => Ok(found),
         _ => Err(HealthError::Failed(response.health_problem)),
@@ -220,25 +203,9 @@ fn connect_and_call<R: Request>(
     Ok(client.receive::<R>(version)?.1)
 }
 
-/// Checks a node of a release before 0.4, which describes its cluster instead of running the check.
-fn check_controller_and_registration(
-    node: i32,
-    address: HostPort,
-    metadata: &DescribeClusterResponse,
-) -> Result<(), HealthError> {
-    if metadata.controller_id < 0 {
-        return Err(HealthError::NoController(node));
-    }
-    if metadata.brokers.iter().all(|broker| broker.broker_id != node) {
-        return Err(HealthError::NotListed { node, address });
-    }
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use chronik_wire::messages::describe_cluster::DescribeClusterBroker;
 
     fn connectable_address_of(text: &str) -> String {
         connectable_address(&HostPort::parse(text).unwrap()).to_string()
@@ -250,18 +217,5 @@ mod tests {
         assert_eq!(connectable_address_of("[::]:9092"), "[::1]:9092");
         assert_eq!(connectable_address_of("10.0.0.1:9093"), "10.0.0.1:9093");
         assert_eq!(connectable_address_of("node1:9092"), "node1:9092");
-    }
-
-    #[test]
-    fn only_a_listed_node_with_a_controller_is_ready() {
-        let check_with = |controller_id, listed: i32| {
-            let broker = DescribeClusterBroker { broker_id: listed, ..Default::default() };
-            let metadata =
-                DescribeClusterResponse { controller_id, brokers: vec![broker], ..Default::default() };
-            check_controller_and_registration(2, HostPort::parse("127.0.0.1:9092").unwrap(), &metadata)
-        };
-        assert!(check_with(1, 2).is_ok());
-        assert!(matches!(check_with(-1, 2), Err(HealthError::NoController(2))));
-        assert!(matches!(check_with(1, 3), Err(HealthError::NotListed { node: 2, .. })));
     }
 }

@@ -80,7 +80,10 @@ fn format_summary(nodes: &[NodeRelease]) -> String {
     } else if level >= latest {
         String::new()
     } else if blocking_nodes.is_empty() {
-        format!(" All nodes support level {latest}; raise it with --raise.")
+        format!(
+            " All nodes support level {latest}. It rises by itself, unless chronik.level.rise.delay.ms holds it; \
+             --raise raises it now."
+        )
     } else {
         format!(" To reach level {latest}, upgrade or start these nodes: {}.", blocking_nodes.join(", "))
     };
@@ -116,9 +119,7 @@ fn run_on_single_node(settings: &Settings, raise: bool) -> Result<String, Box<dy
     let feature = versions.finalized_features.iter().find(|feature| feature.name == CLUSTER_LEVEL_FEATURE);
     Ok(match feature {
         Some(feature) => format!("The cluster is at level {}.\n", feature.max_version_level),
-        None => {
-            "The node reports no level: it runs release 0.1, or presents an older Kafka release.\n".to_owned()
-        }
+        None => "The node reports no level: it presents an older Kafka release.\n".to_owned(),
     })
 }
 
@@ -133,16 +134,17 @@ mod tests {
     #[test]
     fn summary_lists_the_nodes_that_prevent_raising_the_level() {
         let node = |id, levels| NodeRelease { node: NodeId(id), address: "host:1".to_owned(), levels };
-        let level_1 = StoredLevels::at(Level::V1);
+        let previous = LevelSupport { max: Level::OLDEST, ..LevelSupport::CURRENT };
+        let stored = StoredLevels::at(Level::OLDEST);
         let nodes = [
-            node(1, Ok((LevelSupport::CURRENT, level_1))),
-            node(2, Ok((LevelSupport::RELEASE_0_1, level_1))),
+            node(1, Ok((LevelSupport::CURRENT, stored))),
+            node(2, Ok((previous, stored))),
             node(3, Err("connection refused".to_owned())),
         ];
         assert!(format_summary(&nodes).ends_with("upgrade or start these nodes: 2, 3."));
-        assert!(format_summary(&nodes[..1]).ends_with("raise it with --raise."));
+        assert!(format_summary(&nodes[..1]).ends_with("--raise raises it now."));
         assert!(
-            format_node_table(&nodes).contains("2     1      release 0.1.0, which supports only level 1\n")
+            format_node_table(&nodes).contains("2     8      release 0.9.0, which supports only level 8\n")
         );
     }
 }

@@ -1,7 +1,10 @@
 //! The cluster level: which metadata commands, peer messages and files a node may write.
 //!
-//! Every release supports a range of levels. A cluster runs at one level, which rises only when every registered node
-//! supports the next one. A node therefore never writes something that another node cannot read.
+//! A release runs at its own level and at the one before it. A cluster runs at one level, which rises only when every
+//! registered node supports the next one. A node therefore never writes something that another node cannot read.
+//!
+//! The levels below [`Level::OLDEST`] occur only in stored data: in directories that are upgraded when they are opened, and
+//! in metadata logs that are replayed.
 
 use std::fmt;
 
@@ -26,8 +29,12 @@ impl Level {
     pub const V7: Level = Level(7);
     /// The formats that release 0.8 added.
     pub const V8: Level = Level(8);
+    /// The formats that release 0.9 added.
+    pub const V9: Level = Level(9);
+    /// The lowest level at which this build runs, which is that of the previous release.
+    pub const OLDEST: Level = Level::V8;
     /// The highest level that this build supports. A new cluster starts at it.
-    pub const LATEST: Level = Level::V8;
+    pub const LATEST: Level = Level::V9;
 }
 
 impl fmt::Display for Level {
@@ -80,13 +87,7 @@ pub struct LevelSupport {
 impl LevelSupport {
     /// The levels that this build supports.
     pub const CURRENT: LevelSupport =
-        LevelSupport { release: ReleaseVersion::CURRENT, min: Level::V1, max: Level::LATEST };
-    /// The levels assumed for a node that announces none, which means that it runs release 0.1.
-    pub const RELEASE_0_1: LevelSupport = LevelSupport {
-        release: ReleaseVersion { major: 0, minor: 1, patch: 0 },
-        min: Level::V1,
-        max: Level::V1,
-    };
+        LevelSupport { release: ReleaseVersion::CURRENT, min: Level::OLDEST, max: Level::LATEST };
 
     /// Whether the binary can run at `level`.
     pub fn includes(&self, level: Level) -> bool {
@@ -110,7 +111,7 @@ mod tests {
     use super::*;
 
     /// The major and minor version that introduced each level.
-    const INTRODUCED: [(Level, (u16, u16)); 8] = [
+    const INTRODUCED: [(Level, (u16, u16)); 9] = [
         (Level::V1, (0, 1)),
         (Level::V2, (0, 2)),
         (Level::V3, (0, 3)),
@@ -119,6 +120,7 @@ mod tests {
         (Level::V6, (0, 6)),
         (Level::V7, (0, 7)),
         (Level::V8, (0, 8)),
+        (Level::V9, (0, 9)),
     ];
 
     #[test]
@@ -126,6 +128,7 @@ mod tests {
         assert!(INTRODUCED.is_sorted_by(|a, b| a.0.0 + 1 == b.0.0 && a.1 < b.1));
         let (level, version) = INTRODUCED[INTRODUCED.len() - 1];
         assert_eq!(level, Level::LATEST, "a new level needs a new minor version; add both to the table");
+        assert_eq!(Level::OLDEST.0 + 1, Level::LATEST.0, "a release runs at two levels");
         let ReleaseVersion { major, minor, .. } = ReleaseVersion::CURRENT;
         assert!((major, minor) >= version, "raise the package version to {version:?}");
         assert!(env!("CARGO_PKG_VERSION").starts_with(&ReleaseVersion::CURRENT.to_string()));

@@ -83,9 +83,7 @@ pub fn repair(client: &mut Client, options: &RepairOptions) -> Result {
 fn check_preconditions(client: &mut Client, survey: &Survey, options: &RepairOptions) -> Result {
     if survey.diagnosed.is_empty() {
         return Err(Error::Failed(survey.notes.first().cloned().unwrap_or_else(|| {
-            "no node has reported its replicas; upgrade one to release 0.7 or later, or raise \
-             chronik.kafka.version"
-                .to_owned()
+            "no node has reported its replicas; raise chronik.kafka.version".to_owned()
         })));
     }
     if options.topic.is_some() && !survey.has_topics {

@@ -37,7 +37,7 @@ impl Planner {
         survey: &Survey,
         subjects: &SortedSet<Subject>,
     ) -> Result<Vec<Step>> {
-        // Any node with current metadata will do. The controller may still run an earlier release.
+        // Any node with current metadata will do.
         let serving = &survey.diagnosed - &survey.nodes_with(Finding::NOT_SERVING);
         let agent =
             serving.get(&client.controller).or(serving.first()).copied().filter(|_| survey.has_topics);

@@ -17,7 +17,7 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::{ErrorResponse, TopicNameOrId};
 use chronik_wire::types::{NodeId, PartitionKey};
 
-use crate::api::request::{Context, HandlerResult, is_read};
+use crate::api::request::{Context, HandlerResult};
 use crate::api::response_items::ResponseItems;
 use crate::limits;
 use crate::shard::coordinators::finder::NoCoordinator;
@@ -30,7 +30,6 @@ use crate::shard::metadata::topics::find_topic;
 use crate::state::connection::CloseReason;
 use crate::state::coordinators::VerifiedTransaction;
 use crate::state::counters::increment;
-use crate::state::fences::subject::Subject;
 use crate::state::internal_rpc::message::ForwardedClient;
 use crate::state::runtime::timeout_at;
 use crate::state::subscriptions::Subscriptions;
@@ -84,15 +83,6 @@ impl Context {
     /// Lets the connection's next write start.
     fn release_write_order(&self) {
         drop(self.write_order.as_ref().and_then(|guard| guard.take()));
-    }
-
-    /// Whether this request's connection is closed, and its client has since sent this node another request for the coordinator
-    /// of `name`. This takes the place of the fence below cluster level 8.
-    fn is_superseded(&self, name: &str) -> bool {
-        let Context { connection, client_id, .. } = self;
-        let subject =
-            Subject::Client { address: connection.peer.ip(), client_id: client_id.as_deref(), name };
-        self.broker.node.fences.is_superseded(&connection.requester, connection.is_closed(), subject)
     }
 
     /// Calls the coordinator of `group`. Returns an error reply if the coordinator is not active on this node
@@ -315,9 +305,7 @@ impl Context {
         let response =
             self.broker.peers.call_leader(coordinator, origin, (self.version, request), deadline_ms);
         // The fence keeps the order, so the next commit need not wait for this response.
-        if self.broker.node.rpc.sends_fences() {
-            self.release_write_order();
-        }
+        self.release_write_order();
         response.await.inspect(|_| increment(&self.broker.node.counters.coordinator_forwards))
     }
 
@@ -372,9 +360,7 @@ impl Context {
         let Err(NoCoordinator::Elsewhere(node, key)) = self.await_local_coordinator::<K>(name).await else {
             return None;
         };
-        let is_late = !self.broker.node.rpc.sends_fences() && !is_read(Q::KEY) && self.is_superseded(name);
-        let response =
-            if is_late { None } else { self.forward_to_coordinator(Leader::of(key, node), request).await };
+        let response = self.forward_to_coordinator(Leader::of(key, node), request).await;
         response.or_else(|| {
             Some(request.clone().error_response(self.version, ErrorCode::COORDINATOR_NOT_AVAILABLE))
         })

@@ -14,10 +14,10 @@ use crate::state::internal_rpc::message::NodeMessage;
 pub(crate) fn dispatch_node_message(broker: &Rc<BrokerParts>, from: NodeId, message: NodeMessage) {
     let BrokerParts { node, runtime, cluster, controller, peers, removal, replica_queries, .. } = &**broker;
     match message {
-        NodeMessage::Heartbeat { incarnation, leadership_version, levels, condition, time } => {
+        NodeMessage::Heartbeat { incarnation, leadership_version, levels, condition, time, holds_level } => {
             node.fences.on_peer_time(from, time);
-            cluster.on_level_report(from, levels);
-            cluster.on_peer_condition(from, condition.unwrap_or_default());
+            cluster.on_level_report(from, levels, holds_level == Some(true));
+            cluster.on_peer_condition(from, condition);
             cluster.on_heartbeat(from, incarnation, leadership_version);
             node.statuses.record_contact(from, runtime.now_ms());
         }
@@ -48,7 +48,7 @@ pub(crate) fn dispatch_node_message(broker: &Rc<BrokerParts>, from: NodeId, mess
             cluster.on_leadership_announcement(from, incarnation, from_version, to_version, &changes);
         }
         NodeMessage::ControllerCall { call_id, fence, command } => {
-            let requester = node.fences.on_call(from, call_id, fence);
+            let requester = node.fences.on_call(from, call_id, Some(fence));
             runtime.spawn(Box::pin(Rc::clone(controller).handle_call(from, call_id, requester, command)));
         }
         NodeMessage::AwaitTopics { call_id, applied, topics } => {
@@ -98,14 +98,14 @@ pub(crate) fn dispatch_node_message(broker: &Rc<BrokerParts>, from: NodeId, mess
         }
         NodeMessage::RegistryWrite { call_id, fence, command } => {
             if peers.is_first_delivery(from, call_id) {
-                let requester = node.fences.on_call(from, call_id, fence);
+                let requester = node.fences.on_call(from, call_id, Some(fence));
                 runtime.spawn(Box::pin(
                     Rc::clone(&broker.schemas).serve_write(from, call_id, requester, command),
                 ));
             }
         }
         NodeMessage::StaleFence { call_id, time } => {
-            node.fences.on_peer_time(from, Some(time));
+            node.fences.on_peer_time(from, time);
             node.rpc.calls.complete(call_id, CallResponse::StaleFence);
         }
         NodeMessage::AwaitTopicsReply { call_id } => node.rpc.calls.complete(call_id, CallResponse::Done),

@@ -2,21 +2,18 @@
 //!
 //! The disk identity, the replica registry and the metadata log are checked against each other. On a new disk
 //! the registry is written first, then the identity, then the metadata log. A missing registry is rebuilt
-//! from the metadata log; this is also how a directory of release 0.1 gets one. Release 0.1 does not update
-//! the registry, so it is completed in the same way after a rollback to that release. If the identity is
-//! missing from a used disk, the node does not start. `metadata_repair` handles a missing or corrupt metadata log.
+//! from the metadata log. If the identity is missing from a used disk, the node does not start.
+//! `metadata_repair` handles a missing or corrupt metadata log.
 
 use std::sync::Arc;
 
 use chronik_log::journal::{self, ReplayMode};
 use chronik_log::{
     Disk, DiskHistory, LogConfig, LogError, PartitionLog, ReplicaId, ReplicaRegistry, Salvage,
-    SetAsideReason, is_marked_diverged, is_unwritten, lacks_last_segment_record, mark_set_aside,
-    read_identity, read_levels, unclean_stop,
+    SetAsideReason, is_marked_diverged, is_unwritten, mark_set_aside, read_identity, unclean_stop,
 };
 use chronik_replica::{ReplicaError, SyncMode};
 use chronik_sorted::SortedSet;
-use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset, PartitionKey};
 
 use crate::limits::ACCEPT_DATA_LOSS_BYTES_MAX;
@@ -78,16 +75,15 @@ pub fn replay_journal(disk: &Arc<dyn Disk>, user: DiskUser) -> Result<usize, Log
     }
 }
 
-/// Whether the metadata and every partition on the disk have a replica on another node, in a cluster that can suspend
-/// the votes of this one. Every acknowledged record is then on another disk too.
+/// Whether the metadata and every partition on the disk have a replica on another node.
+/// Every acknowledged record is then on another disk too.
 pub(super) fn is_replicated_elsewhere(disk: &Arc<dyn Disk>) -> Result<bool, LogError> {
     let image = read_metadata(disk)?;
     let has_other_replica = |(key, _): &ReplicaId| match image.assignment(*key) {
         Some(assignment) => assignment.original_replicas().len().min(assignment.target_members().count()) > 1,
         None => *key == PartitionKey::META && image.brokers.len() > 1,
     };
-    Ok(read_levels(&**disk)?.is_some_and(|levels| levels.active >= Level::V6)
-        && replicas_with_directory(&**disk)?.iter().all(has_other_replica))
+    Ok(replicas_with_directory(&**disk)?.iter().all(has_other_replica))
 }
 
 /// Returns the trimmed content of `node/accept-data-loss`, or `None` if the file does not exist.
@@ -153,16 +149,10 @@ struct DataDirectory<'a> {
 
 impl DataDirectory<'_> {
     fn open_registry(&self) -> Result<ReplicaRegistry, LogError> {
-        let is_registry_stale = self.was_last_used_by_release_0_1()?;
         let accepted = self.read_accepted_loss()?;
         self.repair_metadata(accepted)?;
         let registry = match ReplicaRegistry::open(Arc::clone(self.disk)) {
-            Err(error) if error.corrupt_file().is_some() => {
-                self.rebuild_registry(SortedSet::new(), &error.to_string())?
-            }
-            Ok(stale) if is_registry_stale => {
-                self.rebuild_registry(stale.replicas(), "release 0.1 has used this data directory")?
-            }
+            Err(error) if error.corrupt_file().is_some() => self.rebuild_registry(&error.to_string())?,
             opened => opened?,
         };
         if registry.contains(METADATA) {
@@ -244,27 +234,6 @@ impl DataDirectory<'_> {
         Ok(nodes.len())
     }
 
-    fn is_at_level_1(&self) -> bool {
-        self.membership.with_bootstrap(|bootstrap| bootstrap.stored_levels().active) == Level::V1
-    }
-
-    /// Whether release 0.1 was the last to use this directory. That release drops the record of a log's last
-    /// segment, so the metadata log then lacks it. A node that never syncs cannot detect this, because it
-    /// does not write that record either.
-    ///
-    /// Being at cluster level 1 (the formats of release 0.1) is not a sufficient reason to rebuild the
-    /// registry: a replica that was assigned just before a crash would be reported as lost.
-    fn was_last_used_by_release_0_1(&self) -> Result<bool, LogError> {
-        if !self.is_at_level_1() || self.sync == SyncMode::Never {
-            return Ok(false);
-        }
-        match lacks_last_segment_record(&**self.disk, &directory_name(PartitionKey::META, 0)) {
-            // Opening the metadata log reports the corruption.
-            Err(error) if error.corrupt_file().is_some() => Ok(false),
-            result => result,
-        }
-    }
-
     fn require_metadata_log(&self) -> Result<(), LogError> {
         let dir = directory_name(PartitionKey::META, 0);
         if self.disk.list(&dir)?.is_empty() {
@@ -273,29 +242,14 @@ impl DataDirectory<'_> {
         Ok(())
     }
 
-    /// Builds a registry from `replicas` and the replicas that the local metadata log assigns to this node,
-    /// because any of those may have voted.
-    fn rebuild_registry(
-        &self,
-        mut replicas: SortedSet<ReplicaId>,
-        cause: &str,
-    ) -> Result<ReplicaRegistry, LogError> {
-        let local_node = self.node;
-        // A disk that has not learned the members of its cluster has never voted.
-        if !self.membership.with_bootstrap(|bootstrap| bootstrap.initial_members().is_empty()) {
+    /// Builds a registry from the replicas that the local metadata log assigns to this node, because any of those may have voted.
+    fn rebuild_registry(&self, cause: &str) -> Result<ReplicaRegistry, LogError> {
+        let (local_node, mut replicas) = (self.node, SortedSet::new());
+        if self.membership.knows_initial_members() {
             self.require_metadata_log()?;
             let image = read_metadata(self.disk)?;
-            let is_at_level_1 = self.is_at_level_1();
             for (key, _, assignment) in image.partitions_on_node(local_node) {
-                let Some(member) = assignment.member(local_node) else { continue };
-                // Release 0.1 creates a directory only at the first write, so a missing one proves no loss. Assume a
-                // loss only where the cluster can replace the replica.
-                if !is_at_level_1
-                    || assignment.target_members().count() >= REPLICAS_MIN
-                    || !self.disk.list(&directory_name(key, member.generation))?.is_empty()
-                {
-                    replicas.insert((key, member.generation));
-                }
+                replicas.extend(assignment.member(local_node).map(|member| (key, member.generation)));
             }
             replicas.insert(METADATA);
         }
@@ -315,8 +269,6 @@ impl DataDirectory<'_> {
     /// Salvages each corrupt replica that has no peer. For the others, `partitions::remedy` prefers an intact peer.
     fn salvage_partitions(&self, registry: &ReplicaRegistry, accepted: AcceptedLoss) -> Result<(), LogError> {
         let image = read_metadata(self.disk)?;
-        let can_survey_peers =
-            self.membership.with_bootstrap(|bootstrap| bootstrap.stored_levels().active) >= Level::V4;
         for (key, generation) in &replicas_with_directory(&**self.disk)? | &registry.replicas() {
             let Some(assignment) = image.assignment(key) else { continue };
             let dir = directory_name(key, generation);
@@ -327,7 +279,7 @@ impl DataDirectory<'_> {
             {
                 continue;
             }
-            if can_survey_peers && assignment.replicas.len() > 1 {
+            if assignment.replicas.len() > 1 {
                 self.replicas.accept_loss(key);
             } else {
                 apply_and_log(self.node, Salvage::plan(self.disk, &dir)?)?;

@@ -3,7 +3,6 @@
 use std::rc::Rc;
 
 use chronik_mutants::{Mutant, is_injected};
-use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
@@ -56,10 +55,10 @@ impl ExpiryEvidence {
         Some(confirmed_ms)
     }
 
-    /// Returns the nodes whose clocks count. Below level 7, a node can read only its own.
+    /// Returns the nodes whose clocks count.
     fn voters(&self) -> Vec<NodeId> {
         let node = &self.context.node;
-        if node.membership.active_level() < Level::V7 || is_injected(Mutant::ExpiryByOwnClock) {
+        if is_injected(Mutant::ExpiryByOwnClock) {
             return vec![node.config.node];
         }
         let quorum = node.image().target_quorum(&node.config.voters).into_iter();

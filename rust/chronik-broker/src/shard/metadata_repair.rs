@@ -11,7 +11,7 @@
 use std::sync::Arc;
 
 use chronik_log::{
-    Disk, DiskHistory, LogError, PartitionLog, Salvage, Term, is_marked_diverged, read_identity, read_levels,
+    Disk, DiskHistory, LogError, PartitionLog, Salvage, Term, is_marked_diverged, read_identity,
 };
 use chronik_metadata::{Controller, MetaImage, TopicLabel};
 use chronik_replica::OfflineReplica;
@@ -44,7 +44,7 @@ pub(crate) struct LostMetadata {
 pub(crate) enum Source {
     Peers,
     Labels,
-    /// Neither applies at this cluster level, or after the membership changes of this cluster.
+    /// Neither applies after the membership changes of this cluster.
     None,
 }
 
@@ -92,7 +92,7 @@ impl LostMetadata {
     /// Returns the metadata with which a single node continues.
     pub(crate) fn rebuilt_image(&self, node: NodeId) -> MetaImage {
         let mut image = self.readable.with_labelled_topics(self.labels.clone(), node);
-        image.level = image.level.max(Level::V8);
+        image.level = image.level.max(Level::OLDEST);
         image.skip_lost_producer_ids();
         image
     }
@@ -151,7 +151,6 @@ fn choose_source(
     readable: &MetaImage,
     labels: &[TopicLabel],
 ) -> Result<Source, LogError> {
-    let level = read_levels(disk)?.map_or(Level::V1, |levels| levels.active);
     let founders: SortedSet<NodeId> =
         read_identity(disk)?.into_iter().flat_map(|(_, members)| members.into_keys()).collect();
     let mut nodes = founders.clone();
@@ -159,9 +158,9 @@ fn choose_source(
     nodes.retain(|node| !readable.is_removed_from_cluster(*node));
     let has_met_peers = unless_corrupt(DiskHistory::load(disk))?.is_some_and(|history| history.has_peers());
     // The cut log may lack membership changes. That is harmless if the others can elect a leader without this node.
-    Ok(if level >= Level::V6 && (nodes.len() >= REPLICAS_MIN || (nodes.len() == 2 && nodes == founders)) {
+    Ok(if nodes.len() >= REPLICAS_MIN || (nodes.len() == 2 && nodes == founders) {
         Source::Peers
-    } else if level >= Level::V8 && nodes == founders && nodes == [node].into() && !has_met_peers {
+    } else if nodes == founders && nodes == [node].into() && !has_met_peers {
         Source::Labels
     } else {
         Source::None

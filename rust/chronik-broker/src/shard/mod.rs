@@ -25,3 +25,4 @@ pub(crate) mod share_groups;
 mod single_task;
 pub mod stopped_directory;
 pub mod stored;
+pub(crate) mod upgrade;

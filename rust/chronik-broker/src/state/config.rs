@@ -15,6 +15,8 @@ use crate::state::producer_id_base::ProducerIdBase;
 use crate::state::subscriptions::Subscriptions;
 use crate::state::timeline::Timeline;
 
+pub(crate) const LEVEL_RISE_DELAY: &str = "chronik.level.rise.delay.ms";
+
 /// The static configuration of a node.
 #[derive(Debug, Clone)]
 pub struct BrokerConfig {
@@ -47,9 +49,10 @@ pub struct BrokerConfig {
     /// Whether this node requests that the cluster admit its disk in place of a different disk that is
     /// registered under the same node id.
     pub requests_admission: bool,
-    /// The highest cluster level (version of the formats that nodes write) that this node supports:
-    /// [`Level::LATEST`], except in tests. With [`Level::V1`] the node emulates release 0.1, which neither
-    /// reports its level nor adopts that of its peers.
+    /// The cluster level (version of the formats that nodes write) to which a start upgrades the disk:
+    /// [`Level::OLDEST`], or [`Level::LATEST`] if no node of the cluster can run another release.
+    pub min_level: Level,
+    /// The highest cluster level that this node supports: [`Level::LATEST`], unless a test emulates the previous release.
     pub max_level: Level,
     /// The rack of this node, by which clients are directed to a nearby replica (KIP-392).
     pub rack: Option<String>,
@@ -94,6 +97,11 @@ pub struct BrokerConfig {
 const IN_MEMORY_LOG_DIR: &str = "memory";
 
 impl BrokerConfig {
+    /// Returns the value of [`LEVEL_RISE_DELAY`], if it is set. The catalogue has validated it.
+    pub(crate) fn level_rise_delay_ms(&self) -> Option<i64> {
+        self.broker_config.get(LEVEL_RISE_DELAY)?.parse().ok()
+    }
+
     /// Returns the broker settings that result from this configuration and the dynamic configuration in
     /// `image`.
     pub(crate) fn settings(&self, image: &MetaImage) -> BrokerSettings {

@@ -123,10 +123,6 @@ impl Connection {
         self.is_disconnected.send_replace(true);
     }
 
-    pub(crate) fn is_closed(&self) -> bool {
-        *self.is_disconnected.borrow()
-    }
-
     /// Completes once the client has closed the connection.
     pub(crate) async fn disconnected(&self) {
         let _ = self.is_disconnected.subscribe().wait_for(|is_disconnected| *is_disconnected).await;

@@ -9,7 +9,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use chronik_log::Index;
-use chronik_metadata::{Action, Command, CommandId, CommandReply, Controller, ItemError, MetaImage};
+use chronik_metadata::{
+    Action, Command, CommandId, CommandReply, Controller, ItemError, MetaImage, old_rules,
+};
 use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::{StateMachine, StateMachineError};
 use chronik_wire::batch::BatchView;
@@ -78,7 +80,7 @@ pub(crate) struct MetadataStateMachine {
     pub(crate) max_level: Level,
 }
 
-/// A command and its offset. `None` stands for an oversized command written by release 0.1, which is skipped.
+/// A command and its offset. `None` stands for a command that the old rules skip.
 type DecodedCommand = (Option<Command>, Offset);
 
 impl MetadataStateMachine {
@@ -93,12 +95,7 @@ impl MetadataStateMachine {
                 Ok(command) => {
                     self.check_level(command.action.required_cluster_level()).map(|()| Some(command))?
                 }
-                Err(error)
-                    if Command::is_oversized_string_error(&error)
-                        && self.state.image().level == Level::V1 =>
-                {
-                    None
-                }
+                Err(error) if old_rules::skips_undecodable(self.state.image().level, &error) => None,
                 Err(error) => return Err(error.into()),
             };
             commands.push((command, record.offset));

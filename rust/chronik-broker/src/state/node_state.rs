@@ -7,7 +7,6 @@ use std::sync::Arc;
 
 use chronik_metadata::{BrokerSettings, MetaImage};
 use chronik_replica::{DiskMonitor, ReplicationThrottle, StatusBoard, Watch};
-use chronik_wire::level::Level;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
@@ -113,7 +112,7 @@ impl NodeState {
             scrub: Arc::default(),
             set_aside: Arc::default(),
             undecodable: Undecodable::default(),
-            rpc: Arc::new(NodeRpc::new(&config, membership.subscribe_levels(), Arc::clone(&wake))),
+            rpc: Arc::new(NodeRpc::new(&config, Arc::clone(&wake))),
             access: Arc::new(AccessControl::new(&config, Arc::clone(&metadata), Arc::clone(&membership))),
             replicas: Arc::new(LocalReplicas::new(config.shards, Arc::clone(&view), wake)),
             coordinators: Arc::default(),
@@ -182,12 +181,6 @@ impl NodeState {
     /// Returns the Kafka release that this node presents on a connection. Only clients are limited to the
     /// configured release.
     pub(crate) fn release_for(&self, connection: &Connection) -> Release {
-        if !connection.is_client() {
-            Release::LATEST
-        } else if self.membership.active_level() < Level::V7 {
-            self.release.min(Release::LATEST_BELOW_LEVEL_7)
-        } else {
-            self.release
-        }
+        if connection.is_client() { self.release } else { Release::LATEST }
     }
 }

@@ -30,7 +30,7 @@ fn finalized_features_match_the_advertised_apis_and_cannot_be_changed() {
         .map(|feature| (feature.name.as_str(), feature.max_version_level))
         .collect();
     let expected = [
-        ("chronik.level", 8, true),
+        ("chronik.level", 9, true),
         ("group.version", 1, is_advertised(68)),
         ("metadata.version", 33, true),
         ("share.version", 2, is_advertised(76)),
@@ -62,11 +62,11 @@ fn finalized_features_match_the_advertised_apis_and_cannot_be_changed() {
 
 #[test]
 fn cluster_level_feature_can_be_raised_but_not_downgraded() {
-    let mut cluster = TestCluster::start_at_level_1(3, &Options::default());
+    let mut cluster = TestCluster::start_at_previous_level(3, &Options::default());
     let described = |cluster: &mut TestCluster| {
         let versions = cluster.call(NodeId(3), 4, &ApiVersionsRequest::from_software("test"));
         let (supported, finalized) = (&versions.supported_features[0], &versions.finalized_features[0]);
-        assert_eq!((&*supported.name, supported.min_version, supported.max_version), ("chronik.level", 1, 8));
+        assert_eq!((&*supported.name, supported.min_version, supported.max_version), ("chronik.level", 8, 9));
         (finalized.max_version_level, versions.finalized_features_epoch)
     };
     let rejection = |cluster: &mut TestCluster, request: &UpdateFeaturesRequest| {
@@ -74,20 +74,18 @@ fn cluster_level_feature_can_be_raised_but_not_downgraded() {
         assert_eq!(response.error_code, ErrorCode::INVALID_UPDATE_VERSION);
         response.error_message.unwrap_or_default()
     };
-    let raise = update_request("chronik.level", 2);
+    let raise = update_request("chronik.level", 9);
     let validate = UpdateFeaturesRequest { validate_only: true, ..raise.clone() };
     assert_eq!(cluster.call(NODE, 2, &validate).error_code, ErrorCode::NONE);
-    assert!(rejection(&mut cluster, &update_request("chronik.level", 9)).contains("supports levels 1 to 8"));
+    assert!(rejection(&mut cluster, &update_request("chronik.level", 10)).contains("supports levels 8 to 9"));
     let mut with_another = raise.clone();
     with_another.feature_updates.extend(update_request("no.such", 1).feature_updates);
     assert!(rejection(&mut cluster, &with_another).contains("no.such"));
-    assert_eq!(described(&mut cluster), (1, 0));
+    assert_eq!(described(&mut cluster), (8, 7));
 
     assert_eq!(cluster.call(NODE, 0, &raise).error_code, ErrorCode::NONE);
-    assert_eq!(described(&mut cluster), (2, 1));
-    assert_eq!(cluster.call(NODE, 0, &update_request("chronik.level", 3)).error_code, ErrorCode::NONE);
-    assert_eq!(described(&mut cluster), (3, 2));
-    for level in [2, 1, 0, -1] {
+    assert_eq!(described(&mut cluster), (9, 8));
+    for level in [8, 1, 0, -1] {
         assert!(
             rejection(&mut cluster, &update_request("chronik.level", level)).contains("cannot be downgraded")
         );

@@ -62,13 +62,15 @@ pub struct TestNode {
 pub struct Options {
     /// Disables the read gate, so that a test can show that it detects stale reads.
     pub gate_off: bool,
+    /// Makes every read use a ReadIndex round.
+    pub rounds_only: bool,
     /// The Kafka broker configuration of every node.
     pub config: SortedMap<String, String>,
     /// Whether only leaders serve fetches.
     pub followers_reject_fetches: bool,
     /// The interception rules, which all nodes share.
     pub interceptions: Arc<Interceptions>,
-    /// The nodes that emulate release 0.1 by supporting only cluster level 1.
+    /// The nodes that emulate the previous release by supporting only its cluster level.
     pub old_nodes: SortedSet<NodeId>,
     /// Uses the election and peer timeouts of a server, which allow distant nodes.
     pub server_timeouts: bool,
@@ -109,7 +111,7 @@ pub struct TestCluster {
     pub peer_messages: u64,
     /// Nodes that are down, with their disks.
     down: SortedMap<NodeId, MemDisk>,
-    options: Options,
+    pub options: Options,
     restart_count: u64,
     ticked_at_ms: u64,
     last_heartbeat_ms: u64,
@@ -470,14 +472,21 @@ impl TestCluster {
 
     /// Restarts a node that is down, on its current disk.
     pub fn restart(&mut self, node: NodeId) {
-        let disk = self.down.remove(&node).expect("the node was killed");
+        self.try_restart(node).expect("the node starts");
+    }
+
+    /// Like `restart`, but the node stays down if its start fails.
+    pub fn try_restart(&mut self, node: NodeId) -> Result<(), ReplicaError> {
+        let disk = self.down.get(&node).expect("the node was killed").clone();
         let ids = self.initial_members.clone();
         self.restart_count += 1;
         // Real incarnations are random, so keep these far apart from each other too.
         let incarnation = self.restart_count << 32;
-        let started = start_node(node, &ids, &self.time, &self.options, incarnation, disk);
+        let started = try_start_node(node, &ids, &self.time, &self.options, incarnation, disk)?;
         started.start();
+        self.down.remove(&node);
         self.nodes.insert(node, started);
+        Ok(())
     }
 
     /// Tries to start a node that is down, and returns the error. Panics if the node starts.
@@ -495,22 +504,22 @@ impl TestCluster {
         self.tasks.retain(|(owner, _)| *owner != node);
     }
 
-    /// Restarts a node, running or not, so that it supports levels up to `max_level`. `Level::V1` emulates
-    /// release 0.1.
+    /// Restarts a node, running or not, so that it supports levels up to `max_level`.
     pub fn restart_with_max_level(&mut self, node: NodeId, max_level: Level) {
         if self.nodes.contains_key(&node) {
             self.kill(node);
         }
         self.options.old_nodes.retain(|old| *old != node);
-        self.options.old_nodes.extend((max_level == Level::V1).then_some(node));
+        self.options.old_nodes.extend((max_level == Level::OLDEST).then_some(node));
         self.restart(node);
     }
 
-    /// Starts a cluster that emulates release 0.1 and upgrades its `count` nodes one by one. The cluster
-    /// stays at level 1.
-    pub fn start_at_level_1(count: i32, options: &Options) -> TestCluster {
-        let old_nodes = (1..=count).map(NodeId).collect();
-        let mut cluster = TestCluster::start(count, &Options { old_nodes, ..options.clone() });
+    /// Starts a cluster of the previous release and upgrades its `count` nodes one by one. They hold the level, unless
+    /// `options` sets a delay.
+    pub fn start_at_previous_level(count: i32, options: &Options) -> TestCluster {
+        let mut options = Options { old_nodes: (1..=count).map(NodeId).collect(), ..options.clone() };
+        options.config.entry("chronik.level.rise.delay.ms".to_owned()).or_insert_with(|| "-1".to_owned());
+        let mut cluster = TestCluster::start(count, &options);
         for node in (1..=count).map(NodeId) {
             cluster.restart_with_max_level(node, Level::LATEST);
             cluster.wait_for("the upgraded node", |cluster| {
@@ -722,6 +731,19 @@ fn start_node(
     try_start_node(id, initial_members, time, options, incarnation, disk).expect("metadata replica opens")
 }
 
+/// Rewrites the identity of a stopped node's disk in the form of release 0.1, which has no levels.
+pub fn store_level_1(disk: &MemDisk) {
+    use chronik_log::Disk;
+    let file = disk.open("node", "identity").expect("an identity");
+    let length = file.len() as usize - 4096;
+    let record =
+        [b"CHRIDEN1", &file.read_at(16, length - 16, length - 16).expect("read")[..], &[0; 8]].concat();
+    for start in [0, 4096] {
+        file.write_at(start, &record).expect("written");
+    }
+    file.sync().expect("synced");
+}
+
 fn try_start_node(
     id: NodeId,
     initial_members: &[NodeId],
@@ -736,6 +758,8 @@ fn try_start_node(
     host_config.incarnation = incarnation;
     if options.gate_off {
         host_config.faults.gate = GateMode::Off;
+    } else if options.rounds_only {
+        host_config.faults.gate = GateMode::RoundsOnly;
     }
     if options.server_timeouts {
         (host_config.election_ticks, host_config.heartbeat_ticks) = (50, 10);
@@ -753,7 +777,7 @@ fn try_start_node(
         fetch_from_followers: !options.followers_reject_fetches,
         interceptions: Arc::clone(&options.interceptions),
         timeline: Some(Arc::default()),
-        max_level: if options.old_nodes.contains(&id) { Level::V1 } else { Level::LATEST },
+        max_level: if options.old_nodes.contains(&id) { Level::OLDEST } else { Level::LATEST },
         ..broker_config(id, initial_members, incarnation, gate_cap_ms)
     };
     if options.server_timeouts || options.embedded_timeouts {

@@ -230,16 +230,6 @@ fn the_leader_applies_the_acls_of_the_client() {
     }
 }
 
-#[test]
-fn nothing_is_forwarded_while_a_leader_may_run_an_earlier_release() {
-    let mut cluster = TestCluster::start_at_level_1(3, &Options::default());
-    cluster.create_topic("t", 1, &[]);
-    let follower = NodeId(cluster.await_share_leader().0 % 3 + 1);
-    let data = cluster.share_fetch_at(follower, &mut pinned_member(), &[], 0);
-    assert_eq!(data.error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
-    assert_eq!(cluster.counter_total("share_sessions_opened"), 1);
-}
-
 /// Checks that each scenario fails when its mutant (injected bug) is enabled.
 #[cfg(feature = "mutants")]
 #[test]

@@ -46,7 +46,7 @@ pub struct RegistryError {
     /// What failed. Where Confluent's registry has a fixed text for the error, this is exactly that text, including
     /// its punctuation, because clients and their tests compare it.
     pub message: String,
-    /// The remedy, and any detail that Confluent's text lacks. Nodes of earlier releases neither send nor read it.
+    /// The remedy, and any detail that Confluent's text lacks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub advice: Option<String>,
 }

@@ -63,7 +63,7 @@ pub struct Config {
     pub alias: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub normalize: Option<bool>,
-    /// Unless this is false, a new Avro schema must have valid names and defaults. Needs cluster level 6.
+    /// Unless this is false, a new Avro schema must have valid names and defaults.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub validate_new_schemas: Option<bool>,
     /// A metadata property. Only versions that have the same value for it are compared.

@@ -20,7 +20,7 @@ pub enum DeliveryState {
     /// Never delivered again: the record was rejected or reached the delivery limit, or the offset has no
     /// deliverable record.
     Archived,
-    /// Never delivered again, and archived once it is in the group's dead-letter queue (KIP-1191). Needs cluster level 7.
+    /// Never delivered again, and archived once it is in the group's dead-letter queue (KIP-1191).
     Archiving,
 }
 

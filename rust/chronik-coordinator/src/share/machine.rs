@@ -10,7 +10,6 @@ use std::sync::Arc;
 use chronik_metadata::MetaImage;
 use chronik_sorted::SortedMap;
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::level::Level;
 use chronik_wire::types::{LeaderEpoch, NodeId, Offset};
 
 use super::delivery::{self, StateBatch};
@@ -140,9 +139,7 @@ impl ShareCoordinator {
                 if state_epoch != UNSPECIFIED && state.state_epoch > state_epoch {
                     return Err(ErrorCode::FENCED_STATE_EPOCH);
                 }
-                let is_supported = self.config.topics.level >= Level::V7
-                    || batches.iter().all(|batch| batch.state != delivery::DeliveryState::Archiving);
-                if start.0 < -1 || !batches.iter().all(StateBatch::is_valid) || !is_supported {
+                if start.0 < -1 || !batches.iter().all(StateBatch::is_valid) {
                     return Err(ErrorCode::INVALID_REQUEST);
                 }
                 let merged = delivery::merge_batches(&state.batches, &batches, state.start.max(start));

@@ -63,9 +63,7 @@ pub(super) async fn describe(context: &RequestContext<'_>, request: &Request) ->
     // Log sizes require DESCRIBE on the cluster, as in DescribeLogDirs.
     let shows_sizes = context.visibility.may_describe_cluster();
     let partitions = shown.iter().map(|partition| {
-        // A node that runs an earlier release reports no high watermark or log start offset, so ignore its
-        // replica.
-        let replica = |node| replicas.get(&(node, partition.key)).filter(|replica| replica.high_watermark >= 0);
+        let replica = |node| replicas.get(&(node, partition.key));
         let leader = partition.leader.and_then(replica);
         let replicas = partition.assignment.replicas.iter().map(|node| {
             let log = replica(*node);

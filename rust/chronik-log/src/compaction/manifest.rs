@@ -17,7 +17,7 @@ pub(crate) const MANIFEST_FILE: &str = "compacted";
 
 const MAGIC: [u8; 8] = *b"CHRONCMP";
 const VERSION: u32 = 1;
-/// The format of [`VERSION`], with the id of each file before its description. Requires cluster level 7.
+/// The format of [`VERSION`], with the id of each file before its description.
 const VERSION_WITH_FILE_IDS: u32 = 2;
 const NO_OFFSET: i64 = -1;
 const FIXED_BYTES: usize = 56;

@@ -103,7 +103,7 @@ pub struct CompactionResources {
     pub map_bytes: usize,
     /// The free disk space that the job must leave.
     pub reserve_bytes: u64,
-    /// A number that no other job of any replica has, or `None` if the cluster level does not allow parts.
+    /// A number that no other job of any replica has, or `None` to install only whole passes.
     pub unique_id: Option<u64>,
 }
 

@@ -30,17 +30,15 @@ mod writer;
 
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use chronik_mutants::{Mutant, is_injected};
-use chronik_wire::level::Level;
 use parking_lot::Mutex;
 
 use crate::Term;
 use crate::disk::{AppendJournal, Disk, DiskError, DiskFile, PendingCommit};
 use crate::error::LogError;
-use crate::identity::read_levels;
 use crate::limits::{JOURNAL_BYTES_MAX, JOURNAL_FREE_SPACE_FACTOR, JOURNAL_SYNCS_MIN};
 use crate::state::STATE_FILE;
 use writer::Writer;
@@ -73,8 +71,6 @@ pub struct Journal {
     writer: Mutex<Option<Arc<Writer>>>,
     /// The number of syncs that tried to use the journal since its last creation or removal.
     syncs: AtomicU64,
-    /// Whether the cluster level allowed vote records at the creation or at a later checkpoint.
-    stores_votes: AtomicBool,
     /// Serializes creation, checkpoints and removal.
     maintenance: Mutex<()>,
     /// The part of the disk reserve that is kept for a replay. It is locked while the reserve changes.
@@ -89,7 +85,6 @@ impl Journal {
             wake,
             writer: Mutex::default(),
             syncs: AtomicU64::new(0),
-            stores_votes: AtomicBool::new(false),
             maintenance: Mutex::default(),
             replay_reserve_bytes: Mutex::default(),
         }
@@ -129,10 +124,6 @@ impl Journal {
         }
         let _guard = self.maintenance.lock();
         let Some(writer) = self.writer() else { return Ok(()) };
-        if !self.stores_votes.load(Ordering::Relaxed) {
-            // After an error, logs continue to sync their state files.
-            let _ = self.read_level();
-        }
         writer.checkpoint()
     }
 
@@ -174,20 +165,13 @@ impl Journal {
         Ok(self.disk.available_bytes()?.is_none_or(|bytes| bytes >= self.config.bytes * factor))
     }
 
-    fn read_level(&self) -> Result<Option<Level>, LogError> {
-        let level = read_levels(&*self.disk)?.map(|levels| levels.active);
-        self.stores_votes.store(level >= Some(Level::V7), Ordering::Relaxed);
-        Ok(level)
-    }
-
     fn create_if_needed(&self) -> Result<(), LogError> {
         let _guard = self.maintenance.lock();
         if self.exists() || !self.is_needed() {
             return Ok(());
         }
         self.syncs.store(0, Ordering::Relaxed);
-        // An earlier release would ignore the journal, and lose the records in it.
-        if self.read_level()? >= Some(Level::V5) && self.has_free_space(JOURNAL_FREE_SPACE_FACTOR)? {
+        if self.has_free_space(JOURNAL_FREE_SPACE_FACTOR)? {
             let created = self
                 .reserve_for_replay()
                 .and_then(|()| Writer::create(Arc::clone(&self.disk), self.config.bytes));
@@ -272,9 +256,6 @@ impl AppendJournal for Journal {
         term: Term,
         vote: u64,
     ) -> Option<PendingCommit> {
-        if !self.stores_votes.load(Ordering::Relaxed) {
-            return None;
-        }
         self.queue_write(
             format!("{dir}/{STATE_FILE}"),
             file,

@@ -2,9 +2,9 @@
 
 use chronik_sorted::SortedSet;
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 
+use super::old_rules;
 use crate::image::MetaImage;
 use crate::limits;
 use crate::reply::ItemError;
@@ -31,10 +31,13 @@ pub(crate) fn check_replica_list(image: &MetaImage, replicas: &[NodeId]) -> Resu
     Err(ItemError::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message))
 }
 
-/// Rejects replicas on a broker that is being removed, because the removal could then never finish. The check
-/// is skipped at cluster level 1.
+/// Rejects replicas on a broker that is being removed, because the removal could then never finish.
 pub(crate) fn check_not_draining(image: &MetaImage, replicas: &[NodeId]) -> Result<(), ItemError> {
-    match replicas.iter().find(|node| image.level >= Level::V2 && image.is_draining(**node)) {
+    match replicas
+        .iter()
+        .find(|node| image.is_draining(**node))
+        .filter(|_| !old_rules::assigns_to_draining_brokers(image.level))
+    {
         Some(node) => Err(ItemError::new(
             ErrorCode::INVALID_REPLICA_ASSIGNMENT,
             format!(

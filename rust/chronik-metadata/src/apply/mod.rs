@@ -9,6 +9,7 @@ mod checks;
 pub(crate) mod configs;
 pub(crate) mod delegation_tokens;
 pub(crate) mod levels;
+pub mod old_rules;
 pub(crate) mod partitions;
 pub(crate) mod quotas;
 pub(crate) mod reassignments;

@@ -7,10 +7,10 @@
 
 use chronik_sorted::SortedMap;
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, PartitionKey};
 
 use super::checks::{check_not_draining, check_replica_list, not_registered_error};
+use super::old_rules;
 use crate::assignment::Assignment;
 use crate::command::{AlterReassignment, AlterReassignments, ArrivedPartition, DamagedReplica, DrainBroker};
 use crate::controller::ControllerState;
@@ -115,8 +115,7 @@ pub(crate) fn complete(state: &mut ControllerState, completed: &[ArrivedPartitio
 /// Marks a broker as draining, which excludes it from new assignments, and reassigns its replicas to other
 /// brokers. Fails if all other brokers are draining, or there are none.
 ///
-/// If no other broker can take a replica, the partition keeps a vacancy for a broker that joins later. At
-/// cluster level 1 its replication factor drops instead.
+/// If no other broker can take a replica, the partition keeps a vacancy for a broker that joins later.
 pub(crate) fn start_draining_broker(
     state: &mut ControllerState,
     drain: &DrainBroker,
@@ -150,7 +149,7 @@ pub(crate) fn start_draining_broker(
             if !target.is_empty() {
                 let mut assignment = assignment.clone();
                 assignment.start_reassignment(&target, &state.image.brokers);
-                if state.image.level >= Level::V2 {
+                if !old_rules::forgets_displaced_replicas(state.image.level) {
                     assignment.record_displaced_replica(id, successor);
                 }
                 moved.push((key, assignment));

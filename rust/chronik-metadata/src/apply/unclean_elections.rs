@@ -1,9 +1,9 @@
 //! Records unclean elections. The `unclean_election` module decides whether a partition needs one.
 
 use chronik_sorted::SortedMap;
-use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, TopicId};
 
+use super::old_rules;
 use super::reassignments::{choose_replacement_broker, replica_counts_by_broker};
 use crate::assignment::Assignment;
 use crate::command::{ElectUnclean, UncleanElection};
@@ -34,11 +34,11 @@ pub(crate) fn elect(state: &mut ControllerState, command: &ElectUnclean) -> Repl
 /// Whether the partition has gained no member and the survivor has not restarted since the survey. Of two
 /// concurrent elections, only the first passes.
 fn is_current(image: &MetaImage, assignment: &Assignment, election: &UncleanElection) -> bool {
-    // From level 6, the survivor can also be a set-aside log or a new, empty one, on any node.
-    let is_valid_survivor = if image.level >= Level::V6 {
-        election.generation <= election.first_generation
-    } else {
+    let is_valid_survivor = if old_rules::elects_only_members(image.level) {
         assignment.member(election.node).is_some_and(|member| member.generation == election.generation)
+    } else {
+        // The survivor can also be a set-aside log or a new, empty one, on any node.
+        election.generation <= election.first_generation
     };
     assignment.last_generation.checked_add(1) == Some(election.first_generation)
         && is_valid_survivor

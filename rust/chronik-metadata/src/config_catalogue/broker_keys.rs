@@ -49,6 +49,7 @@ static CHRONIK: &[ConfigKey] = &[
     boolean("chronik.fetch.from.followers", "true").implemented(),
     int("chronik.fetch.follower.max.wait.ms", "5000").between(1, 600_000).implemented(),
     string("chronik.kafka.version", "4.4").one_of(allowed_values::KAFKA_RELEASES).implemented(),
+    long("chronik.level.rise.delay.ms", "600000").at_least(-1).unknown_to_controller().implemented(),
     int("chronik.node.heartbeat.interval.ms", "150")
         .between(10, 10_000)
         .unknown_to_controller()

@@ -284,6 +284,12 @@ static BROKERS: &[(&str, &str)] = &[
         "The Apache Kafka release whose [API versions and feature levels](kafka-apis.md) clients are offered.",
     ),
     (
+        "chronik.level.rise.delay.ms",
+        "How long after all nodes support the next [cluster level](versioning.md#cluster-levels) this node allows the \
+         rise, which ends the rollback. -1 holds the level until it is raised by hand. Unless this is set, a single node \
+         does not wait.",
+    ),
+    (
         "chronik.node.heartbeat.interval.ms",
         "The interval at which a node sends a heartbeat to every other node; 40 in a test cluster. It must be at most \
          a third of `chronik.node.timeout.ms` on every node.",

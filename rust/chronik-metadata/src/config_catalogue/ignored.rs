@@ -1,6 +1,6 @@
 //! Builds the startup warning for a broker setting that chronik ignores, wholly or in part.
 //!
-//! These are not errors, because a configuration that an earlier release accepted must still start.
+//! These are not errors, because a configuration that is written for Apache Kafka must start.
 
 use super::key::{ConfigEffect, ConfigKey};
 

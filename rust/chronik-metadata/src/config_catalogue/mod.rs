@@ -50,8 +50,8 @@ pub fn broker_keys() -> &'static [ConfigKey] {
 }
 
 /// Returns the broker keys that the controller may use when it applies a command: those of release 0.1, and
-/// those that require a cluster level. A cluster can mix nodes of release 0.1 and of this release, so a command
-/// that names any other key, even to delete it, must fail on every node.
+/// those that require a cluster level. A command that names any other key, even to delete it, must fail on
+/// every node, and again whenever the log is replayed.
 fn controller_broker_keys() -> &'static [ConfigKey] {
     static KNOWN: OnceLock<Vec<ConfigKey>> = OnceLock::new();
     KNOWN.get_or_init(|| broker_keys().iter().filter(|key| key.is_known_to_controller).copied().collect())

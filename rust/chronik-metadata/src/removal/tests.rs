@@ -1,3 +1,4 @@
+use chronik_wire::level::Level;
 use chronik_wire::types::{DirectoryId, PartitionIndex, TopicId};
 
 use super::*;
@@ -112,16 +113,14 @@ impl TestCluster {
 }
 
 #[test]
-fn removing_a_live_node_while_another_is_down_is_rejected_at_every_level() {
-    for level in [Level::V1, Level::V2] {
-        let cluster = TestCluster::new(level, 3, &[1, 2, 3]);
-        assert_eq!(
-            cluster.check_removal(2, &[1, 2]).unwrap_err(),
-            "Removing node 2 would leave the metadata quorum and partition t-0 without a live majority, because \
+fn removing_a_live_node_while_another_is_down_is_rejected() {
+    let cluster = TestCluster::new(Level::LATEST, 3, &[1, 2, 3]);
+    assert_eq!(
+        cluster.check_removal(2, &[1, 2]).unwrap_err(),
+        "Removing node 2 would leave the metadata quorum and partition t-0 without a live majority, because \
              node 3 is down. Restart, readmit or remove the unavailable nodes first."
-        );
-        assert!(cluster.check_removal(3, &[1, 2]).is_ok(), "the dead node can be removed");
-    }
+    );
+    assert!(cluster.check_removal(3, &[1, 2]).is_ok(), "the dead node can be removed");
 }
 
 #[test]
@@ -188,10 +187,7 @@ fn removal_warns_about_lost_replicas_fewer_racks_and_dead_successors() {
         single_warning(TestCluster::new(Level::V2, 3, &[1, 2, 3]).check_removal(3, &[1, 2, 3]))
             .contains("until a node joins")
     );
-    assert!(
-        single_warning(TestCluster::new(Level::V1, 3, &[1, 2, 3]).check_removal(3, &[1, 2, 3]))
-            .contains("drops permanently")
-    );
+
     let mut cluster = TestCluster::new(Level::V2, 4, &[1, 2, 3]);
     assert_eq!(cluster.check_removal(3, &[1, 2, 3, 4]), Ok(vec![]));
     assert!(single_warning(cluster.check_removal(3, &[1, 2, 3])).contains("node 4 is down"));

@@ -9,6 +9,7 @@ use chronik_broker::{Interceptions, NodeState, NodeStatus, ProducerIdBase, Timel
 use chronik_metadata::Endpoint;
 use chronik_replica::SyncMode;
 use chronik_sorted::SortedMap;
+use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 use parking_lot::{Mutex, MutexGuard};
 
@@ -249,6 +250,7 @@ pub(crate) fn prepare_node(
         }
     }
     let setup = NodeSetup {
+        min_level: Level::LATEST,
         node,
         memory_limit_bytes: context.memory_limit_bytes,
         voters: options.initial_members(),

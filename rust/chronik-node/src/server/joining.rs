@@ -128,7 +128,7 @@ pub(super) fn admin_handshake(from: NodeId, cluster_name: &str, address: String)
         address,
         admission: Admission::Accepted,
         support: LevelSupport::CURRENT,
-        levels: StoredLevels::at(Level::V1),
+        levels: StoredLevels::at(Level::OLDEST),
         origin: None,
         lane: None,
     }

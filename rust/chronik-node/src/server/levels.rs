@@ -1,5 +1,5 @@
 //! The client side of `chronik-server level`: reads each node's release and level from its handshake, and raises the
-//! level. The handshake also identifies release 0.1, so this works at every stage of an upgrade.
+//! level.
 
 use chronik_log::StoredLevels;
 use chronik_sorted::SortedMap;

@@ -10,6 +10,7 @@ mod levels;
 mod memory_check;
 pub mod offline;
 mod options;
+mod outdated_peers;
 mod removal;
 mod second_cluster;
 mod watchdog;
@@ -103,6 +104,8 @@ impl NodeServer {
     pub fn start(options: NodeOptions) -> Result<NodeServer, NodeError> {
         let CheckedOptions { config, warnings, profile, named, security, peer_security } =
             checks::check(&options)?;
+        // This precedes the listeners, because nodes that start together would otherwise wait for each other.
+        outdated_peers::check(&options, &peer_security)?;
         // This also raises the file descriptor limit, so it must run before any log is opened.
         let limiter = ConnectionLimiter::new(
             ClientLocation::OtherProcesses,
@@ -147,6 +150,7 @@ impl NodeServer {
             peer: raft.as_ref().map(|raft| Endpoint { host: raft.host.clone(), port: raft.port }),
             contacts: membership.contacts.keys().copied().collect(),
             requests_admission: options.requests_admission(),
+            min_level: Level::OLDEST,
             rack: options.rack.clone(),
             config: SortedMap::new(),
             fetch_from_followers: options.fetch_from_followers,

@@ -81,7 +81,7 @@ impl<'a> RemovalClient<'a> {
     /// Cancels the removal. The node's replicas move back to it in the background.
     ///
     /// # Errors
-    /// The node is not being removed, the cluster is at level 1, or no other node responds.
+    /// The node is not being removed, or no other node responds.
     pub fn cancel(mut self) -> Result<(), NodeError> {
         let node = self.node;
         match self.request_from_any_node(AdminRequest::CancelRemoval(node)) {
@@ -129,10 +129,7 @@ impl<'a> RemovalClient<'a> {
         if responder == node {
             return Err(format!("only node {node} itself is reachable"));
         }
-        // Release 0.1 closes the connection when it receives a request that it does not know.
-        let with_hint =
-            |error| format!("{error}; if node {responder} runs release 0.1, use that release's command");
-        self.send(address, request).map(|(_, response)| response).map_err(with_hint)
+        self.send(address, request).map(|(_, response)| response)
     }
 
     fn send(&self, address: &str, request: AdminRequest) -> Result<(NodeId, AdminResponse), String> {

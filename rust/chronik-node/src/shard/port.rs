@@ -178,16 +178,8 @@ mod tests {
     #[test]
     fn full_event_queue_drops_peer_messages_but_not_tasks() {
         let port = ShardPort::new();
-        let message = || {
-            let heartbeat = NodeMessage::Heartbeat {
-                incarnation: 1,
-                leadership_version: 1,
-                levels: None,
-                condition: None,
-                time: None,
-            };
-            ShardEvent::Deliver(NodeId(1), NodeId(2), PeerMessage::Node(heartbeat))
-        };
+        let message =
+            || ShardEvent::Deliver(NodeId(1), NodeId(2), PeerMessage::Node(NodeMessage::LeadershipRequest));
         for _ in 0..limits::SHARD_EVENTS_MAX {
             assert!(port.send(message()));
         }

@@ -152,12 +152,7 @@ fn assemble(
     let warning = describe_missing(&missing, image.partition_count());
     let header =
         BackupHeader { level: Level::LATEST, node, instant_ms: now_ms, data_bytes, cluster_id, warning };
-    let participants = image
-        .brokers
-        .keys()
-        .copied()
-        .filter(|node| image.level >= Level::V7 && !sessions.is_down(*node))
-        .collect();
+    let participants = image.brokers.keys().copied().filter(|node| !sessions.is_down(*node)).collect();
     Ok(Backup { header, corruption, logs, participants })
 }
 

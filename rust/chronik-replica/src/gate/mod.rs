@@ -62,8 +62,7 @@
 //! # The ReadIndex round
 //!
 //! In any doubt a read falls back to a ReadIndex round for its partition, which wakes the group. That happens
-//! if a status is missing or disagrees, if a needed peer is down or does not respond, and always below cluster
-//! level 6.
+//! if a status is missing or disagrees, and if a needed peer is down or does not respond.
 //!
 //! 1. The follower sends one `ReadIndexRequest` to the leader, on behalf of all requests that are waiting.
 //!    Requests that arrive later wait for the next round.

@@ -22,8 +22,7 @@ pub struct LogPosition {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ReadIndex {
     pub committed: Index,
-    /// The last entry that the leader has acknowledged with `acks=1`, if it is above `committed`. Requires cluster
-    /// level 7.
+    /// The last entry that the leader has acknowledged with `acks=1`, if it is above `committed`.
     pub acknowledged: Option<LogPosition>,
 }
 

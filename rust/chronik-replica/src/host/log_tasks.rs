@@ -228,10 +228,7 @@ impl LogTaskScheduler {
             take_next_round_robin(&mut replicas.shared.queues.closed_segments, self.last_indexed)
         {
             self.last_indexed = Some(key);
-            match replicas
-                .with_replica(key, |replica, shared| replica.take_segment_job(shared.env.level))
-                .flatten()
-            {
+            match replicas.with_replica(key, |replica, _| replica.take_segment_job()).flatten() {
                 Some(job) if job.is_verification() => {
                     replicas.shared.queues.unverified_segments.insert(key);
                 }
@@ -244,10 +241,7 @@ impl LogTaskScheduler {
 
     fn take_verification(&mut self, replicas: &mut Replicas) -> Option<LogTask> {
         while let Some(key) = replicas.shared.queues.unverified_segments.pop_first() {
-            if let Some(job) = replicas
-                .with_replica(key, |replica, shared| replica.take_segment_job(shared.env.level))
-                .flatten()
-            {
+            if let Some(job) = replicas.with_replica(key, |replica, _| replica.take_segment_job()).flatten() {
                 return Some(self.begin_task(key, LogJob::Segment(job)));
             }
         }

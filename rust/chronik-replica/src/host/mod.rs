@@ -29,7 +29,6 @@ use std::sync::Arc;
 
 use chronik_log::{Disk, DiskError, LogConfig};
 use chronik_sorted::{SortedMap, SortedSet};
-use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, PartitionKey};
 
 use crate::cluster::Announcements;
@@ -182,14 +181,15 @@ impl Host {
         self.tails.forget(key);
     }
 
-    /// Returns the cluster level, which determines the formats that the replicas may write and send.
-    pub fn level(&self) -> Level {
-        self.replicas.shared.env.level
+    #[cfg(feature = "testing")]
+    pub(crate) fn set_gate_mode(&mut self, gate: crate::GateMode) {
+        self.replicas.shared.env.config.faults.gate = gate;
     }
 
-    /// Sets the cluster level. The caller must already have stored it on this node's disk.
-    pub fn set_level(&mut self, level: Level) {
-        self.replicas.shared.env.level = level;
+    /// Makes a replica forget its checksum, as if it had started from a snapshot of cluster level 1.
+    #[cfg(feature = "testing")]
+    pub fn forget_checksum(&mut self, key: PartitionKey) {
+        self.replicas.with_replica(key, |replica, _| replica.forget_checksum());
     }
 
     /// Sets the replication throttle, which all hosts of a node share.

@@ -182,10 +182,9 @@ impl Host {
     }
 
     /// Notifies the leader of a partition that the follower here has failed a read, so that the leader serves its
-    /// consumers itself for a while. Requires cluster level 6.
+    /// consumers itself for a while.
     pub fn report_failed_read(&mut self, key: PartitionKey) {
-        self.replicas
-            .with_replica(key, |replica, shared| replica.report_failed_read(&shared.env, &mut shared.outbox));
+        self.replicas.with_replica(key, |replica, shared| replica.report_failed_read(&mut shared.outbox));
     }
 
     /// Whether a replica is running here, and its votes and acknowledgements count toward a quorum.

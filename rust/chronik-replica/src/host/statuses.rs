@@ -86,7 +86,7 @@ impl Host {
         while let Some((peer, request)) = self.status_requests.pop_first() {
             env.counters.barriers_served.increment();
             let response = env.board.respond(peer, request);
-            outbox.send(peer, STATUS_KEY, ReplicaMessage::StatusResponse(response), env.level);
+            outbox.send(peer, STATUS_KEY, ReplicaMessage::StatusResponse(response));
         }
         let requests = env.board.take_requests(env.now_ms, env.config.round_trip_timeout_ms());
         env.counters.read_gate_rounds.add(u64::from(!requests.is_empty()));
@@ -97,7 +97,7 @@ impl Host {
                 ticket = request.ticket.0,
                 "round started"
             );
-            outbox.send(peer, STATUS_KEY, ReplicaMessage::StatusRequest(request), env.level);
+            outbox.send(peer, STATUS_KEY, ReplicaMessage::StatusRequest(request));
         }
     }
 }

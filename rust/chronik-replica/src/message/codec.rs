@@ -105,7 +105,7 @@ impl Format<SmallVec<u64, 3>> for RaftIds {
     }
 }
 
-/// A read index without an acknowledged entry, which is the only kind below cluster level 7.
+/// A read index without an acknowledged entry.
 struct CommittedOnly;
 
 impl Format<ReadIndex> for CommittedOnly {

@@ -5,10 +5,9 @@
 //! Raft's `MsgReadIndex`, because Raft drops that message silently when it cannot serve it.
 //!
 //! [`codec`] encodes messages for the network; within one process they are passed unencoded. In both cases,
-//! [`split`] first splits oversized appends, and [`levels`] adapts messages to lower cluster levels.
+//! [`split`] first splits oversized appends.
 
 mod codec;
-mod levels;
 mod raft_format;
 mod split;
 
@@ -34,7 +33,7 @@ pub enum ReadIndexOutcome {
         /// The leader's read index at some time after the request was sent.
         index: ReadIndex,
         term: Term,
-        /// The leader's log checksum at or shortly before its commit index. Requires cluster level 2.
+        /// The leader's log checksum at or shortly before its commit index.
         checkpoint: Option<Checkpoint>,
     },
     /// The replica that received the request is not the leader.
@@ -154,7 +153,7 @@ pub enum ReplicaMessage {
         term: Term,
         /// The leader's last entry, which is committed and which all live members have.
         index: Index,
-        /// The log checksum at `index`. Requires cluster level 2.
+        /// The log checksum at `index`.
         checksum: Option<u64>,
     },
 }

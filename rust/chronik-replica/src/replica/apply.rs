@@ -9,7 +9,6 @@
 
 use bytes::Bytes;
 use chronik_log::{EntryKind, Index, LogError, PendingSnapshot, Snapshot, Term};
-use chronik_wire::level::Level;
 use chronik_wire::types::Offset;
 use raft::eraftpb::{Entry, Snapshot as RaftSnapshot};
 
@@ -192,10 +191,15 @@ impl Replica {
         snapshots::schedule_snapshot_job(member, env, queues)
     }
 
+    #[cfg(feature = "testing")]
+    pub(crate) fn forget_checksum(&mut self) {
+        self.member.checksum = LogChecksum::from_snapshot(self.applied_index(), None);
+    }
+
     /// Returns a snapshot of the state at the applied index.
-    pub(super) fn build_snapshot(&self, level: Level) -> PendingSnapshot {
+    pub(super) fn build_snapshot(&self) -> PendingSnapshot {
         let member = &self.member;
-        let checksum = member.checksum.current().filter(|_| level >= Level::V2);
+        let checksum = member.checksum.current();
         let encode_state = self.state.defer_encoding(checksum);
         let snapshot = Snapshot {
             index: member.applied_index(),
@@ -217,7 +221,7 @@ impl Replica {
         if self.log().next_snapshot_boundary(applied) != Some(applied) {
             return Ok(());
         }
-        let pending = self.build_snapshot(env.level);
+        let pending = self.build_snapshot();
         if !pending.snapshot.is_storable() {
             // The replica keeps running, so that deletions can still shrink the state. Until then the log
             // keeps its segments.

@@ -9,7 +9,6 @@ use chronik_log::compaction::{
 };
 use chronik_log::{DiskError, LogError};
 use chronik_mutants::{Mutant, is_injected};
-use chronik_wire::level::Level;
 use chronik_wire::types::Offset;
 
 use super::Replica;
@@ -72,7 +71,7 @@ impl Replica {
         let resources = CompactionResources {
             map_bytes,
             reserve_bytes: env.config.disk_reserve_bytes,
-            unique_id: (env.level >= Level::V7).then(|| env.ids.next()),
+            unique_id: Some(env.ids.next()),
         };
         match self.log().begin_compaction(plan, aborted, resources) {
             Ok(job) => job,
@@ -114,9 +113,8 @@ impl Replica {
                     "compaction_space",
                     format_args!(
                         "compaction of {:?} cannot proceed and will be retried: {error}; free 1.5 times the \
-                         size of {} in addition to the disk reserve of {} bytes",
+                         size of a segment in addition to the disk reserve of {} bytes",
                         member.key(),
-                        if shared.env.level >= Level::V7 { "a segment" } else { "its live records" },
                         shared.env.config.disk_reserve_bytes
                     ),
                 );

@@ -20,12 +20,9 @@
 //! For example, leader A sends its checksum at index 100, and follower B reports a mismatch. If follower C
 //! reports a match, A sends `Diverged` to B, and B stops. If C also reports a mismatch, A stops, and B and C
 //! elect a new leader. While C is down, the conflict stays undecided and B serves no reads.
-//!
-//! These messages require cluster level 2. At level 1 a conflict stays undecided.
 
 use chronik_log::{Index, Term, mark_diverged};
 use chronik_mutants::{Mutant, is_injected};
-use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, PartitionKey};
 use raft::eraftpb::{Message, MessageType};
 
@@ -184,7 +181,7 @@ impl Replica {
         let index = checkpoint.index;
         let Some(own) = self.member.checksum.at(index) else {
             if self.member.checksum.current().is_none() {
-                self.send_comparison(leader, index, ChecksumComparison::Unknown, env, outbox);
+                self.send_comparison(leader, index, ChecksumComparison::Unknown, outbox);
             }
             return;
         };
@@ -198,7 +195,7 @@ impl Replica {
             self.end_conflict();
         }
         if wants_reply {
-            self.send_comparison(leader, index, ChecksumComparison::Match, env, outbox);
+            self.send_comparison(leader, index, ChecksumComparison::Match, outbox);
         }
     }
 
@@ -207,17 +204,11 @@ impl Replica {
         leader: LeaderTerm,
         index: Index,
         result: ChecksumComparison,
-        env: &Environment,
         outbox: &mut Outbox,
     ) {
         if let Some(to) = node_of(leader.id) {
             let (term, member) = (leader.term, self.member.raft_id());
-            outbox.send(
-                to,
-                self.key(),
-                ReplicaMessage::ChecksumReply { term, member, index, result },
-                env.level,
-            );
+            outbox.send(to, self.key(), ReplicaMessage::ChecksumReply { term, member, index, result });
         }
     }
 
@@ -235,7 +226,7 @@ impl Replica {
             );
             self.read_index.fail_all_reads(GateErrorKind::Stopped, &self.member, env);
         }
-        self.send_comparison(leader, index, ChecksumComparison::Mismatch, env, outbox);
+        self.send_comparison(leader, index, ChecksumComparison::Mismatch, outbox);
     }
 
     fn end_conflict(&mut self) {
@@ -251,10 +242,7 @@ impl Replica {
     /// own checksum is unknown.
     pub(super) fn tick_checksums(&mut self, shared: &mut Shared) {
         let is_undecided = self.divergence.is_undecided();
-        if !self.member.is_leader()
-            || shared.env.level < Level::V2
-            || !(self.member.is_established_leader() || is_undecided)
-        {
+        if !self.member.is_leader() || !(self.member.is_established_leader() || is_undecided) {
             return;
         }
         if self.member.checksum.current().is_none() && self.member.other_members().next().is_some() {
@@ -281,7 +269,7 @@ impl Replica {
         };
         for node in self.member.other_members() {
             let message = ReplicaMessage::Checksum { term: self.term(), checkpoint, wants_reply };
-            outbox.send(node, self.key(), message, env.level);
+            outbox.send(node, self.key(), message);
         }
     }
 
@@ -343,12 +331,7 @@ impl Replica {
         }
         for outvoted in tally.take_outvoted(voters) {
             if let Some(node) = node_of(outvoted) {
-                shared.outbox.send(
-                    node,
-                    member.key(),
-                    ReplicaMessage::Diverged { member: outvoted },
-                    shared.env.level,
-                );
+                shared.outbox.send(node, member.key(), ReplicaMessage::Diverged { member: outvoted });
             }
         }
         let is_supported = |conflict: LogConflict| {
@@ -378,22 +361,12 @@ impl Replica {
     /// Notifies the other voters that this replica has diverged, if `received` is a pre-vote request. Such a
     /// request shows that the group has no leader, possibly because a suspended voter waits for a majority
     /// that can no longer form (see `suspension`).
-    pub(super) fn announce_if_diverged(
-        &self,
-        received: &ReplicaMessage,
-        env: &Environment,
-        outbox: &mut Outbox,
-    ) {
+    pub(super) fn announce_if_diverged(&self, received: &ReplicaMessage, outbox: &mut Outbox) {
         let is_pre_vote_request = matches!(received, ReplicaMessage::Raft(message)
             if message.get_msg_type() == MessageType::MsgRequestPreVote);
         if self.divergence.has_diverged && is_pre_vote_request {
             for node in self.member.other_voters() {
-                outbox.send(
-                    node,
-                    self.key(),
-                    ReplicaMessage::Diverged { member: self.member.raft_id() },
-                    env.level,
-                );
+                outbox.send(node, self.key(), ReplicaMessage::Diverged { member: self.member.raft_id() });
             }
         }
     }

@@ -179,7 +179,7 @@ impl Replica {
                         self.member.leader().or_else(announced).filter(|leader| *leader != env.config.node)
                     {
                         self.hibernation.ticks = 0;
-                        outbox.send(leader, self.key(), ReplicaMessage::HeartbeatRequest, env.level);
+                        outbox.send(leader, self.key(), ReplicaMessage::HeartbeatRequest);
                     }
                 }
             }
@@ -200,7 +200,7 @@ impl Replica {
         let message =
             ReplicaMessage::Hibernate { term: end.term, index: end.index, checksum: self.checksum() };
         for node in self.member.other_members() {
-            shared.outbox.send(node, self.key(), message.clone(), env.level);
+            shared.outbox.send(node, self.key(), message.clone());
         }
         self.hibernate(shared);
     }

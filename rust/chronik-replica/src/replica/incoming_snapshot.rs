@@ -1,4 +1,4 @@
-//! Receives a snapshot in chunks (cluster level 2).
+//! Receives a snapshot in chunks.
 //!
 //! Instead of a snapshot that is larger than one chunk, the leader sends a `SnapshotOffer`, which is Raft's
 //! snapshot message without its data. The follower requests a window of chunks, and one more for each chunk
@@ -43,7 +43,7 @@ impl SnapshotDownload {
         for range in self.chunks.take_ranges_to_request() {
             let request =
                 ReplicaMessage::SnapshotRequest { id: self.id, position: range.start, length: range.len() };
-            outbox.send(self.from, member.key(), request, env.level);
+            outbox.send(self.from, member.key(), request);
         }
     }
 }

@@ -3,7 +3,6 @@
 
 use chronik_log::compaction::CompactionRules;
 use chronik_mutants::{Mutant, is_injected};
-use chronik_wire::level::Level;
 use chronik_wire::types::Offset;
 
 use super::Replica;
@@ -55,10 +54,7 @@ impl Replica {
     /// them.
     pub(crate) fn run_retention(&mut self, now_wall_ms: i64, is_requested: bool, shared: &mut Shared) {
         self.propose_due_retention(now_wall_ms, is_requested, shared);
-        if self.member.is_established_leader()
-            && shared.env.level >= Level::V7
-            && self.log().needs_write_time()
-        {
+        if self.member.is_established_leader() && self.log().needs_write_time() {
             let now_ms = shared.env.period_start_ms(now_wall_ms);
             let control = Control::WriteTime { below: self.high_watermark, now_ms };
             self.propose_control(control, &shared.env, &mut shared.queues);
@@ -128,7 +124,7 @@ impl Replica {
     /// Retries postponed writes and requests pending background jobs.
     pub(crate) fn run_housekeeping(&mut self, shared: &mut Shared) {
         if self.member.is_stopped() {
-            return self.report_stop(&shared.env, &mut shared.outbox);
+            return self.report_stop(&mut shared.outbox);
         }
         if let Err(error) = self.write_log_start(&shared.env, &mut shared.queues) {
             return self.stop_on_log_error("cannot move the log start offset", &error, shared);
@@ -161,10 +157,10 @@ impl Replica {
 
     /// Whether this replica has executed every compaction that it has applied and, if it is the leader, no
     /// further one is due for its closed segments at this wall-clock time.
-    pub fn is_compaction_caught_up(&self, now_wall_ms: i64, level: Level) -> bool {
+    pub fn is_compaction_caught_up(&self, now_wall_ms: i64) -> bool {
         let rules = self.settings.compaction.filter(|_| self.is_leader());
         let next_plan = |rules| {
-            self.state.compaction.next_plan(self.log(), now_wall_ms, &rules, self.last_stable_offset(), level)
+            self.state.compaction.next_plan(self.log(), now_wall_ms, &rules, self.last_stable_offset())
         };
         !self.has_unfinished_compaction() && rules.and_then(next_plan).is_none()
     }
@@ -223,7 +219,7 @@ impl Replica {
         env: &Environment,
         queues: &mut WorkQueues,
     ) {
-        let plan = self.state.compaction.next_plan(self.log(), now_wall_ms, rules, limit, env.level);
+        let plan = self.state.compaction.next_plan(self.log(), now_wall_ms, rules, limit);
         if let Some(plan) = plan.filter(|_| !self.member.is_stopped()) {
             self.propose_control(Control::Compact { plan, now_ms: now_wall_ms }, env, queues);
         }

@@ -23,8 +23,7 @@ use crate::snapshot;
 
 impl Replica {
     /// Handles one message from another replica of the group.
-    pub(crate) fn on_message(&mut self, from: NodeId, mut message: ReplicaMessage, shared: &mut Shared) {
-        message.upgrade();
+    pub(crate) fn on_message(&mut self, from: NodeId, message: ReplicaMessage, shared: &mut Shared) {
         if let ReplicaMessage::Raft(message)
         | ReplicaMessage::LearnerResponse(message)
         | ReplicaMessage::SnapshotOffer { message, .. } = &message
@@ -35,7 +34,7 @@ impl Replica {
         let Replica { member, read_index, prefix_transfer, .. } = self;
         if member.is_stopped() {
             reject_request_while_stopped(from, &message, member, &shared.env, &mut shared.outbox);
-            return self.announce_if_diverged(&message, &shared.env, &mut shared.outbox);
+            return self.announce_if_diverged(&message, &mut shared.outbox);
         }
         match message {
             ReplicaMessage::Hibernate { term, index, checksum } => {

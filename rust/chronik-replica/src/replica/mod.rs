@@ -384,7 +384,7 @@ impl Replica {
         }
         if let Some(acks) = self.appends.take_leader_acks(&self.member) {
             // Other shards can send the acknowledgement and confirm the next read before this turn has ended.
-            self.read_index.cover_acknowledged(acks.last, env);
+            self.read_index.cover_acknowledged(acks.last);
             if !is_injected(Mutant::AcknowledgedPublishedLate) {
                 self.publish_status(env);
             }

@@ -36,7 +36,7 @@ pub(super) fn send_prefix_chunk(
             env.read_budget.consume(bytes.len());
             member.pace_prefix_chunk(from, &mut bytes, env);
             env.counters.prefix_pieces_sent.increment();
-            outbox.send(from, member.key(), ReplicaMessage::PrefixChunk { position, bytes }, env.level);
+            outbox.send(from, member.key(), ReplicaMessage::PrefixChunk { position, bytes });
             Ok(())
         }
         Err(error) if error.is_transient() => Ok(()),
@@ -119,7 +119,7 @@ impl PrefixTransfer {
         env: &Environment,
         outbox: &mut Outbox,
     ) {
-        outbox.send(from, member.key(), ReplicaMessage::PrefixRequest { position: requested }, env.level);
+        outbox.send(from, member.key(), ReplicaMessage::PrefixRequest { position: requested });
         self.0 =
             Some(Box::new(PrefixDownload { from, message, requested, requested_ms: env.now_ms, retries }));
     }

@@ -1,8 +1,6 @@
 //! Decides at the leader when idle producers are removed: after `producer.id.expiration.ms`, or earlier if the partition
 //! is close to rejecting new ones. A producer that may still retry is never evicted.
 
-use chronik_wire::level::Level;
-
 use super::Replica;
 use crate::entry::Control;
 use crate::limits;
@@ -53,11 +51,7 @@ impl Replica {
             self.propose_control(Control::ProducerClock { now_ms, forget_before_ms: 0 }, env, queues);
         }
         let Some(before_ms) = before_ms else { return };
-        let control = if env.level >= Level::V7 {
-            Control::ExpireProducers { before_ms, count: limits::PRODUCERS_EXPIRED_PER_ENTRY }
-        } else {
-            Control::ProducerClock { now_ms, forget_before_ms: before_ms }
-        };
+        let control = Control::ExpireProducers { before_ms, count: limits::PRODUCERS_EXPIRED_PER_ENTRY };
         self.propose_control(control, env, queues);
     }
 }

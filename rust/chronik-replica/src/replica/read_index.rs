@@ -6,7 +6,6 @@
 
 use chronik_log::{Index, Term};
 use chronik_mutants::{Mutant, is_injected};
-use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 use raft::ReadState;
 use tokio::sync::oneshot;
@@ -46,8 +45,8 @@ impl ReadIndexExchange {
     }
 
     /// Makes later reads wait for an entry that this leader is about to acknowledge before its commit.
-    pub(super) fn cover_acknowledged(&mut self, entry: LogPosition, env: &Environment) {
-        if env.level >= Level::V7 && !is_injected(Mutant::AcknowledgedNotPublished) {
+    pub(super) fn cover_acknowledged(&mut self, entry: LogPosition) {
+        if !is_injected(Mutant::AcknowledgedNotPublished) {
             self.acknowledged = self.acknowledged.max(entry);
         }
     }
@@ -102,7 +101,7 @@ impl ReadIndexExchange {
             complete_read(sender, Ok(local_pass), member, env);
         } else {
             env.counters.read_gate_waits.increment();
-            let ticket = (env.level >= Level::V6).then_some(ticket);
+            let ticket = (env.config.faults.gate != GateMode::RoundsOnly).then_some(ticket);
             if let Err(sender) = self.gate.enter(sender, ticket, deadline) {
                 complete_read(sender, Err(GateErrorKind::Behind), member, env);
             } else if ticket.is_none() {
@@ -252,7 +251,6 @@ impl ReadIndexExchange {
                     leader,
                     member.key(),
                     ReplicaMessage::ReadIndexRequest { request_id: id, wait_ms },
-                    env.level,
                 );
             }
             RoundTarget::Local => {
@@ -389,7 +387,7 @@ impl ReadIndexExchange {
                     let outcome = ReadIndexOutcome::Ok { index, term, checkpoint };
                     let response =
                         ReplicaMessage::ReadIndexResponse { request_id: request.request_id, outcome };
-                    outbox.send(node, member.key(), response, env.level);
+                    outbox.send(node, member.key(), response);
                 }
             }
         }
@@ -522,7 +520,7 @@ fn reject_request(
     if let ReadIndexOrigin::Remote(node) = request.origin {
         env.counters.barriers_refused.increment();
         let response = ReplicaMessage::ReadIndexResponse { request_id: request.request_id, outcome };
-        outbox.send(node, member.key(), response, env.level);
+        outbox.send(node, member.key(), response);
     }
 }
 

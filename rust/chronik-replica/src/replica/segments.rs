@@ -7,7 +7,6 @@
 use std::fmt::Display;
 
 use chronik_log::{Index, LogError, PartitionLog, ScrubFile, SegmentJob, SegmentJobReport};
-use chronik_wire::level::Level;
 
 use super::Replica;
 use super::disk_budget::is_disk_full_or_transient;
@@ -53,10 +52,10 @@ impl Replica {
     }
 
     /// Returns the next indexing or verification job, if there is one.
-    pub(crate) fn take_segment_job(&self, level: Level) -> Option<SegmentJob> {
+    pub(crate) fn take_segment_job(&self) -> Option<SegmentJob> {
         let mut job = self.log().begin_segment_job().filter(|_| !self.member.is_stopped())?;
         if job.needs_snapshot() && self.applied_index() > Index::ZERO {
-            job.set_snapshot(self.build_snapshot(level));
+            job.set_snapshot(self.build_snapshot());
         }
         Some(job)
     }
@@ -70,8 +69,7 @@ impl Replica {
         }
         self.member.log_mut().set_settled_through(Index(u64::MAX));
         while should_continue()
-            && let Some(mut job) =
-                self.take_segment_job(shared.env.level).filter(|job| !job.is_verification())
+            && let Some(mut job) = self.take_segment_job().filter(|job| !job.is_verification())
         {
             let Some(report) = job.step(u64::MAX) else { return };
             let is_done = report.is_ok();

@@ -122,7 +122,6 @@ impl Replica {
                 leader,
                 self.key(),
                 ReplicaMessage::ReadIndexRequest { request_id: env.ids.next(), wait_ms: 0 },
-                env.level,
             );
         }
         !self.read_index.is_gate_idle()
@@ -138,9 +137,9 @@ impl Replica {
     }
 
     /// Notifies the leader that this follower has failed a read, so that it stops redirecting consumers here.
-    pub(crate) fn report_failed_read(&self, env: &Environment, outbox: &mut Outbox) {
+    pub(crate) fn report_failed_read(&self, outbox: &mut Outbox) {
         if let Some(leader) = self.member.remote_leader() {
-            outbox.send(leader, self.key(), ReplicaMessage::ReadsFailed, env.level);
+            outbox.send(leader, self.key(), ReplicaMessage::ReadsFailed);
         }
     }
 

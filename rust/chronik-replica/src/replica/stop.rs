@@ -23,7 +23,7 @@ impl Replica {
         // Read the leader first, because a stopped member reports none.
         let leader = member.remote_leader();
         member.stop(reason);
-        self.report_stop(&shared.env, &mut shared.outbox);
+        self.report_stop(&mut shared.outbox);
         self.fail_waiters(
             GateErrorKind::Stopped,
             &AppendError::Storage,
@@ -49,9 +49,9 @@ impl Replica {
 
     /// Makes the other members contact this stopped replica, so that they notice its silence. It gets no ticks, so
     /// the periodic check repeats this.
-    pub(super) fn report_stop(&self, env: &Environment, outbox: &mut Outbox) {
+    pub(super) fn report_stop(&self, outbox: &mut Outbox) {
         for node in self.member.other_members() {
-            outbox.send(node, self.key(), ReplicaMessage::HeartbeatRequest, env.level);
+            outbox.send(node, self.key(), ReplicaMessage::HeartbeatRequest);
         }
     }
 

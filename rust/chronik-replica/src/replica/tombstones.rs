@@ -12,7 +12,6 @@
 //! between replicas. The first two keep that step rare.
 
 use chronik_mutants::{Mutant, is_injected};
-use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset};
 
 use super::Replica;
@@ -43,14 +42,9 @@ impl Replica {
         self.confirm_if_reported(shared);
     }
 
-    pub(super) fn report_compacted_end(&self, Shared { env, outbox, .. }: &mut Shared) {
+    pub(super) fn report_compacted_end(&self, Shared { outbox, .. }: &mut Shared) {
         if let Some(leader) = self.member.remote_leader() {
-            outbox.send(
-                leader,
-                self.key(),
-                ReplicaMessage::Compacted { end: self.compacted_end() },
-                env.level,
-            );
+            outbox.send(leader, self.key(), ReplicaMessage::Compacted { end: self.compacted_end() });
         }
     }
 
@@ -65,11 +59,11 @@ impl Replica {
     pub(super) fn check_confirmation(&mut self, now_wall_ms: i64, shared: &mut Shared) {
         self.confirm_reported(shared.env.period_start_ms(now_wall_ms), shared);
         let (end, Shared { env, outbox, .. }) = (self.compacted_end(), shared);
-        if self.may_confirm(end, env) {
+        if self.may_confirm(end) {
             for (follower, _) in
                 self.awaited_followers(env).into_iter().filter(|(_, reported)| *reported < end)
             {
-                outbox.send(follower, self.key(), ReplicaMessage::CompactedRequest, env.level);
+                outbox.send(follower, self.key(), ReplicaMessage::CompactedRequest);
             }
         }
     }
@@ -88,21 +82,20 @@ impl Replica {
 
     fn confirm_reported(&mut self, since_ms: i64, shared: &mut Shared) {
         let end = self.compacted_end();
-        if self.may_confirm(end, &shared.env) {
+        if self.may_confirm(end) {
             let reported = self.awaited_followers(&shared.env).into_iter().map(|(_, reported)| reported);
             self.confirm(TombstoneMark { below: reported.fold(end, Offset::min), since_ms }, shared);
         }
     }
 
     fn confirm(&mut self, mark: TombstoneMark, Shared { env, queues, .. }: &mut Shared) {
-        if self.may_confirm(mark.below, env) {
+        if self.may_confirm(mark.below) {
             self.propose_control(Control::Compacted(mark), env, queues);
         }
     }
 
-    fn may_confirm(&self, end: Offset, env: &Environment) -> bool {
-        env.level >= Level::V8
-            && self.member.is_established_leader()
+    fn may_confirm(&self, end: Offset) -> bool {
+        self.member.is_established_leader()
             && !self.controls.is_tombstone_mark_pending(self.applied_index())
             && self.state.compaction.needs_confirmation(self.log(), end)
     }

@@ -4,7 +4,6 @@ use std::cell::Cell;
 use std::sync::Arc;
 
 use chronik_log::Disk;
-use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 
 use crate::catch_up::ReadBudget;
@@ -41,9 +40,6 @@ pub(crate) struct Environment {
     pub(crate) wall_clock_offset_ms: Option<i64>,
     /// Whether this node's votes and acknowledgements count toward a quorum.
     pub(crate) voter_status: VoterStatus,
-    /// The cluster level that this node has stored. It determines which message, entry and file formats may
-    /// be used.
-    pub(crate) level: Level,
     /// Whether the disk was rolled back, so that replicas open with their votes suspended.
     pub(crate) is_suspended: bool,
     /// Whether the replicas of topics must not campaign, because the node may have missed an unclean election.
@@ -97,7 +93,6 @@ impl Environment {
             now_ms: 0,
             wall_clock_offset_ms: None,
             voter_status: VoterStatus::default(),
-            level: Level::LATEST,
             is_suspended: false,
             are_campaigns_paused: false,
             ids,

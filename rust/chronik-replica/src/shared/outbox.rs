@@ -7,7 +7,6 @@ use chronik_log::ScrubFile;
 use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::coded::coded_struct;
 use chronik_wire::coded::formats::{OrMinusOne, Short};
-use chronik_wire::level::Level;
 use chronik_wire::types::{LeaderEpoch, NodeId, Offset, PartitionKey};
 
 use super::turn_signal::TurnSignal;
@@ -97,17 +96,10 @@ impl Outbox {
         }
     }
 
-    /// Queues a message for the output of the current or next turn. A message that has no equivalent at this
-    /// node's cluster level is dropped. If it is a response to a peer that stored a new level slightly earlier, that
-    /// peer retries.
+    /// Queues a message for the output of the current or next turn.
     // Inlined because a message is large, and a call copies it twice.
     #[inline]
-    pub(crate) fn send(&mut self, to: NodeId, key: PartitionKey, mut message: ReplicaMessage, level: Level) {
-        message.downgrade(level);
-        if message.required_level() > level {
-            tracing::debug!(?key, peer = to.0, "dropping a message above this node's cluster level");
-            return;
-        }
+    pub(crate) fn send(&mut self, to: NodeId, key: PartitionKey, message: ReplicaMessage) {
         self.messages.push((to, key, message));
         self.signal.request_turn();
     }

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use chronik_log::{Entry, EntryKind, LogConfig, UnsyncedPolicy};
 use chronik_replica::*;
 use chronik_sorted::SortedMap;
-use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset};
 use raft::eraftpb::MessageType;
 
@@ -133,14 +132,15 @@ impl ScriptRunner {
 
     // ---- commands
 
-    /// `cluster [level-5] [deferred-sync] [small-segments] [holding VALUE...]`: starts three nodes, led by node 1, and
+    /// `cluster [rounds-only] [deferred-sync] [small-segments] [holding VALUE...]`: starts three nodes, led by node 1, and
     /// produces the given values.
     fn start_cluster(&mut self, options: &[&str]) {
-        let gate = self.options.gate;
+        let gate = match self.options.gate {
+            GateMode::On if options.contains(&"rounds-only") => GateMode::RoundsOnly,
+            gate => gate,
+        };
         let sync = if options.contains(&"deferred-sync") { SyncMode::Deferred } else { SyncMode::Inline };
-        let level = if options.contains(&"level-5") { Level::V5 } else { Level::LATEST };
-        self.world = World::with_config(3, |config| HostConfig { sync, faults: Faults { gate }, ..config })
-            .at_level(level);
+        self.world = World::with_config(3, |config| HostConfig { sync, faults: Faults { gate }, ..config });
         if options.contains(&"small-segments") {
             self.world.log_config = Arc::new(LogConfig { segment_bytes: 4 * 1024, ..LogConfig::default() });
         }

@@ -112,7 +112,7 @@ fn a_data_directory_is_listed_with_the_names_of_its_topics() {
     let (text, outcome) = run_dump(&DumpOptions::default(), data_dir.path());
     assert_eq!(outcome, DumpOutcome::Clean, "{text}");
     let lines: Vec<&str> = text.lines().collect();
-    assert_eq!(lines[0], format!("node 3 of cluster MkU3OEVBNTcwNTJENDM2Qg, disk {DISK}, format 1"));
+    assert_eq!(lines[0], format!("node 3 of cluster MkU3OEVBNTcwNTJENDM2Qg, disk {DISK}, format 8"));
     let columns = |line: &str| line.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
     assert_eq!(columns(lines[3])[..4], ["__meta", "0", "0", "3"]);
     assert_eq!(columns(lines[4])[..4], ["orders", "0", "0", "3"]);

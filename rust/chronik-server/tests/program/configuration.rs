@@ -96,7 +96,7 @@ fn help_and_version_go_to_standard_output() {
     assert_eq!(code, Some(0));
     assert!(help.contains("CHRONIK_CLUSTER_CONFIG") && help.contains("--node-id"));
     let (code, version, _) = code_stdout_stderr(&server_command().arg("--version").output().unwrap());
-    let expected = concat!("chronik-server ", env!("CARGO_PKG_VERSION"), "\nsupports cluster levels 1 to 8");
+    let expected = concat!("chronik-server ", env!("CARGO_PKG_VERSION"), "\nsupports cluster levels 8 to 9");
     assert_eq!((code, version.trim()), (Some(0), expected));
     assert_eq!(code_stdout_stderr(&server_command().arg("--nonsense").output().unwrap()).0, Some(2));
 }

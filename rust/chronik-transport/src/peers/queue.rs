@@ -331,13 +331,7 @@ mod tests {
     }
 
     fn heartbeat() -> PeerMessage {
-        PeerMessage::Node(NodeMessage::Heartbeat {
-            incarnation: 1,
-            leadership_version: 2,
-            levels: None,
-            condition: None,
-            time: None,
-        })
+        PeerMessage::Node(chronik_broker::testing::heartbeat())
     }
 
     #[test]

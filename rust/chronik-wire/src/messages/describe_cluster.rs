@@ -1,7 +1,7 @@
 //! DescribeCluster (key 60) returns the cluster id, the controller and the brokers. The Java admin client
 //! uses it.
 //!
-//! Tags from 10,000 on are chronik extensions for health checks. Other brokers and releases before 0.4 ignore
+//! Tags from 10,000 on are chronik extensions for health checks. Other brokers ignore
 //! them, and chronik sends them only in response to `health_check`.
 
 use super::common::OPERATIONS_UNKNOWN;

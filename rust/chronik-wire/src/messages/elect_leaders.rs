@@ -64,7 +64,7 @@ message! {
 
 /// A step of `chronik-server repair`.
 ///
-/// Each is an election type, because other brokers and releases before 0.7 reject an unknown type. They would ignore
+/// Each is an election type, because other brokers reject an unknown type. They would ignore
 /// an unknown tag, and hold an unclean election that was only to be planned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RepairAction {

@@ -43,7 +43,7 @@ pub(crate) enum Reads {
     Statuses,
     /// One fetch after another, which skip the gate if the session's witnesses are fresh and nothing has changed.
     Session,
-    /// Without tickets, as below cluster level 6.
+    /// Without tickets, so that every read takes the gate's fallback.
     RoundsOnly,
 }
 

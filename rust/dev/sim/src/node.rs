@@ -110,6 +110,7 @@ impl Node {
                 requests_admission: false,
                 memory: Arc::clone(&host.memory),
                 reached_limits: Arc::default(),
+                min_level: Level::OLDEST,
                 max_level: params.max_level,
                 rack: Some(format!("rack-{id}")),
                 cluster_id_proposal: "simulated-cluster-id-0".to_owned(),
@@ -251,7 +252,15 @@ fn host_config(plan: &ClusterPlan, node: NodeId, incarnation: u64, seed: u64) ->
         tail_bytes_max: tail_bytes_max.min(memory.share(chronik_broker::MemoryUse::Caches) / shards),
         catch_up_bytes_max: memory.catch_up_bytes(shards),
         memory,
-        faults: Faults { gate: if plan.gate_off { GateMode::Off } else { GateMode::On } },
+        faults: Faults {
+            gate: if plan.gate_off {
+                GateMode::Off
+            } else if plan.read_index_rounds {
+                GateMode::RoundsOnly
+            } else {
+                GateMode::On
+            },
+        },
         snapshot_chunk_bytes: plan
             .snapshot_chunk_bytes
             .map_or(defaults.snapshot_chunk_bytes, |bytes| bytes as usize),

@@ -53,7 +53,6 @@ mod volumes;
 mod wrong_inputs;
 
 use chronik_history::Consistency;
-use chronik_wire::level::Level;
 use serde::{Deserialize, Serialize};
 
 use crate::random::Random;
@@ -150,9 +149,9 @@ pub struct ClusterPlan {
     /// the formats that nodes store and send to each other.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub previous_release: bool,
-    /// The highest cluster level that the previous release supports, if it is not level 1.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub previous_level: Option<u16>,
+    /// Whether every read takes the read gate's fallback, a ReadIndex round, which is otherwise rare.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub read_index_rounds: bool,
     /// What the cluster balances by itself. If it is set, the schedule ends with a repair during throttled moves.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub balancing: Option<Balancing>,
@@ -172,11 +171,6 @@ pub struct ClusterPlan {
 }
 
 impl ClusterPlan {
-    /// Returns the highest cluster level that the previous release supports.
-    pub(crate) fn previous_max_level(&self) -> Level {
-        self.previous_level.map_or(Level::V1, Level)
-    }
-
     /// Returns the rate of the slowest clock, but at most that of simulated time.
     pub(crate) fn slowest_clock_per_mille(&self) -> u64 {
         self.clock_per_mille.iter().copied().fold(1_000, u64::min)
@@ -507,7 +501,7 @@ pub enum FaultKind {
     CloneNode {
         /// The original.
         target: Target,
-        /// Whether the clone keeps dialing a peer that has rejected it, as release 0.6 does.
+        /// Whether the clone keeps dialing a peer that has rejected it, which the peer must withstand.
         ignores_rejections: bool,
     },
     /// A node runs on an empty directory, and then on its original volume again.

@@ -345,8 +345,7 @@ impl Simulation {
         }
         self.env.trace_event(4, (from.0 as u64) << 32 | to.0 as u64, Trace::digest(&frame));
         let message = PeerMessage::decode(frame).expect("a peer message can be decoded");
-        if self.plan.cluster.previous_release
-            && !faults::check_release_compatibility(&mut self.servers, link, &message)
+        if self.plan.cluster.previous_release && !faults::check_release_compatibility(&mut self.servers, link)
         {
             return;
         }

@@ -204,7 +204,7 @@ async fn high_watermark_of_running_replicas(broker: &BrokerParts, key: Partition
     let standings =
         join_all(nodes.into_iter().map(|node| broker.replica_queries.request_standing(node, key)));
     let voters = standings.await.into_iter().flatten().flatten().filter(|standing| standing.can_vote);
-    voters.filter_map(|voter| Some(voter.voters_and_high_watermark?.1)).max().unwrap_or(Offset::ZERO)
+    voters.map(|voter| voter.high_watermark).max().unwrap_or(Offset::ZERO)
 }
 
 async fn stop_corrupt(broker: &BrokerParts, key: PartitionKey, consent: Consent) -> Outcome {
@@ -266,7 +266,6 @@ async fn salvage_replica(
 async fn check_no_other_voter(broker: &BrokerParts, key: PartitionKey) -> Result<(), String> {
     let (image, deadline_ms) =
         (broker.node.image(), broker.runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS);
-    Action::ElectUnclean(Default::default()).check_level(image.level).map_err(|error| error.message)?;
     let survey = broker.replica_queries.survey_replicas(&image, &[key], deadline_ms).await;
     let may_vote = |node: NodeId| match survey.status(key, node) {
         SurveyStatus::Running(other) => {

@@ -12,9 +12,8 @@ use chronik_metadata::unclean_election::{self, Alternatives, ElectionPlan, Surve
 use chronik_metadata::{Action, ElectUnclean, ItemError, MetaImage};
 use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, PartitionKey};
-use futures_util::future::{OptionFuture, join};
+use futures_util::future::join;
 
 use crate::api::parts::BrokerParts;
 use crate::limits;
@@ -59,25 +58,20 @@ pub(crate) async fn elect(
     consent: Consent,
     deadline_ms: u64,
 ) -> ElectionResults {
-    if let Err(error) = Action::ElectUnclean(ElectUnclean::default()).check_level(broker.node.image().level) {
-        return keys.iter().map(|key| (*key, Err(level_error(broker, *key, &error)))).collect();
-    }
     let mut results = ElectionResults::new();
     for keys in keys.chunks(limits::UNCLEAN_ELECTIONS_PER_COMMAND_MAX) {
         let image = broker.node.image();
-        let has_alternatives = image.level.min(broker.node.membership.active_level()) >= Level::V6;
         let survey_of = |subject| broker.replica_queries.survey(subject, &image, keys, deadline_ms);
-        let copies = OptionFuture::from(has_alternatives.then(|| survey_of(SurveySubject::SetAsideCopy)));
-        let (survey, copies) = join(survey_of(SurveySubject::AssignedReplica), copies).await;
+        let (survey, copies) =
+            join(survey_of(SurveySubject::AssignedReplica), survey_of(SurveySubject::SetAsideCopy)).await;
         let plan = |key: &PartitionKey| {
             let assignment = image.assignment(*key)?;
             let statuses: Vec<_> =
                 assignment.replicas.iter().map(|node| (*node, survey.status(*key, *node))).collect();
-            let set_aside = copies.iter().flat_map(|copies| copies.of_responding_nodes(*key));
+            let set_aside = copies.of_responding_nodes(*key);
             let alternatives = Alternatives {
                 set_aside: set_aside.filter(|(_, status)| *status != SurveyStatus::Down).collect(),
-                empty_on: node_for_empty_log(&image, *key, &survey.live)
-                    .filter(|_| allow_empty && has_alternatives),
+                empty_on: node_for_empty_log(&image, *key, &survey.live).filter(|_| allow_empty),
             };
             let plan = unclean_election::plan(assignment, &statuses, &alternatives);
             Some((
@@ -114,20 +108,6 @@ fn node_for_empty_log(
     let node =
         own.or_else(|| usable.get(key.partition.0.unsigned_abs() as usize % usable.len().max(1)).copied())?;
     Some((*node, image.brokers.get(node)?.incarnation))
-}
-
-/// Returns the error for a cluster whose level allows no survey.
-fn level_error(broker: &BrokerParts, key: PartitionKey, cause: &ItemError) -> ItemError {
-    match broker.node.with_cluster_view(|view| view.live_leader(key)) {
-        Some(_) => ItemError {
-            code: ErrorCode::ELECTION_NOT_NEEDED,
-            message: "Leader election not needed for topic partition.".to_owned(),
-        },
-        None => ItemError {
-            code: ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE,
-            message: format!("Eligible topic partition leaders are not available. {}", cause.message),
-        },
-    }
 }
 
 fn timeout_error(state: &str, plan: &ElectionPlan) -> ItemError {

@@ -45,7 +45,6 @@ impl Activity {
 
 impl Drop for Activity {
     fn drop(&mut self) {
-        // This is no warning, because the command reports no result below cluster level 7.
         if !self.is_finished.get() {
             tracing::info!("backup ended without reporting a result; see the output of its command");
         }

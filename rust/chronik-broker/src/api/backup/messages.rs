@@ -1,4 +1,4 @@
-//! The requests and responses of a backup session, and their encoding. They belong to cluster level 6.
+//! The requests and responses of a backup session, and their encoding.
 
 use bytes::Bytes;
 use chronik_wire::coded::{coded_enum, coded_struct};
@@ -26,7 +26,7 @@ pub enum BackupRequest {
     ListFiles(PartitionKey),
     /// Returns the `Data` in a range of a pinned file.
     Read { key: PartitionKey, name: String, position: u64, length: u32 },
-    /// Reports that the file is written. It needs cluster level 7.
+    /// Reports that the file is written.
     Finish { data_bytes: u64, is_complete: bool },
 }
 

@@ -25,6 +25,9 @@ use crate::state::release::Release;
 
 const SOFTWARE_FROM: i16 = 3;
 
+/// The first Kafka release for which a node lists the cluster level among its features.
+const CLUSTER_LEVEL_FROM: Release = Release(4, 3);
+
 pub(crate) async fn handle(
     context: Context,
     request: ApiVersionsRequest,
@@ -50,15 +53,15 @@ pub(crate) async fn handle(
         supported_features: enabled_features(release).map(supported).collect(),
         finalized_features: enabled_features(release).map(finalized).collect(),
         // Derive the epoch from the cluster level, which is the only feature that changes, and only rises.
-        finalized_features_epoch: i64::from(level.0 - Level::V1.0),
+        finalized_features_epoch: i64::from(level.0 - 1),
         ..ApiVersionsResponse::default()
     };
-    if release >= Release::LATEST_BELOW_LEVEL_7 {
+    if release >= CLUSTER_LEVEL_FROM {
         let feature = |level: Level| Feature { name: CLUSTER_LEVEL_FEATURE, level: level.0.cast_signed() };
         let max_version = node.config.max_level.0.cast_signed();
         response
             .supported_features
-            .insert(0, SupportedFeatureKey { max_version, ..supported(feature(Level::V1)) });
+            .insert(0, SupportedFeatureKey { max_version, ..supported(feature(Level::OLDEST)) });
         response.finalized_features.insert(0, finalized(feature(level)));
     }
     Ok(Some(response))

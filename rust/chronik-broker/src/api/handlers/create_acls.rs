@@ -12,7 +12,6 @@
 use chronik_metadata::{Acl, Action, ItemError, ReplyBody};
 use chronik_security::AddressRange;
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::level::Level;
 use chronik_wire::messages::create_acls::{
     AclCreation, AclCreationResult, CreateAclsRequest, CreateAclsResponse,
 };
@@ -46,9 +45,7 @@ async fn create_acls(
     request: CreateAclsRequest,
 ) -> Result<Vec<Result<(), ItemError>>, ItemError> {
     require_authorizer(context)?;
-    let level = context.broker.node.membership.active_level();
-    let mut results: Vec<_> =
-        request.creations.iter().map(|creation| check_host(&creation.host, level)).collect();
+    let mut results: Vec<_> = request.creations.iter().map(|creation| check_host(&creation.host)).collect();
     let valid = request.creations.into_iter().zip(&results).filter(|(_, result)| result.is_ok());
     let acls = valid.map(|(creation, _)| to_acl(creation)).collect();
     let reply = commit_and_propagate(context, Action::CreateAcls { acls }).await?;
@@ -63,12 +60,10 @@ async fn create_acls(
     }
 }
 
-/// Rejects a host that would never match, or not on every node. A DENY ACL would silently have no effect.
-fn check_host(host: &str, level: Level) -> Result<(), ItemError> {
+/// Rejects a host that would never match. A DENY ACL would silently have no effect.
+fn check_host(host: &str) -> Result<(), ItemError> {
     let (code, message) = if host.is_empty() {
         (ErrorCode::INVALID_REQUEST, "Host pattern cannot be null or empty".to_owned())
-    } else if host.contains('/') && level < Level::V7 {
-        (ErrorCode::UNSUPPORTED_VERSION, "CIDR-based ACL host patterns require cluster level 7.".to_owned())
     } else if host.contains('/') && AddressRange::parse(host).is_none() {
         (
             ErrorCode::INVALID_REQUEST,

@@ -283,13 +283,9 @@ fn admit(
         allows_zstd: context.version >= ZSTD_FROM,
         wall_ms: node.clock.now_ms(&*context.broker.runtime),
     };
-    // Without a fence, a forwarded batch takes no detour around a cut link, so the leader must be connected.
     let remote_leader = || {
-        let takes_detours = node.rpc.sends_fences();
-        node.with_cluster_view(|view| {
-            let (leader, _) = view.live_leader(target.key)?;
-            (leader != node.config.node && (takes_detours || view.is_alive(leader))).then_some(leader)
-        })
+        let (leader, _) = node.with_cluster_view(|view| view.live_leader(target.key))?;
+        (leader != node.config.node).then_some(leader)
     };
     let forward_to = context.connection.pinned.then(remote_leader).flatten();
     Ok((

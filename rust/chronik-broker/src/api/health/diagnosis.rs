@@ -13,6 +13,7 @@ use super::replicas::assigned_partitions;
 use super::{readiness, readmission};
 use crate::api::inspection::ReplicaSummary;
 use crate::api::parts::BrokerParts;
+use crate::state::config::LEVEL_RISE_DELAY;
 use crate::state::node_state::NodeState;
 
 /// Returns the problems that this node knows. They include the values of settings only if `may_see_settings`.
@@ -50,6 +51,12 @@ pub(crate) fn findings(node: &NodeState, is_disk_full: bool, may_see_settings: b
         add(Finding::NOT_SERVING, id, reason);
         // The remaining findings need current metadata.
         return findings;
+    }
+    if let Some(delay_ms) = node.config.level_rise_delay_ms().filter(|_| node.membership.holds_level()) {
+        let level = node.membership.active_level();
+        let cause =
+            format!("node {id} holds the cluster at level {level} with {LEVEL_RISE_DELAY}={delay_ms}");
+        add(Finding::LEVEL_HELD, id, cause);
     }
     // Such a node may receive no metadata, and then cannot report this itself.
     for other in readmission::waiting_nodes(&image) {

@@ -63,7 +63,7 @@ impl ReplicaReports {
         };
         match report.get(&key) {
             Some(health) => *health,
-            // Check the ISR too, because a release before 0.4 reports no replicas.
+            // A report also omits a partition that its node does not know yet, so the ISR must confirm the replica.
             None if node.view.with(|view| view.is_in_isr(key, peer)) => ReplicaHealth::InSync,
             None => ReplicaHealth::Lagging,
         }

@@ -72,11 +72,6 @@ async fn request_check(broker: &BrokerParts) -> Option<String> {
     if response.error_code.is_error() {
         return None;
     }
-    if response.checked_by != controller.0 {
-        return Some(format!(
-            "cannot readmit this node automatically: node {controller} runs a release before 0.4"
-        ));
-    }
     Some(response.health_problem)
 }
 

@@ -24,7 +24,6 @@ use std::sync::Arc;
 use chronik_mutants::{Mutant, is_injected};
 use chronik_sorted::SortedMap;
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::level::Level;
 use chronik_wire::messages::share_acknowledge::{
     AcknowledgePartition, AcknowledgeTopic, ShareAcknowledgeRequest,
 };
@@ -55,13 +54,12 @@ pub(crate) fn group_by_node<T>(
     partition_of: impl Fn(&T) -> SessionPartition,
 ) -> SortedMap<NodeId, Vec<T>> {
     let node = &context.broker.node;
-    // Releases before 0.8 close a forwarded session at the end of its first request.
-    let forwards = context.connection.pinned && node.membership.active_level() >= Level::V8;
     let mut groups: SortedMap<NodeId, Vec<T>> = SortedMap::new();
     for item in items {
         let (topic, index) = partition_of(&item);
         let key = PartitionKey::new(topic, PartitionIndex(index));
-        let leader = forwards.then(|| node.with_cluster_view(|view| view.live_leader(key))).flatten();
+        let leader =
+            context.connection.pinned.then(|| node.with_cluster_view(|view| view.live_leader(key))).flatten();
         groups.entry(leader.map_or(node.config.node, |(leader, _)| leader)).or_default().push(item);
     }
     groups

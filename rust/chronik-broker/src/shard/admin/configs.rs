@@ -13,7 +13,6 @@ use chronik_metadata::{
     check_legal_topic_name,
 };
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 
 use crate::shard::errors;
@@ -99,9 +98,7 @@ impl ConfigAdmin {
         let (image, config) = (self.metadata.image(), &self.config);
         if let ConfigUpdate::Incremental(ops) = &mut change {
             // Deleting an unknown key is a no-op, because the key can never have been set.
-            ops.retain(|op| {
-                op.kind != ConfigOpKind::Delete || is_known_key(&resource, &op.name, image.level)
-            });
+            ops.retain(|op| op.kind != ConfigOpKind::Delete || is_known_key(&resource, &op.name));
         }
         let change = ConfigChange { resource, change };
         image.check_group_change(&change, config.node, &config.broker_config)?;
@@ -178,11 +175,11 @@ impl ConfigAdmin {
     }
 }
 
-fn is_known_key(resource: &ConfigResource, name: &str, level: Level) -> bool {
+fn is_known_key(resource: &ConfigResource, name: &str) -> bool {
     match resource {
-        ConfigResource::Topic(_) => config_catalogue::topic_key(name).is_some_and(|key| key.level <= level),
-        ConfigResource::Broker(_) => config_catalogue::broker_key(name).is_some_and(|key| key.level <= level),
-        ConfigResource::Group(_) => config_catalogue::group_key(name).is_some_and(|key| key.level <= level),
+        ConfigResource::Topic(_) => config_catalogue::topic_key(name).is_some(),
+        ConfigResource::Broker(_) => config_catalogue::broker_key(name).is_some(),
+        ConfigResource::Group(_) => config_catalogue::group_key(name).is_some(),
     }
 }
 

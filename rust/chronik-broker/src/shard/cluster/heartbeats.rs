@@ -2,7 +2,6 @@
 //! `view` describes the protocol.
 
 use chronik_replica::LeaderChange;
-use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 
 use super::Cluster;
@@ -80,8 +79,8 @@ impl Cluster {
 
     /// Applies leadership changes of local replicas to the view, and announces them to all peers.
     pub(crate) fn announce_leader_changes(&self, changes: &[LeaderChange]) {
-        let (peers, incarnation) = (self.peers(), Some(self.config.incarnation));
-        let time = Some(self.fences.now());
+        let (peers, incarnation) = (self.peers(), self.config.incarnation);
+        let time = self.fences.now();
         // Send under the lock, so that the announcements of different shards leave in the order of their versions.
         self.view.with(|view| {
             let from_version = view.own_announcement_version() + 1;
@@ -102,7 +101,7 @@ impl Cluster {
     pub(crate) fn on_leadership_announcement(
         &self,
         from: NodeId,
-        incarnation: Option<u64>,
+        incarnation: u64,
         from_version: u64,
         to_version: u64,
         changes: &[LeaderChange],
@@ -125,7 +124,7 @@ impl Cluster {
     pub(crate) fn send_leaderships(&self, to: NodeId) {
         self.view.with(|view| {
             let (to_version, changes) = view.own_leaderships();
-            let (incarnation, time) = (Some(self.config.incarnation), Some(self.fences.now()));
+            let (incarnation, time) = (self.config.incarnation, self.fences.now());
             self.rpc.send(
                 to,
                 NodeMessage::Leadership { from_version: 0, to_version, changes, incarnation, time },
@@ -140,10 +139,8 @@ impl Cluster {
     }
 
     pub(crate) fn announce_shutdown(&self) {
-        if self.membership.active_level() >= Level::V7 {
-            for peer in self.peers() {
-                self.rpc.send(peer, NodeMessage::Stopping { incarnation: self.config.incarnation });
-            }
+        for peer in self.peers() {
+            self.rpc.send(peer, NodeMessage::Stopping { incarnation: self.config.incarnation });
         }
     }
 
@@ -152,10 +149,11 @@ impl Cluster {
             self.view.with(|view| (view.own_announcement_version(), view.has_detours(), view.is_isolated()));
         let (incarnation, levels) = (self.config.incarnation, self.membership.level_report());
         let condition = NodeCondition { disk_latency_ms: self.disk.latency().ms, needs_detour, is_isolated };
-        // These are encoded after the levels, so they cannot be sent without them.
-        let (condition, time) = levels.map(|_| (condition, self.fences.now())).unzip();
-        self.rpc
-            .send(to, NodeMessage::Heartbeat { incarnation, leadership_version, levels, condition, time });
+        let (time, holds_level) = (self.fences.now(), Some(self.membership.holds_level()));
+        self.rpc.send(
+            to,
+            NodeMessage::Heartbeat { incarnation, leadership_version, levels, condition, time, holds_level },
+        );
     }
 
     fn on_peer_down(&self, node: NodeId, certain: bool) {

@@ -2,16 +2,17 @@
 //!
 //! The cluster level selects the metadata commands, peer messages and file formats that nodes may write. An
 //! upgraded node keeps writing the formats of the current level, so two releases can run together and an
-//! upgrade can be rolled back. An operator raises the level when that is no longer needed. The level never
-//! decreases.
+//! upgrade can be rolled back. The level never decreases.
+//!
+//! A node *holds* the level until it has seen every node support the next one for `chronik.level.rise.delay.ms`, and
+//! reports that in its heartbeats. The level rises when no node holds it, or when an operator requests the rise.
 //!
 //! It is not enough that every node advertises support for the new level. A node can be downgraded at any
-//! time after it has done so, and release 0.1 silently skips a metadata command that it cannot decode. Each
-//! disk therefore stores two levels (`chronik_log::StoredLevels`): the *required* level, which a binary must
-//! support to open the disk or to connect to its node, and the *active* level, whose formats the node writes.
-//! They are raised in three steps:
+//! time after it has done so. Each disk therefore stores two levels (`chronik_log::StoredLevels`): the *required*
+//! level, which a binary must support to open the disk or to connect to its node, and the *active* level, whose
+//! formats the node writes. They are raised in three steps:
 //!
-//! 1. The node that receives the request checks that every node is running and supports the level. It then
+//! 1. The node that begins the rise checks that every node is running and supports the level. It then
 //!    stores the level as required. Its heartbeats carry the stored levels to the other nodes, which store
 //!    them too.
 //! 2. A node that sees the level required on every node stores it as active, and begins to write the new
@@ -19,11 +20,13 @@
 //! 3. Every node whose active level is above the level in the metadata proposes `RaiseLevel` (see
 //!    `registration`).
 //!
-//! For example, node 1 is asked to raise a three-node cluster to level 2, and node 3 crashes just after the
-//! check. Nodes 1 and 2 now require level 2 but keep writing level 1, because the disk of node 3 could still
+//! For example, node 1 begins to raise a three-node cluster to level 9, and node 3 crashes just after the
+//! check. Nodes 1 and 2 now require level 9 but keep writing level 8, because the disk of node 3 could still
 //! be opened by an older release. When node 3 returns with the new release, it stores the required level from
 //! a heartbeat, and steps 2 and 3 follow. These steps depend only on durable state, so they complete after
 //! any crash without a new request.
+
+use std::rc::Rc;
 
 use chronik_log::{LogError, StoredLevels};
 use chronik_mutants::{Mutant, is_injected};
@@ -86,7 +89,7 @@ pub enum RaiseError {
 impl Cluster {
     /// Returns the levels of all nodes, including this one, sorted by node id.
     fn node_levels(&self) -> Vec<NodeLevel> {
-        let own = self.membership.level_report().unwrap_or(LevelReport::RELEASE_0_1);
+        let own = self.membership.level_report();
         let mut nodes = vec![NodeLevel { node: self.config.node, report: Some(own) }];
         for node in self.peers() {
             let report = self.view.with(|view| view.level_report(node).filter(|_| view.is_alive(node)));
@@ -103,10 +106,9 @@ impl Cluster {
 
     /// Handles the level report in a peer's heartbeat, and adopts the peer's stored levels if they are
     /// higher.
-    pub(crate) fn on_level_report(&self, from: NodeId, report: Option<LevelReport>) {
-        let report = report.unwrap_or(LevelReport::RELEASE_0_1);
-        self.view.with(|view| view.on_level_report(from, report));
-        let Some(own) = self.membership.level_report() else { return };
+    pub(crate) fn on_level_report(&self, from: NodeId, report: LevelReport, holds_level: bool) {
+        self.view.with(|view| view.on_level_report(from, report, holds_level));
+        let own = self.membership.level_report();
         // Raising the level is irreversible, so a misconfigured node of another cluster must not trigger it.
         if own.origin != DirectoryId(0) && report.origin == own.origin {
             self.store_levels_or_log(report.stored);
@@ -114,24 +116,61 @@ impl Cluster {
         }
     }
 
-    /// Continues a level change that is in progress, or logs that the level can be raised. Runs every
-    /// heartbeat interval.
+    /// Continues a level change that is in progress. Runs every heartbeat interval.
     pub(super) fn drive_level_change(&self) {
         self.store_levels_or_log(StoredLevels::at(self.metadata.image().level));
         self.activate_required_level();
-        let level = self.membership.levels().required;
-        if level == self.config.max_level || !self.membership.has_caught_up() {
+    }
+
+    /// Begins the rise to this release's level (step 1) as soon as no node holds the current one.
+    pub(crate) async fn raise_level_when_due(self: Rc<Self>) {
+        if self.membership.startup.await_registration().await.is_none() {
             return;
         }
-        if let Some(supported) = self.max_common_level().filter(|supported| *supported > level)
-            && !self.has_logged_raisable_level.replace(true)
-        {
-            tracing::info!(
-                node = self.config.node.0,
-                "all nodes support level {supported}, but the cluster is at level {level}; when you no longer \
-                 need to roll back, run `chronik-server level --raise`"
-            );
+        let (level, mut supported_since_ms) = (self.config.max_level, None);
+        let is_held_by_peer = || self.peers().any(|peer| self.view.with(|view| view.holds_level(peer)));
+        while self.membership.levels().required < level {
+            let (now_ms, delay_ms) = (self.runtime.now_ms(), self.level_rise_delay_ms());
+            if !self.membership.has_caught_up() || self.max_common_level() < Some(level) {
+                supported_since_ms = None;
+            } else if supported_since_ms.is_none() {
+                supported_since_ms = Some(now_ms);
+                self.log_support(level, delay_ms);
+            }
+            let is_due = supported_since_ms
+                .zip(delay_ms)
+                .is_some_and(|(since_ms, delay_ms)| now_ms - since_ms >= delay_ms);
+            self.membership.set_rise_due(is_due);
+            // The check waits for new heartbeats, in which a restarted node can hold the level again.
+            if is_due
+                && !is_held_by_peer()
+                && self.check_all_nodes_support(level, u64::MAX).await.is_ok()
+                && !is_held_by_peer()
+            {
+                self.store_levels_or_log(StoredLevels { required: level, ..self.membership.levels() });
+                self.activate_required_level();
+            }
+            self.runtime.sleep_until(now_ms + limits::LEVEL_RISE_POLL_MS).await;
         }
+    }
+
+    /// Returns `None` if only an operator may raise the level. By default, a single node does not wait.
+    fn level_rise_delay_ms(&self) -> Option<u64> {
+        match self.config.level_rise_delay_ms() {
+            Some(delay_ms) => u64::try_from(delay_ms).ok(),
+            None if self.peers().next().is_none() => Some(0),
+            None => Some(limits::LEVEL_RISE_DELAY_MS),
+        }
+    }
+
+    fn log_support(&self, level: Level, delay_ms: Option<u64>) {
+        let next = match delay_ms {
+            Some(delay_ms) => {
+                format!("this node allows the rise, which ends the rollback, in {} s", delay_ms / 1_000)
+            }
+            None => "when you no longer need to roll back, run `chronik-server level --raise`".to_owned(),
+        };
+        tracing::info!(node = self.config.node.0, "all nodes support level {level}; {next}");
     }
 
     /// Activates the required level once every node has stored it (step 2). The last report of an unreachable
@@ -161,7 +200,7 @@ impl Cluster {
 
     fn store_levels(&self, levels: StoredLevels) -> Result<(), LogError> {
         self.membership.with_bootstrap(|bootstrap| bootstrap.raise_levels(levels))?;
-        if self.membership.publish_levels(&self.hosts) {
+        if self.membership.publish_levels() {
             let node = self.config.node.0;
             let StoredLevels { required, active } = self.membership.levels();
             if required == active {
@@ -198,7 +237,7 @@ impl Cluster {
         if validate_only {
             return Ok(());
         }
-        let required = StoredLevels { required: level, active: Level::V1 };
+        let required = StoredLevels { required: level, ..self.membership.levels() };
         self.store_levels(required).map_err(|error| RaiseError::Storage(error.to_string()))?;
         self.activate_required_level();
         let is_active = |node: &NodeLevel| node.report.is_none_or(|report| report.stored.active >= level);

@@ -41,7 +41,7 @@ pub(crate) fn open_identity(
     let opened = NodeIdentity::open(disk, new_directory_id, node)
         .and_then(|identity| membership.with_bootstrap(|bootstrap| bootstrap.open(identity)));
     opened.map_err(|source| ReplicaError::Identity { source })?;
-    membership.publish_levels(hosts);
+    membership.publish_levels();
     if membership.is_initial_member() {
         hosts.run_on_all_shards(|host| host.set_voter_status(VoterStatus::Voter));
     }
@@ -83,13 +83,12 @@ impl Cluster {
         incarnation: u64,
         directory: DirectoryId,
         members: &InitialMembers,
-        levels: Option<LevelReport>,
+        levels: LevelReport,
     ) {
-        let levels = levels.unwrap_or(LevelReport::RELEASE_0_1);
         let action = self.membership.with_bootstrap(|bootstrap| {
             bootstrap.on_disk_status(from, incarnation, directory, members, levels)
         });
-        self.membership.publish_levels(&self.hosts);
+        self.membership.publish_levels();
         let node = self.config.node.0;
         self.view.notify();
         match action {

@@ -53,8 +53,6 @@ pub(crate) struct Cluster {
     detour_attempts: Cell<usize>,
     /// Whether the task that recovers from a disk rollback is running.
     is_recovery_running: Cell<bool>,
-    /// Whether this node has logged that the cluster level can be raised.
-    has_logged_raisable_level: Cell<bool>,
     /// Whether this node has logged that it cannot store the cluster level.
     has_logged_level_store_error: Cell<bool>,
 }
@@ -77,7 +75,6 @@ impl Cluster {
             replied_unknown_peers: RefCell::default(),
             detour_attempts: Cell::new(0),
             is_recovery_running: Cell::new(false),
-            has_logged_raisable_level: Cell::new(false),
             has_logged_level_store_error: Cell::new(false),
         })
     }

@@ -17,8 +17,6 @@ use chronik_metadata::{
 };
 use chronik_mutants::{Mutant, is_injected};
 use chronik_sorted::SortedMap;
-use chronik_wire::error_code::ErrorCode;
-use chronik_wire::level::Level;
 use chronik_wire::types::{DirectoryId, Offset};
 
 use super::Cluster;
@@ -39,8 +37,6 @@ pub(crate) struct Registration {
     runtime: Rc<dyn Runtime>,
     cluster: Rc<Cluster>,
     controller: Rc<ControllerClient>,
-    /// A level that the metadata is known to have, although the local image may not show it yet.
-    recorded_level: Cell<Level>,
     has_declared_policy: Cell<bool>,
 }
 
@@ -58,7 +54,6 @@ impl Registration {
             runtime,
             cluster,
             controller,
-            recorded_level: Cell::new(Level::V1),
             has_declared_policy: Cell::new(false),
         })
     }
@@ -126,13 +121,10 @@ impl Registration {
         if images.wait_for(|image| self.membership.startup.is_registered_as_of(image.offset)).await.is_err() {
             return;
         }
-        let Some(directory) = self.membership.directory() else { return };
         loop {
             levels.mark_unchanged();
             let deadline_ms = self.runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS;
-            if !self.raise_metadata_level(deadline_ms).await
-                || self.declare_policy(directory, deadline_ms).await.is_err()
-            {
+            if !self.raise_metadata_level(deadline_ms).await {
                 self.runtime.sleep_until(deadline_ms).await;
             } else if levels.changed().await.is_err() {
                 return;
@@ -144,25 +136,17 @@ impl Registration {
     /// failed.
     async fn raise_metadata_level(&self, deadline_ms: u64) -> bool {
         let level = self.membership.active_level();
-        let is_recorded = self.metadata.image().level >= level
-            || self.controller.call(Action::RaiseLevel { level }, deadline_ms).await.is_ok();
-        if is_recorded {
-            self.recorded_level.set(level);
-        }
-        is_recorded
+        self.metadata.image().level >= level
+            || self.controller.call(Action::RaiseLevel { level }, deadline_ms).await.is_ok()
     }
 
-    /// Declares this incarnation's cluster settings once, as soon as the metadata has a level that allows it. Returns
-    /// the reply if it is a rejection.
+    /// Declares this incarnation's cluster settings once. Returns the reply if it is a rejection.
     async fn declare_policy(
         &self,
         directory: DirectoryId,
         deadline_ms: u64,
     ) -> Result<Option<CommandReply>, ControllerError> {
-        if self.has_declared_policy.get()
-            || self.recorded_level.get() < Level::V7
-            || is_injected(Mutant::OwnPolicyApplies)
-        {
+        if self.has_declared_policy.get() || is_injected(Mutant::OwnPolicyApplies) {
             return Ok(None);
         }
         let (node, settings) = (self.config.node, self.config.cluster_settings());
@@ -180,18 +164,9 @@ impl Registration {
         register: Action,
         deadline_ms: u64,
     ) -> Result<CommandReply, ControllerError> {
-        loop {
-            if let Some(rejection) = self.declare_policy(directory, deadline_ms).await? {
-                return Ok(rejection);
-            }
-            let reply = self.controller.call(register.clone(), deadline_ms).await?;
-            // A joining node may learn only from this rejection that the cluster has a policy.
-            let needs_declaration =
-                reply.body.rejection().is_some_and(|error| error.code == ErrorCode::UNSUPPORTED_VERSION);
-            if !needs_declaration || self.has_declared_policy.get() {
-                return Ok(reply);
-            }
-            self.recorded_level.set(Level::V7);
+        match self.declare_policy(directory, deadline_ms).await? {
+            Some(rejection) => Ok(rejection),
+            None => self.controller.call(register, deadline_ms).await,
         }
     }
 

@@ -17,9 +17,8 @@
 //! 5. `rollback_recovery` reinstates each replica when that is safe. The recovery flag is stored with the
 //!    history, so the suspension survives a restart.
 //!
-//! The history is stored and announced only from cluster level 2. At any level, a rollback is also detected
-//! when a leader reveals that a replica lacks entries that it had acknowledged. A rollback goes unnoticed
-//! while no running node has seen the lost state; the replicas' log checksums then detect any divergence that
+//! A rollback is also detected when a leader reveals that a replica lacks entries that it had acknowledged. It goes
+//! unnoticed while no running node has seen the lost state; the replicas' log checksums then detect any divergence that
 //! results.
 
 use std::rc::Rc;
@@ -27,7 +26,6 @@ use std::sync::Arc;
 
 use chronik_log::{DiskEpoch, DiskHistory, Lineage, LogError};
 use chronik_replica::{Host, ReplicaError, SyncMode};
-use chronik_wire::level::Level;
 use chronik_wire::types::{DirectoryId, NodeId};
 
 use super::Cluster;
@@ -60,8 +58,7 @@ pub(crate) fn load_disk_history(
     // earlier start.
     let has_joined = history.lineage.current_epoch().is_some()
         || membership.with_bootstrap(|bootstrap| bootstrap.is_complete());
-    let holds_peers = has_joined && membership.active_level() >= Level::V2;
-    if holds_peers {
+    if has_joined {
         hosts.run_on_all_shards(Host::hold_peer_messages);
     }
     if history.is_recovering {
@@ -69,7 +66,7 @@ pub(crate) fn load_disk_history(
         hosts.run_on_all_shards(Host::suspend_votes);
     }
     membership.with_disk_history(|tracker| *tracker = DiskHistoryTracker::new(history, config.incarnation));
-    if holds_peers {
+    if has_joined {
         membership.with_disk_history(DiskHistoryTracker::require_peer_checks);
     }
     Ok(())
@@ -80,7 +77,7 @@ impl Cluster {
     /// every heartbeat interval.
     pub(crate) fn maintain_disk_history(self: &Rc<Self>) {
         self.start_recovery_if_due();
-        if self.membership.active_level() < Level::V2 {
+        if !self.membership.knows_initial_members() {
             return;
         }
         let now_ms = self.runtime.now_ms();

@@ -22,7 +22,7 @@
 //!
 //! With five or more voters, the read gate can pass without the candidate that has a lost vote. That candidate could still
 //! win, while this replica acknowledges records in the old term. The leader therefore first commits an empty entry without
-//! this replica. The candidate's log lacks that entry, so a majority denies it the vote from then on. Below cluster level 8,
+//! this replica. The candidate's log lacks that entry, so a majority denies it the vote from then on. Without a leader,
 //! every voter must instead report a term that this replica has reached.
 //!
 //! Replicas other than the metadata replica also wait until the node has caught up with the metadata.
@@ -34,7 +34,6 @@ use chronik_metadata::MetaImage;
 use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::{Host, VoteFloor};
 use chronik_sorted::SortedSet;
-use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, PartitionKey};
 use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
@@ -189,7 +188,7 @@ impl Cluster {
                 let Ok(Some(peer)) = self.replica_queries.request_standing(peer, key).await else {
                     return false;
                 };
-                if !peer.can_vote || peer.voters_and_high_watermark.is_some_and(|(voters, _)| voters != 2) {
+                if !peer.can_vote || peer.voters != 2 {
                     return false;
                 }
             }
@@ -221,14 +220,10 @@ impl Cluster {
             Some((replica.leader(), replica.term(), replica.membership().voters))
         });
         let Ok(Some((leader, term, voters))) = group.await else { return false };
-        let level = self.membership.active_level();
-        // Below level 6, the voters cannot report their terms either.
-        if voters.len() <= UNANIMOUS_VOTERS_MAX || level < Level::V6 || is_injected(Mutant::LostVoteIgnored) {
+        if voters.len() <= UNANIMOUS_VOTERS_MAX || is_injected(Mutant::LostVoteIgnored) {
             return true;
         }
-        if level >= Level::V8
-            && let Some(leader) = leader
-        {
+        if let Some(leader) = leader {
             return self.replica_queries.commit_empty_entry(leader, key).await;
         }
         let floor = self.request_vote_floor(key, voters.iter().map(|voter| voter.node).collect()).await;

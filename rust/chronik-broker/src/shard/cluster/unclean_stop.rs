@@ -9,7 +9,6 @@ use std::sync::Arc;
 use chronik_log::{LogError, unclean_stop};
 use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::{Host, SyncMode};
-use chronik_wire::level::Level;
 
 use crate::shard::data_directory::set_aside_unknown_topics;
 use crate::state::hosts::Hosts;
@@ -22,8 +21,7 @@ pub(crate) fn check_last_stop(node: &NodeState, hosts: &Hosts) -> Result<(), Log
     drop(host);
     if unclean_stop::detect(&*disk)? {
         set_aside_unknown_topics(&disk)?;
-        // At lower levels the replicas cannot compare their logs, which they must if all of them are suspended.
-        if node.membership.active_level() >= Level::V6 && !is_injected(Mutant::UncleanStopIgnored) {
+        if node.membership.knows_initial_members() && !is_injected(Mutant::UncleanStopIgnored) {
             tracing::warn!(
                 node = node.config.node.0,
                 "this node did not stop cleanly and may have lost its last writes; each replica votes again when it \

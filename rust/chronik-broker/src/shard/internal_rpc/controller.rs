@@ -127,10 +127,7 @@ impl ControllerClient {
         // Use the higher cluster level: the one in the metadata image can be ahead of the one stored on the
         // disk, for example while the disk is full.
         let level = self.membership.active_level().max(self.metadata.image().level);
-        // The controller can demand a declaration from a joining node that knows neither of them yet.
-        if !matches!(action, Action::DeclarePolicy(_)) {
-            action.check_level(level).map_err(ControllerError::Rejected)?;
-        }
+        action.check_level(level).map_err(ControllerError::Rejected)?;
         let started_ms = self.runtime.now_ms();
         let command = Command { id: self.rpc.next_command_id(), action };
         let bytes = command.encode().map_err(|error| ControllerError::TooLarge(error.to_string()))?;

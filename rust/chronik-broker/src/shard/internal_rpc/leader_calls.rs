@@ -18,7 +18,7 @@ use crate::state::internal_rpc::node_rpc::{NodeRpc, TooManyCalls};
 use crate::state::runtime::{LocalFuture, Runtime, timeout_at};
 
 /// Builds a message from its call id and its fence.
-pub(crate) type BuildMessage = dyn Fn(u64, Option<RequestFence>) -> NodeMessage;
+pub(crate) type BuildMessage = dyn Fn(u64, RequestFence) -> NodeMessage;
 
 /// A node, and the logs for whose leader a request is meant.
 pub(crate) struct Leader {
@@ -95,7 +95,6 @@ impl LeaderCalls {
         let mut call = self.send_fenced(node, &requester, None, time, &message)?;
         // A client's request keeps its position among the requests of its connection.
         let sequence = requester.connection().map(|_| call.id());
-        let follows_detours = sequence.is_some() && self.rpc.sends_fences();
         Ok(Box::pin(async move {
             let mut has_copies = false;
             loop {
@@ -106,7 +105,7 @@ impl LeaderCalls {
                     Some(CallResponse::StaleFence) if requester.renew_fence().await => {
                         time = this.fences.time_of(node, &requester);
                     }
-                    None if follows_detours && this.runtime.now_ms() < deadline_ms => {
+                    None if sequence.is_some() && this.runtime.now_ms() < deadline_ms => {
                         has_copies = true;
                         route.next_hop =
                             Some(this.view.with(|view| view.next_hop(node).filter(|_| !has_moved(view)))?);
@@ -137,10 +136,10 @@ impl LeaderCalls {
         time: LogicalTime,
         message: &BuildMessage,
     ) -> Result<Call, TooManyCalls> {
-        let (connection, sends_fences) = (requester.connection(), self.rpc.sends_fences());
+        let connection = requester.connection();
         self.rpc.start_call(to, |call_id| {
             let fence = RequestFence { connection, sequence: sequence.unwrap_or(call_id), time };
-            message(call_id, sends_fences.then_some(fence))
+            message(call_id, fence)
         })
     }
 

@@ -298,7 +298,7 @@ impl PeerRequests {
 fn forward_request(client: Option<ForwardedClient>, frame: Bytes) -> Box<BuildMessage> {
     Box::new(move |call_id, fence| NodeMessage::ForwardRequest {
         call_id,
-        fence,
+        fence: Some(fence),
         client: client.clone(),
         frame: frame.clone(),
     })

@@ -95,11 +95,9 @@ impl ReplicaQueries {
                 can_vote: is_member && state.can_vote,
                 awaits_reinstatement: is_member && state.is_only_suspended && only_stopped_uncleanly,
                 is_intact,
-                term: Some(replica.term().0),
-                voters_and_high_watermark: Some((
-                    replica.membership().voters.len() as u32,
-                    replica.high_watermark(),
-                )),
+                term: replica.term().0,
+                voters: replica.membership().voters.len() as u32,
+                high_watermark: replica.high_watermark(),
             }))
         };
         self.hosts.run_on_host(key, read).await.unwrap_or(Err(NoResponse))

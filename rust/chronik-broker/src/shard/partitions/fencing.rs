@@ -13,7 +13,6 @@ use chronik_metadata::limits::UNCLEAN_ELECTION_TERM_GAP;
 use chronik_metadata::{Assignment, Member, MetaImage};
 use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::{Fence, Index, MemberId, Rebuild, RecoveredLog, Term};
-use chronik_wire::level::Level;
 
 use super::Partitions;
 use super::corrupt_replicas::REPLICAS_MIN;
@@ -73,7 +72,6 @@ impl Partitions {
     /// its nodes include one that has stored the election.
     pub(super) fn pause_campaigns_while_stale(&self, image: &MetaImage, is_current: bool) {
         let is_paused = !is_current
-            && self.membership.active_level() >= Level::V4
             && image.brokers.len().max(self.config.voters.len()) > REPLICAS_MIN
             && !is_injected(Mutant::StaleMembersCampaign);
         self.hosts.own_host().borrow_mut().set_campaigns_paused(is_paused);

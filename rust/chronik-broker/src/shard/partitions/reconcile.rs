@@ -16,7 +16,6 @@ use std::sync::Arc;
 use chronik_metadata::{Assignment, MetaImage, Topic};
 use chronik_replica::{Host, LeaderChange, MemberId, RecoveredLog, ReplicaSpec, TargetMember, VoterStatus};
 use chronik_sorted::{SortedMap, SortedSet};
-use chronik_wire::level::Level;
 use chronik_wire::types::{PartitionIndex, PartitionKey, TopicId};
 
 use super::Partitions;
@@ -263,11 +262,8 @@ impl Partitions {
         if !image.has_same_broker_overrides(&state.image) {
             changed.extend(state.topics.keys());
         }
-        if state.is_current && image.level >= Level::V8 {
+        if state.is_current {
             state.unlabelled.extend(changed.iter().copied());
-            if state.image.level < Level::V8 {
-                state.unlabelled.extend(state.topics.keys().copied());
-            }
         }
         state.image = Arc::clone(image);
         for id in changed.iter().filter(|id| image.topic_by_id(**id).is_none()) {

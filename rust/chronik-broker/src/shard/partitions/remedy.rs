@@ -7,7 +7,6 @@ use std::rc::Rc;
 
 use chronik_metadata::ElectUnclean;
 use chronik_metadata::unclean_election::{self, Alternatives, SurveyStatus};
-use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, PartitionKey};
 
 use crate::limits;
@@ -30,11 +29,10 @@ pub(crate) async fn choose_remedy(
     key: PartitionKey,
 ) -> Remedy {
     let ShardContext { node, runtime, .. } = context;
-    let (image, level, is_accepted) =
-        (node.image(), node.membership.active_level(), node.replicas.is_loss_accepted(key));
+    let (image, is_accepted) = (node.image(), node.replicas.is_loss_accepted(key));
     // Only the other of two replicas can be known to have all records without being a majority.
     let assignment = image.assignment(key).filter(|known| is_accepted || known.replicas.len() == 2);
-    let Some(assignment) = assignment.filter(|_| level.min(image.level) >= Level::V4) else {
+    let Some(assignment) = assignment else {
         return Remedy::Wait;
     };
     let survey = replica_queries
@@ -57,12 +55,10 @@ pub(crate) async fn choose_remedy(
     }
     let plan = unclean_election::plan(assignment, &statuses, &Alternatives::default());
     let Some(plan) = plan.ok().filter(|plan| plan.is_lossless || is_accepted) else { return Remedy::Wait };
-    if level >= Level::V6
-        && !matches!(
-            replica_queries.request_standing(plan.election.node, key).await,
-            Ok(Some(survivor)) if survivor.is_intact
-        )
-    {
+    if !matches!(
+        replica_queries.request_standing(plan.election.node, key).await,
+        Ok(Some(survivor)) if survivor.is_intact
+    ) {
         return Remedy::Wait;
     }
     let elections = [((key.topic, key.partition), plan.election)].into_iter().collect();

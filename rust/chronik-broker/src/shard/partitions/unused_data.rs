@@ -17,7 +17,6 @@ use chronik_log::{
 use chronik_metadata::unclean_election::SurveyStatus;
 use chronik_metadata::{Assignment, MetaImage};
 use chronik_sorted::{SortedMap, SortedSet};
-use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, PartitionKey};
 
 use super::disposal::{self, DeletionReason, Disposal, Evidence};
@@ -85,15 +84,10 @@ impl UnusedData {
     }
 
     async fn find_fully_replicated(&self, mut keys: SortedSet<PartitionKey>) -> SortedSet<PartitionKey> {
-        let ShardContext { node, hosts, runtime } = &self.context;
+        let ShardContext { node, runtime, .. } = &self.context;
         let image = node.image();
         keys.retain(|key| image.assignment(*key).is_some_and(|known| !known.is_reassigning()));
-        if node.membership.active_level() < Level::V4 {
-            // These levels have no survey. A move completes, and a new replica votes, only after a full copy.
-            let is_on_this_node =
-                |key| image.assignment(key).and_then(|known| known.member(node.config.node));
-            keys.retain(|key| is_on_this_node(*key).is_none() || hosts.own_host().borrow().is_voting(*key));
-        } else if !keys.is_empty() {
+        if !keys.is_empty() {
             let deadline_ms = runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS;
             let survey = self
                 .replica_queries

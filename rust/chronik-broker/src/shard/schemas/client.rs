@@ -8,7 +8,6 @@ use chronik_coordinator::registry::{Command, Outcome, RegistryCoordinator, Regis
 use chronik_metadata::SCHEMAS_TOPIC;
 use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::{GateError, GateErrorKind};
-use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset, PartitionKey, TopicId};
 
 use super::view::RegistryView;
@@ -116,9 +115,6 @@ impl RegistryClient {
             return Err(write_timeout_error());
         }
         let has_topic = self.has_topic(deadline_ms).await?;
-        if matches!(&command, Command::UpdateConfig { config, .. } if config.validate_new_schemas.is_some()) {
-            self.require_level("The setting validateNewSchemas", Level::V6)?;
-        }
         if !has_topic {
             if let Some(result) = RegistryCoordinator::result_without_state(&command) {
                 return result;
@@ -192,21 +188,8 @@ impl RegistryClient {
         }
     }
 
-    fn require_level(&self, feature: &str, needed: Level) -> Result<(), RegistryError> {
-        let level = self.metadata.image().level;
-        if level >= needed {
-            return Ok(());
-        }
-        let message = format!(
-            "{feature} needs cluster level {needed}, but the cluster is at level {level}. Upgrade all nodes, then run \
-             `chronik-server level --raise`."
-        );
-        Err(RegistryError::new(code::STORE_FAILED, message))
-    }
-
     /// Creates the topic. The caller has passed the metadata read gate.
     async fn create_topic(&self, deadline_ms: u64) -> Result<(), RegistryError> {
-        self.require_level("The Schema Registry", Level::V3)?;
         if self.metadata.image().topic(SCHEMAS_TOPIC).is_none() {
             self.coordinators.create_internal_topic(InternalTopic::Schemas, deadline_ms).await;
         }

@@ -21,7 +21,6 @@ use std::rc::Rc;
 use chronik_log::{LogError, ScrubFile, ScrubJob};
 use chronik_replica::{Host, MemberId, Replica};
 use chronik_sorted::SortedMap;
-use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, PartitionKey};
 
 use super::repair::{RepairOutcome, Repairer};
@@ -183,9 +182,7 @@ impl Findings {
         if !is_blocked && !node.replicas.is_loss_accepted(key) {
             return false;
         }
-        if node.membership.active_level() < Level::V6
-            || (is_blocked && replica.query(hosts, Replica::is_leader).await == Some(true))
-        {
+        if is_blocked && replica.query(hosts, Replica::is_leader).await == Some(true) {
             return true;
         }
         for holder in node.image().assignment(key).iter().flat_map(|known| &known.replicas) {
@@ -289,14 +286,13 @@ impl Findings {
         2 * healthy > voters.len() && self.has_intact_leader(key).await && current_slot() == slot
     }
 
-    /// Whether the leader knows of no corruption in its replica. Nodes cannot report that below level 6.
+    /// Whether the leader knows of no corruption in its replica.
     async fn has_intact_leader(&self, key: PartitionKey) -> bool {
         let node = &self.context.node;
         let Some((leader, _)) = node.view.with(|view| view.live_leader(key)) else { return false };
-        node.membership.active_level() < Level::V6
-            || matches!(
-                self.repairer.replica_queries.request_standing(leader, key).await,
-                Ok(Some(own)) if own.is_intact
-            )
+        matches!(
+            self.repairer.replica_queries.request_standing(leader, key).await,
+            Ok(Some(own)) if own.is_intact
+        )
     }
 }

@@ -9,7 +9,6 @@ use bytes::Bytes;
 use chronik_log::{EntryAddress, ScrubJob};
 use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::Host;
-use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, PartitionKey};
 
 use super::reader::run_job;
@@ -71,9 +70,6 @@ impl Repairer {
 
     async fn fetch_copy(&self, key: PartitionKey, address: EntryAddress) -> Option<Bytes> {
         let node = &self.context.node;
-        if node.membership.active_level() < Level::V6 {
-            return None;
-        }
         let image = node.image();
         let has_replica = |peer: &NodeId| {
             key == PartitionKey::META

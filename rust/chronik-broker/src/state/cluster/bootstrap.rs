@@ -168,7 +168,7 @@ impl Bootstrap {
 
     /// Returns the required and active cluster levels that are stored on the disk.
     pub(crate) fn stored_levels(&self) -> StoredLevels {
-        self.identity.as_ref().map_or(StoredLevels::at(Level::V1), NodeIdentity::levels)
+        self.identity.as_ref().map_or(StoredLevels::at(Level::OLDEST), NodeIdentity::levels)
     }
 
     /// Returns the first disk in the list, which identifies the cluster, or `None` while the list is unknown.
@@ -318,7 +318,7 @@ mod tests {
     /// Delivers the disk status of `from` to `to`, as the reply to a request that was sent by `incarnation`.
     fn deliver_status(to: &mut Bootstrap, from: &Bootstrap, incarnation: u64) -> BootstrapAction {
         let (directory, members) = from.disk_status().unwrap();
-        to.on_disk_status(from.node, incarnation, directory, &members, LevelReport::RELEASE_0_1).unwrap()
+        to.on_disk_status(from.node, incarnation, directory, &members, crate::testing::LEVEL_REPORT).unwrap()
     }
 
     fn start_three_nodes() -> ([MemDisk; 3], [Bootstrap; 3]) {
@@ -431,7 +431,9 @@ mod tests {
         disks[0].set_quota(Some(0));
         deliver_status(&mut node1, &node2, 10);
         let (directory, members) = node3.disk_status().unwrap();
-        assert!(node1.on_disk_status(node(3), 10, directory, &members, LevelReport::RELEASE_0_1).is_err());
+        assert!(
+            node1.on_disk_status(node(3), 10, directory, &members, crate::testing::LEVEL_REPORT).is_err()
+        );
         assert!(node1.disk_status().unwrap().1.is_empty());
         disks[0].set_quota(None);
         assert_eq!(deliver_status(&mut node1, &node3, 10), BootstrapAction::BroadcastMembers);

@@ -2,6 +2,7 @@
 //! cluster level, and its registration.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use chronik_log::{InitialMembers, StoredLevels};
 use chronik_metadata::MetaImage;
@@ -15,7 +16,6 @@ use super::bootstrap::Bootstrap;
 use super::disk_history::DiskHistoryTracker;
 use super::startup::StartupState;
 use crate::state::config::BrokerConfig;
-use crate::state::hosts::Hosts;
 use crate::state::internal_rpc::level_report::LevelReport;
 use crate::state::metadata::MetadataState;
 
@@ -28,6 +28,8 @@ pub struct NodeMembership {
     disk_history: Mutex<DiskHistoryTracker>,
     /// The cluster levels that are stored on this node's disk.
     levels: watch::Sender<StoredLevels>,
+    /// Whether all nodes have supported the next level for as long as this node demands.
+    is_rise_due: AtomicBool,
 }
 
 impl NodeMembership {
@@ -45,7 +47,8 @@ impl NodeMembership {
             startup: StartupState::default(),
             bootstrap: Mutex::new(bootstrap),
             disk_history: Mutex::default(),
-            levels: watch::Sender::new(StoredLevels::at(Level::V1)),
+            levels: watch::Sender::new(StoredLevels::at(Level::OLDEST)),
+            is_rise_due: AtomicBool::new(false),
         }
     }
 
@@ -160,33 +163,37 @@ impl NodeMembership {
         self.levels.subscribe()
     }
 
-    /// Returns the levels that this node reports to its peers, or `None` if it is limited to level 1 to
-    /// emulate release 0.1.
-    pub(crate) fn level_report(&self) -> Option<LevelReport> {
-        let max = self.config.max_level;
-        (max > Level::V1).then(|| {
-            self.with_bootstrap(|bootstrap| LevelReport {
-                support: LevelSupport { max, ..LevelSupport::CURRENT },
-                stored: bootstrap.stored_levels(),
-                origin: bootstrap.cluster_origin_directory().unwrap_or(DirectoryId(0)),
-            })
+    /// Whether the disk has learned the initial members of its cluster. Until then, it has never voted.
+    pub(crate) fn knows_initial_members(&self) -> bool {
+        self.with_bootstrap(|bootstrap| !bootstrap.initial_members().is_empty())
+    }
+
+    /// Returns the levels that this node reports to its peers.
+    pub(crate) fn level_report(&self) -> LevelReport {
+        self.with_bootstrap(|bootstrap| LevelReport {
+            support: LevelSupport { max: self.config.max_level, ..LevelSupport::CURRENT },
+            stored: bootstrap.stored_levels(),
+            origin: bootstrap.cluster_origin_directory().unwrap_or(DirectoryId(0)),
         })
+    }
+
+    /// Whether this node keeps the cluster from rising by itself to a level that the node supports.
+    pub(crate) fn holds_level(&self) -> bool {
+        self.levels().required < self.config.max_level && !self.is_rise_due.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_rise_due(&self, is_due: bool) {
+        self.is_rise_due.store(is_due, Ordering::Relaxed);
     }
 
     /// Publishes the cluster levels that are stored on the disk to all shards. Returns whether they have
     /// changed.
-    pub(crate) fn publish_levels(&self, hosts: &Hosts) -> bool {
+    pub(crate) fn publish_levels(&self) -> bool {
         let stored = self.with_bootstrap(|bootstrap| bootstrap.stored_levels());
-        let changed = self.levels.send_if_modified(|published| {
+        self.levels.send_if_modified(|published| {
             let before = *published;
             *published = before.merged(stored);
             *published != before
-        });
-        if changed {
-            // Keep the higher level, because two shards may publish concurrently and their tasks can arrive
-            // in either order.
-            hosts.run_on_all_shards(move |host| host.set_level(host.level().max(stored.active)));
-        }
-        changed
+        })
     }
 }

@@ -3,7 +3,6 @@
 
 use chronik_replica::{Index, LogPosition, Term, VoteFloor};
 use chronik_wire::coded::coded_struct;
-use chronik_wire::coded::formats::Trailing;
 use chronik_wire::types::Offset;
 
 /// What a running replica reports about itself.
@@ -16,18 +15,19 @@ pub(crate) struct Standing {
     pub(crate) awaits_reinstatement: bool,
     /// False if scrubbing has found a corrupt file.
     pub(crate) is_intact: bool,
-    /// Its current term, or `None` if it runs release 0.6.
-    pub(crate) term: Option<u64>,
-    /// The number of its voters and its high watermark, or `None` before release 0.8.
-    pub(crate) voters_and_high_watermark: Option<(u32, Offset)>,
+    pub(crate) term: u64,
+    /// The number of voters in its group.
+    pub(crate) voters: u32,
+    pub(crate) high_watermark: Offset,
 }
 coded_struct!(Standing {
     last_entry: (u64, u64),
     can_vote: bool,
     awaits_reinstatement: bool,
     is_intact: bool,
-    term: Option<u64> as Trailing,
-    voters_and_high_watermark: Option<(u32, Offset)> as Trailing,
+    term: u64,
+    voters: u32,
+    high_watermark: Offset,
 });
 
 /// Returns the floor for a group whose running voters have these standings, or `None` if none of them can be elected.
@@ -35,7 +35,7 @@ pub(crate) fn vote_floor(voters: &[Standing]) -> Option<VoteFloor> {
     let electable = voters.iter().filter(|voter| voter.can_vote || voter.awaits_reinstatement);
     let (term, index) = electable.map(|voter| voter.last_entry).max()?;
     Some(VoteFloor {
-        term: Term(voters.iter().map(|voter| voter.term.unwrap_or(voter.last_entry.0)).max()?),
+        term: Term(voters.iter().map(|voter| voter.term).max()?),
         last_entry: LogPosition { term: Term(term), index: Index(index) },
     })
 }

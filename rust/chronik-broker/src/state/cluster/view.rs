@@ -59,11 +59,11 @@ struct PeerState {
     version: u64,
     /// Whether changes before `version` may be missing.
     has_gap: bool,
-    /// Whether the peer is sending its complete list in chunks, as releases before 0.7 do with long lists.
-    is_sending_chunks: bool,
     /// The levels in the peer's last heartbeat.
     levels: Option<LevelReport>,
     level_report_count: u64,
+    /// Whether the peer's last heartbeat held the cluster level.
+    holds_level: bool,
     /// Whether the peer's last heartbeat showed that it cannot apply new metadata.
     is_stuck: bool,
     /// Whether the peer's last heartbeat reported that it needs a detour to some node.
@@ -164,7 +164,6 @@ impl ClusterView {
         let previous = std::mem::replace(&mut entry.incarnation, incarnation);
         if previous != incarnation {
             entry.has_gap |= std::mem::take(&mut entry.version) > 0;
-            entry.is_sending_chunks = false;
             if previous != UNKNOWN_INCARNATION {
                 self.withdraw_unlisted(peer, &[]);
             }
@@ -270,10 +269,15 @@ impl ClusterView {
     }
 
     /// Records the levels in a heartbeat from `peer`.
-    pub(crate) fn on_level_report(&mut self, peer: NodeId, levels: LevelReport) {
+    pub(crate) fn on_level_report(&mut self, peer: NodeId, levels: LevelReport, holds_level: bool) {
         let entry = self.peers.entry(peer).or_default();
         entry.levels = Some(levels);
         entry.level_report_count += 1;
+        entry.holds_level = holds_level;
+    }
+
+    pub(crate) fn holds_level(&self, peer: NodeId) -> bool {
+        self.peers.get(&peer).is_some_and(|peer| peer.holds_level)
     }
 
     /// Returns the cluster levels that `peer` last reported, or `None` if it has sent no heartbeat since this
@@ -413,26 +417,20 @@ impl ClusterView {
     /// Applies the changes `from_version..=to_version` of a peer's leaderships, or its complete list if `from_version`
     /// is 0. An announcement that is older than the copy is ignored. So is one of another incarnation, which could
     /// leave a wrong copy with the right version.
-    ///
-    /// Releases before 0.7 name no incarnation, so the copy is in doubt after any announcement that does not continue it.
     pub fn on_leadership_announcement(
         &mut self,
         peer: NodeId,
-        incarnation: Option<u64>,
+        incarnation: u64,
         from_version: u64,
         to_version: u64,
         changes: &[LeaderChange],
     ) {
         let entry = self.peers.entry(peer).or_default();
         // Before the first heartbeat, any incarnation is accepted: that heartbeat requests the complete list.
-        if entry.incarnation != UNKNOWN_INCARNATION
-            && incarnation.is_some_and(|sender| sender != entry.incarnation)
-        {
+        if entry.incarnation != UNKNOWN_INCARNATION && incarnation != entry.incarnation {
             return;
         }
-        if to_version == 0 && !changes.is_empty() {
-            entry.is_sending_chunks = true;
-        } else if to_version < entry.version {
+        if to_version < entry.version {
             entry.has_gap = true;
             return;
         } else if from_version > 0 {
@@ -440,10 +438,7 @@ impl ClusterView {
             entry.version = to_version;
         } else {
             (entry.version, entry.has_gap) = (to_version, false);
-            // The loss of a chunk cannot be detected, so a list in chunks withdraws nothing.
-            if !std::mem::take(&mut entry.is_sending_chunks) {
-                self.withdraw_unlisted(peer, changes);
-            }
+            self.withdraw_unlisted(peer, changes);
         }
         changes.iter().for_each(|change| self.apply_leader_change(peer, change));
     }
@@ -520,8 +515,8 @@ mod tests {
         let key = leader_change(None, 0).key;
         view.on_heartbeat(NodeId(2), 1, 0, 0);
         view.on_heartbeat(NodeId(3), 1, 0, 0);
-        view.on_leadership_announcement(NodeId(3), None, 1, 1, &[leader_change(Some(3), 5)]);
-        view.on_leadership_announcement(NodeId(2), None, 1, 1, &[leader_change(Some(2), 4)]);
+        view.on_leadership_announcement(NodeId(3), 1, 1, 1, &[leader_change(Some(3), 5)]);
+        view.on_leadership_announcement(NodeId(2), 1, 1, 1, &[leader_change(Some(2), 4)]);
         assert_eq!(view.live_leader(key), Some((NodeId(3), LeaderEpoch(5))));
     }
 
@@ -540,9 +535,9 @@ mod tests {
         let mut view = ClusterView::new(NodeId(1), [NodeId(2)]);
         let key = leader_change(None, 0).key;
         view.on_heartbeat(NodeId(2), 1, 0, 0);
-        view.on_leadership_announcement(NodeId(2), None, 1, 1, &[leader_change(Some(2), 1)]);
-        view.on_leadership_announcement(NodeId(2), None, 0, 2, &[]);
-        view.on_leadership_announcement(NodeId(2), None, 1, 1, &[leader_change(Some(2), 1)]);
+        view.on_leadership_announcement(NodeId(2), 1, 1, 1, &[leader_change(Some(2), 1)]);
+        view.on_leadership_announcement(NodeId(2), 1, 0, 2, &[]);
+        view.on_leadership_announcement(NodeId(2), 1, 1, 1, &[leader_change(Some(2), 1)]);
         assert_eq!(view.live_leader(key), None);
         assert!(!view.is_in_isr(key, NodeId(2)));
         assert!(view.on_heartbeat(NodeId(2), 1, 2, 2).stale, "the list may be from an earlier incarnation");
@@ -552,16 +547,16 @@ mod tests {
     fn a_late_list_of_an_earlier_incarnation_withdraws_no_leader() {
         let mut view = ClusterView::new(NodeId(1), [NodeId(2)]);
         view.on_heartbeat(NodeId(2), 8, 0, 0);
-        view.on_leadership_announcement(NodeId(2), Some(8), 1, 1, &[leader_change(Some(2), 3)]);
-        view.on_leadership_announcement(NodeId(2), Some(7), 0, 1, &[]);
+        view.on_leadership_announcement(NodeId(2), 8, 1, 1, &[leader_change(Some(2), 3)]);
+        view.on_leadership_announcement(NodeId(2), 7, 0, 1, &[]);
         assert_eq!(view.live_leader(leader_change(None, 0).key), Some((NodeId(2), LeaderEpoch(3))));
     }
 
     #[test]
     fn a_step_down_names_no_successor() {
         let mut view = ClusterView::new(NodeId(1), [NodeId(2)]);
-        view.on_leadership_announcement(NodeId(2), None, 1, 1, &[leader_change(Some(2), 1)]);
-        view.on_leadership_announcement(NodeId(2), None, 2, 2, &[leader_change(Some(1), 1)]);
+        view.on_leadership_announcement(NodeId(2), 1, 1, 1, &[leader_change(Some(2), 1)]);
+        view.on_leadership_announcement(NodeId(2), 1, 2, 2, &[leader_change(Some(1), 1)]);
         assert_eq!(view.live_leader(leader_change(None, 0).key), None);
     }
 
@@ -570,7 +565,7 @@ mod tests {
         let mut view = ClusterView::new(NodeId(1), [NodeId(2)]);
         let key = leader_change(None, 0).key;
         view.on_heartbeat(NodeId(2), 1, 1, 100);
-        view.on_leadership_announcement(NodeId(2), None, 1, 1, &[leader_change(Some(2), 1)]);
+        view.on_leadership_announcement(NodeId(2), 1, 1, 1, &[leader_change(Some(2), 1)]);
         assert_eq!(view.expire_peers(400, 300), vec![]);
         view.record_contact(NodeId(2), 200);
         assert_eq!(view.expire_peers(500, 300), vec![], "any message restarts the timeout");
@@ -588,7 +583,7 @@ mod tests {
     fn restarted_peer_is_not_a_leader_until_it_announces_leadership() {
         let mut view = ClusterView::new(NodeId(1), [NodeId(2)]);
         let key = leader_change(None, 0).key;
-        view.on_leadership_announcement(NodeId(2), Some(7), 1, 1, &[leader_change(Some(2), 1)]);
+        view.on_leadership_announcement(NodeId(2), 7, 1, 1, &[leader_change(Some(2), 1)]);
         view.on_heartbeat(NodeId(2), 7, 1, 0);
         assert_eq!(
             view.live_leader(key),
@@ -602,7 +597,7 @@ mod tests {
             Some(LeaderEpoch(1)),
             "the leader epoch never decreases"
         );
-        view.on_leadership_announcement(NodeId(2), None, 1, 1, &[leader_change(Some(2), 2)]);
+        view.on_leadership_announcement(NodeId(2), 8, 1, 1, &[leader_change(Some(2), 2)]);
         assert_eq!(view.live_leader(key), Some((NodeId(2), LeaderEpoch(2))));
     }
 
@@ -610,9 +605,9 @@ mod tests {
     fn next_heartbeat_reveals_missed_announcement() {
         let mut view = ClusterView::new(NodeId(1), [NodeId(2)]);
         assert!(!view.on_heartbeat(NodeId(2), 1, 0, 0).stale);
-        view.on_leadership_announcement(NodeId(2), None, 2, 2, &[leader_change(Some(2), 1)]);
+        view.on_leadership_announcement(NodeId(2), 1, 2, 2, &[leader_change(Some(2), 1)]);
         assert!(view.on_heartbeat(NodeId(2), 1, 2, 0).stale, "version 1 never arrived");
-        view.on_leadership_announcement(NodeId(2), None, 0, 2, &[leader_change(Some(2), 1)]);
+        view.on_leadership_announcement(NodeId(2), 1, 0, 2, &[leader_change(Some(2), 1)]);
         assert!(!view.on_heartbeat(NodeId(2), 1, 2, 0).stale);
         assert!(view.on_heartbeat(NodeId(2), 9, 2, 0).stale, "a restart resets the received version");
     }

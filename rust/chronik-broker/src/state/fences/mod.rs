@@ -25,7 +25,7 @@
 //!
 //! # The requests
 //!
-//! | Request | Receiving log | [`Subject`] |
+//! | Request | Receiving log | [`Subject`](subject::Subject) |
 //! |---|---|---|
 //! | transaction marker | partition | `Markers` |
 //! | forwarded batch, dead letter | partition | `Batches` |
@@ -44,8 +44,7 @@
 //! sequence number. A partition that a leader adds to a transaction has that transaction's epoch (KIP-890). A forwarded share
 //! fetch or acknowledgement has a member id and a session epoch (`api/share_groups/forwarding`).
 //!
-//! `shard/internal_rpc/leader_calls` sends and retries these requests. Below cluster level 8, messages have no fence. Their
-//! call id then serves as the sequence number, so only condition 1 applies between nodes.
+//! `shard/internal_rpc/leader_calls` sends and retries these requests.
 
 pub(crate) mod requester;
 pub(crate) mod subject;
@@ -61,7 +60,7 @@ use chronik_wire::types::{LeaderEpoch, NodeId, PartitionKey};
 use parking_lot::{Mutex, RwLock};
 
 use self::requester::{KnownTimes, Requester};
-use self::subject::{Subject, Subjects};
+use self::subject::Subjects;
 use self::table::FenceTable;
 pub(crate) use self::table::LateRequest;
 use crate::state::hosts::Hosts;
@@ -91,9 +90,9 @@ impl Fences {
         self.tick.fetch_add(1, Ordering::SeqCst) + 1
     }
 
-    /// Records a time that `peer` has reported. Releases before 0.8 report none.
-    pub(crate) fn on_peer_time(&self, peer: NodeId, time: Option<LogicalTime>) {
-        let (Some(time), mut times) = (time, self.peer_times.write()) else { return };
+    /// Records a time that `peer` has reported.
+    pub(crate) fn on_peer_time(&self, peer: NodeId, time: LogicalTime) {
+        let mut times = self.peer_times.write();
         if times
             .get(&peer)
             .is_none_or(|known| known.incarnation != time.incarnation || known.tick < time.tick)
@@ -192,15 +191,8 @@ impl Fences {
             return Ok(());
         }
         let mut table = self.table.lock();
-        let admitted = table.admit(Some((log, term)), requester.fence(), subjects, self.advance());
+        let admitted = table.admit((log, term), requester.fence(), subjects, self.advance());
         admitted.inspect_err(|cause| requester.on_rejected(*cause))
-    }
-
-    /// Records a client's request whose fence does not travel to its log. Returns true if its connection is closed, and
-    /// another connection to this node has sent a request for the same subject since.
-    pub(crate) fn is_superseded(&self, client: &Requester, is_closed: bool, subject: Subject<'_>) -> bool {
-        let fence = if is_closed { client.fence() } else { client.fence().never_stale() };
-        self.table.lock().admit(None, fence, &subject.into(), self.advance()).is_err()
     }
 }
 

@@ -86,8 +86,7 @@ impl Requester {
     /// Returns the subjects of a batch from another node. Other batches have no fence.
     pub(crate) fn batch_subjects(&self) -> Option<Subjects> {
         let Requester::Peer(call) = self else { return None };
-        let of_process = call.fence.is_never_stale().then_some(Subject::BatchesOfProcess(call.fence.sender));
-        Some([Subject::Batches(call.from, call.connection)].into_iter().chain(of_process).collect())
+        Some(Subject::Batches(call.from, call.connection).into())
     }
 
     /// Whether this is a peer's call, and a log has rejected its fence as stale.

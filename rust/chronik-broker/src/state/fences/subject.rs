@@ -1,7 +1,6 @@
 //! The parts of a log's state that a request changes. Requests without a common subject never fence each other.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::net::IpAddr;
 
 use chronik_coordinator::groups::{GroupCall, GroupRequest};
 use chronik_coordinator::registry;
@@ -23,9 +22,6 @@ pub(crate) enum Subject<'a> {
     Markers(i64),
     /// The order of the batches from a node, or of the transactional ones from one of its connections.
     Batches(NodeId, Option<u64>),
-    /// The order of the batches from one process, below level 8. Once the node has restarted, `Batches` records the new
-    /// process, and only a fence could show that a batch of the old one is stale.
-    BatchesOfProcess(u64),
     LogStart,
     MemberOffsets {
         group: &'a str,
@@ -61,19 +57,13 @@ pub(crate) enum Subject<'a> {
     Credentials(&'a str),
     AclCreations,
     AclDeletions,
-    /// A client's requests to the coordinator for `name`. See [`super::Fences::is_superseded`].
-    Client {
-        address: IpAddr,
-        client_id: Option<&'a str>,
-        name: &'a str,
-    },
 }
 
 impl Subject<'_> {
     fn is_unfenced_by_mutant(&self) -> bool {
         is_injected(match self {
             Subject::Markers(_) => Mutant::MarkerUnfenced,
-            Subject::Batches(..) | Subject::BatchesOfProcess(_) => Mutant::BatchUnfenced,
+            Subject::Batches(..) => Mutant::BatchUnfenced,
             Subject::LogStart => Mutant::DeletionUnfenced,
             Subject::Transaction(_) => Mutant::TransactionRequestUnfenced,
             Subject::SharePartition(..) => Mutant::ShareStateUnfenced,

@@ -35,10 +35,6 @@ impl Fence {
     pub(super) fn never_stale(self) -> Fence {
         Fence { awaited_at: u64::MAX, ..self }
     }
-
-    pub(super) fn is_never_stale(self) -> bool {
-        self.awaited_at == u64::MAX
-    }
 }
 
 /// The last request that was admitted for a subject.
@@ -79,12 +75,12 @@ impl FenceTable {
     /// Checks a request to the log that this node leads in the given term, and records it if it passes.
     pub(super) fn admit(
         &mut self,
-        leadership: Option<(PartitionKey, Term)>,
+        (log, term): (PartitionKey, Term),
         fence: Fence,
         subjects: &Subjects,
         now: u64,
     ) -> Result<(), LateRequest> {
-        let key_of = |subject: &u64| hash_of((leadership.map(|(log, _)| log), subject));
+        let key_of = |subject: &u64| hash_of((log, subject));
         for key in subjects.changed.iter().chain(&subjects.preconditions).map(key_of) {
             if self.is_overtaken(key, fence) && !is_injected(Mutant::OvertakenRequestRuns) {
                 return Err(LateRequest::Overtaken);
@@ -93,7 +89,7 @@ impl FenceTable {
                 return Err(LateRequest::Stale);
             }
         }
-        let leader_since = leadership.map_or(0, |(log, term)| self.leader_since(log, term, now));
+        let leader_since = self.leader_since(log, term, now);
         if fence.awaited_at < leader_since && !is_injected(Mutant::FenceOutlivesLeader) {
             return Err(LateRequest::Stale);
         }
@@ -148,7 +144,10 @@ mod tests {
         now: u64,
     ) -> Result<(), LateRequest> {
         let fence = Fence { sender: from.0, sequence: from.1, awaited_at: from.2, arrived_at: now };
-        table.admit(None, fence, &Subject::Markers(producer).into(), now)
+        let leadership = (PartitionKey::META, Term(1));
+        // The leadership begins before every request.
+        table.leader_since(leadership.0, leadership.1, 0);
+        table.admit(leadership, fence, &Subject::Markers(producer).into(), now)
     }
 
     #[test]

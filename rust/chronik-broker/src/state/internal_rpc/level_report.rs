@@ -1,12 +1,9 @@
 //! The report in which a node advertises its supported and stored cluster levels to its peers (see
 //! `shard::cluster::levels`).
-//!
-//! The report is appended to `Heartbeat` and `VoterStatusReply` messages. Release 0.1 ignores these trailing
-//! bytes and sends none, so the report can be exchanged at every level.
 
 use chronik_log::StoredLevels;
 use chronik_wire::coded::coded_struct;
-use chronik_wire::level::{Level, LevelSupport};
+use chronik_wire::level::LevelSupport;
 use chronik_wire::types::DirectoryId;
 
 /// The levels that a node supports and has stored.
@@ -23,12 +20,3 @@ pub struct LevelReport {
 }
 
 coded_struct!(LevelReport { support: LevelSupport, stored: StoredLevels, origin: DirectoryId });
-
-impl LevelReport {
-    /// The report that is assumed for a node that sends none.
-    pub const RELEASE_0_1: LevelReport = LevelReport {
-        support: LevelSupport::RELEASE_0_1,
-        stored: StoredLevels::at(Level::V1),
-        origin: DirectoryId(0),
-    };
-}

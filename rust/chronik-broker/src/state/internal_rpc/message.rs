@@ -3,7 +3,7 @@
 //! They are decoded with the same bounded reader as Kafka messages: counts and lengths are checked against
 //! the remaining input before anything is allocated, and payloads are slices of the received frame.
 //!
-//! A new message needs a variant, a line in the declaration, a level, and a sample in tests/peer_messages.rs.
+//! A new message needs a variant, a line in the declaration, and a sample in tests/peer_messages.rs.
 
 use std::net::{IpAddr, Ipv6Addr};
 
@@ -14,7 +14,6 @@ use chronik_replica::{LeaderChange, ReplicaMessage};
 use chronik_wire::codec::{DecodeError, Reader};
 use chronik_wire::coded::formats::{Absent, AtMost, Present, Rest, Trailing};
 use chronik_wire::coded::{Coded, coded_enum, coded_struct, encode_chunks};
-use chronik_wire::level::Level;
 use chronik_wire::types::{DirectoryId, NodeId, Offset, PartitionKey, TopicId};
 
 use super::level_report::LevelReport;
@@ -41,12 +40,11 @@ pub enum NodeMessage {
         incarnation: u64,
         /// The version of the sender's leadership announcements, from which the receiver detects missed ones.
         leadership_version: u64,
-        /// The sender's levels, or `None` if it runs release 0.1.
-        levels: Option<LevelReport>,
-        /// The sender's condition, or `None` for the default. Releases before 0.6 ignore it.
-        condition: Option<NodeCondition>,
-        /// The sender's logical time. Releases before 0.8 omit and ignore it.
-        time: Option<LogicalTime>,
+        levels: LevelReport,
+        condition: NodeCondition,
+        time: LogicalTime,
+        /// Whether the sender holds the cluster level (see `shard::cluster::levels`). Release 0.8 omits and ignores it.
+        holds_level: Option<bool>,
     },
     /// A message that travels through a third node, because the direct link is cut (see `shard::cluster::detours`).
     Relayed {
@@ -72,22 +70,19 @@ pub enum NodeMessage {
         /// The first version of the sender's announcements that these changes include, or 0 for the complete
         /// list.
         from_version: u64,
-        /// The last version of the sender's announcements that these changes include. Releases before 0.7 send 0
-        /// if more chunks of the complete list follow.
+        /// The last version of the sender's announcements that these changes include.
         to_version: u64,
         /// The new leadership of each affected partition.
         changes: Vec<LeaderChange>,
-        /// The sender's incarnation, with which the versions restart. Releases before 0.7 omit and ignore it.
-        incarnation: Option<u64>,
-        /// The sender's logical time. Releases before 0.8 omit and ignore it.
-        time: Option<LogicalTime>,
+        /// The sender's incarnation, with which the versions restart.
+        incarnation: u64,
+        time: LogicalTime,
     },
     /// A command for the controller, sent to the leader of the metadata group.
     ControllerCall {
         /// The id that the reply echoes.
         call_id: u64,
-        /// `None` below cluster level 8.
-        fence: Option<RequestFence>,
+        fence: RequestFence,
         /// The encoded `Command`.
         command: Bytes,
     },
@@ -134,7 +129,7 @@ pub enum NodeMessage {
     ForwardRequest {
         /// The id that the reply echoes.
         call_id: u64,
-        /// `None` below cluster level 8, and for a request that changes no log.
+        /// `None` for a request that changes no log.
         fence: Option<RequestFence>,
         /// The client whose ACLs apply, or `None` if the request needs no further authorization.
         client: Option<ForwardedClient>,
@@ -152,8 +147,7 @@ pub enum NodeMessage {
     RegistryWrite {
         /// The id that the reply echoes.
         call_id: u64,
-        /// `None` below cluster level 8.
-        fence: Option<RequestFence>,
+        fence: RequestFence,
         /// The command, as JSON.
         command: Bytes,
     },
@@ -240,8 +234,7 @@ pub enum NodeMessage {
         /// The disks that the cluster was bootstrapped with. Empty if the sender has not stored that list
         /// yet.
         members: InitialMembers,
-        /// The sender's levels, or `None` if it runs release 0.1.
-        levels: Option<LevelReport>,
+        levels: LevelReport,
     },
     /// The history of the sender's disk, for the receiver to check and record (see `shard::cluster::rollback`).
     DiskHistory {
@@ -326,14 +319,11 @@ pub struct ForwardedClient {
 
 /// The kind of [`PeerMessage::Replica`]. All other kinds are node messages.
 const KIND_REPLICA: u8 = 0;
-/// The first bytes of the frame of a Produce request.
-const PRODUCE_API_KEY: [u8; 2] = [0, 0];
 
 coded_enum!(NodeMessage, "node message" {
-    1 => Heartbeat { incarnation, leadership_version, levels as Trailing, condition as Trailing, time as Trailing },
+    1 => Heartbeat { incarnation, leadership_version, levels, condition, time, holds_level as Trailing },
     2 => LeadershipRequest,
-    3 => Leadership { from_version, to_version, changes, incarnation as Trailing, time as Trailing },
-    4 if fence.is_none() => ControllerCall { call_id, fence as Absent, command as Rest<NODE_MESSAGE_BYTES_MAX> },
+    3 => Leadership { from_version, to_version, changes, incarnation, time },
     5 => ControllerReply { call_id, reply as Rest<NODE_MESSAGE_BYTES_MAX> },
     6 => AwaitTopics { call_id, applied, topics },
     7 => AwaitTopicsReply { call_id },
@@ -341,14 +331,13 @@ coded_enum!(NodeMessage, "node message" {
         ForwardRequest { call_id, fence as Absent, client as Absent, frame as Rest },
     9 => ForwardReply { call_id, frame as Rest },
     10 => VoterStatusRequest { incarnation },
-    11 => VoterStatusReply { incarnation, directory, members as AtMost<IDENTITY_MEMBERS_MAX>, levels as Trailing },
+    11 => VoterStatusReply { incarnation, directory, members as AtMost<IDENTITY_MEMBERS_MAX>, levels },
     12 => QuorumStatusRequest { call_id, applied },
     13 => QuorumStatusReply { call_id, has_reached_target },
     14 if fence.is_none() => ForwardRequest { call_id, fence as Absent, client as Present, frame as Rest },
     17 => DiskHistory { incarnation, directory, lineage },
     18 => DiskHistoryReply { incarnation, checked, missing },
     19 => RegistryRead { call_id, from },
-    20 if fence.is_none() => RegistryWrite { call_id, fence as Absent, command as Rest },
     21 => RegistryReply { call_id, reply as Rest },
     28 => SurveyRequest { call_id, applied, partitions },
     29 => SurveyReply { call_id, reply as Rest<NODE_MESSAGE_BYTES_MAX> },
@@ -361,8 +350,8 @@ coded_enum!(NodeMessage, "node message" {
     60 => ClockRequest { call_id },
     61 => Stopping { incarnation },
     70 => ForwardRequest { call_id, fence as Present, client, frame as Rest },
-    71 => ControllerCall { call_id, fence as Present, command as Rest<NODE_MESSAGE_BYTES_MAX> },
-    72 => RegistryWrite { call_id, fence as Present, command as Rest },
+    71 => ControllerCall { call_id, fence, command as Rest<NODE_MESSAGE_BYTES_MAX> },
+    72 => RegistryWrite { call_id, fence, command as Rest },
     73 => StaleFence { call_id, time },
     74 => EmptyEntryRequest { call_id, partition },
 });
@@ -417,15 +406,6 @@ impl Coded for ForwardedClient {
 }
 
 impl PeerMessage {
-    /// Returns the lowest cluster level (format version; see `shard::cluster::levels`) at which this message may be
-    /// sent.
-    pub fn required_level(&self) -> Level {
-        match self {
-            PeerMessage::Replica(_, message) => message.required_level(),
-            PeerMessage::Node(message) => message.required_level(),
-        }
-    }
-
     /// Encodes the message as chunks to be written in order. Payloads are not copied.
     pub fn encode(&self) -> Vec<Bytes> {
         encode_chunks(self)
@@ -461,67 +441,24 @@ impl PeerMessage {
 }
 
 impl NodeMessage {
-    /// Whether the message may take a detour. Messages can overtake each other when the route changes, which rules out
-    /// a forwarded Produce request without a fence. Messages about the disk or the levels of a node concern its direct
+    /// Whether the message may take a detour. Messages about the disk or the levels of a node concern its direct
     /// peers only.
     pub(crate) fn may_be_relayed(&self) -> bool {
-        match self {
-            NodeMessage::ForwardRequest { fence, frame, .. } => {
-                fence.is_some() || !frame.starts_with(&PRODUCE_API_KEY)
-            }
-            NodeMessage::ForwardReply { .. }
-            | NodeMessage::StaleFence { .. }
-            | NodeMessage::LeadershipRequest
-            | NodeMessage::Leadership { .. }
-            | NodeMessage::ControllerCall { .. }
-            | NodeMessage::ControllerReply { .. }
-            | NodeMessage::AwaitTopics { .. }
-            | NodeMessage::AwaitTopicsReply { .. }
-            | NodeMessage::RegistryRead { .. }
-            | NodeMessage::RegistryWrite { .. }
-            | NodeMessage::RegistryReply { .. } => true,
-            _ => false,
-        }
-    }
-
-    /// Returns the lowest cluster level at which this message may be sent.
-    pub fn required_level(&self) -> Level {
-        match self {
-            NodeMessage::ForwardRequest { fence: Some(_), .. }
-            | NodeMessage::ControllerCall { fence: Some(_), .. }
-            | NodeMessage::RegistryWrite { fence: Some(_), .. }
-            | NodeMessage::EmptyEntryRequest { .. } => Level::V8,
-            // The receiver sent a fence, so it is at level 8 already.
-            NodeMessage::StaleFence { .. } => Level::V1,
-            NodeMessage::Heartbeat { .. }
-            | NodeMessage::LeadershipRequest
-            | NodeMessage::Leadership { .. }
-            | NodeMessage::ControllerCall { .. }
-            | NodeMessage::ControllerReply { .. }
-            | NodeMessage::AwaitTopics { .. }
-            | NodeMessage::AwaitTopicsReply { .. }
-            | NodeMessage::QuorumStatusRequest { .. }
-            | NodeMessage::QuorumStatusReply { .. }
-            | NodeMessage::ForwardRequest { .. }
-            | NodeMessage::VoterStatusRequest { .. }
-            | NodeMessage::VoterStatusReply { .. }
-            | NodeMessage::ForwardReply { .. } => Level::V1,
-            NodeMessage::RegistryRead { .. }
-            | NodeMessage::RegistryWrite { .. }
-            | NodeMessage::RegistryReply { .. } => Level::V3,
-            NodeMessage::DiskHistory { .. } => Level::V2,
-            NodeMessage::SurveyRequest { .. } | NodeMessage::SurveyReply { .. } => Level::V4,
-            NodeMessage::SetAsideRequest { .. }
-            | NodeMessage::StandingRequest { .. }
-            | NodeMessage::EntryRequest { .. }
-            | NodeMessage::Relayed { .. }
-            | NodeMessage::DetourProbe { .. }
-            | NodeMessage::ReplicaReply { .. } => Level::V6,
-            NodeMessage::ClockRequest { .. } | NodeMessage::Stopping { .. } => Level::V7,
-            // The receiver sent a `DiskHistory`, so it supports level 2. It may be the only node that can
-            // bring the sender to that level, so the reply must not be dropped.
-            NodeMessage::DiskHistoryReply { .. } => Level::V1,
-        }
+        matches!(
+            self,
+            NodeMessage::ForwardRequest { .. }
+                | NodeMessage::ForwardReply { .. }
+                | NodeMessage::StaleFence { .. }
+                | NodeMessage::LeadershipRequest
+                | NodeMessage::Leadership { .. }
+                | NodeMessage::ControllerCall { .. }
+                | NodeMessage::ControllerReply { .. }
+                | NodeMessage::AwaitTopics { .. }
+                | NodeMessage::AwaitTopicsReply { .. }
+                | NodeMessage::RegistryRead { .. }
+                | NodeMessage::RegistryWrite { .. }
+                | NodeMessage::RegistryReply { .. }
+        )
     }
 }
 
@@ -532,6 +469,10 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::testing::{LEVEL_REPORT, heartbeat};
+
+    const FENCE: RequestFence =
+        RequestFence { connection: None, sequence: 1, time: LogicalTime { incarnation: 1, tick: 2 } };
 
     fn encode_to_bytes(message: &NodeMessage) -> Bytes {
         Bytes::from(PeerMessage::Node(message.clone()).encode().concat())
@@ -559,32 +500,20 @@ mod tests {
 
     fn any_message() -> impl Strategy<Value = NodeMessage> {
         prop_oneof![
-            (any::<u64>(), any::<u64>(), any::<Option<u128>>()).prop_map(
-                |(incarnation, leadership_version, origin)| {
-                    let levels =
-                        origin.map(|id| LevelReport { origin: DirectoryId(id), ..LevelReport::RELEASE_0_1 });
-                    NodeMessage::Heartbeat {
-                        incarnation,
-                        leadership_version,
-                        levels,
-                        condition: None,
-                        time: None,
-                    }
-                }
-            ),
+            Just(heartbeat()),
             Just(NodeMessage::LeadershipRequest),
-            (any::<(u64, u64, Option<u64>)>(), prop::collection::vec(any_leader_change(), 0..5)).prop_map(
+            (any::<(u64, u64, u64)>(), prop::collection::vec(any_leader_change(), 0..5)).prop_map(
                 |((from_version, to_version, incarnation), changes)| NodeMessage::Leadership {
                     from_version,
                     to_version,
                     changes,
                     incarnation,
-                    time: None
+                    time: FENCE.time
                 }
             ),
             (any::<u64>(), any_payload()).prop_map(|(call_id, command)| NodeMessage::ControllerCall {
                 call_id,
-                fence: None,
+                fence: FENCE,
                 command
             }),
             (any::<u64>(), prop::option::of(any_payload()))
@@ -600,7 +529,7 @@ mod tests {
                 .prop_map(|(call_id, from)| NodeMessage::RegistryRead { call_id, from }),
             (any::<u64>(), any_payload()).prop_map(|(call_id, command)| NodeMessage::RegistryWrite {
                 call_id,
-                fence: None,
+                fence: FENCE,
                 command
             }),
             (any::<u64>(), prop::option::of(any_payload()))
@@ -656,32 +585,17 @@ mod tests {
     }
 
     #[test]
-    fn heartbeat_with_levels_encoding_is_stable() {
-        let stored = chronik_log::StoredLevels { required: Level::V2, active: Level::V1 };
-        let levels = Some(LevelReport { stored, origin: DirectoryId(9), ..LevelReport::RELEASE_0_1 });
-        let bytes = encode_to_bytes(&NodeMessage::Heartbeat {
-            incarnation: 3,
-            leadership_version: 4,
-            levels,
-            condition: None,
-            time: None,
-        });
-        assert_eq!(bytes[..17], [1, 0, 0, 0, 0, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0, 4]);
-        assert_eq!(bytes[17..31], [0, 1, 0, 1, 0, 0, 0, 1, 0, 0, 0, 2, 0, 1], "supported and stored levels");
-        assert_eq!(bytes[31..], 9_u128.to_be_bytes());
-    }
-
-    #[test]
     fn oversized_count_is_rejected_before_allocation() {
         let empty = NodeMessage::Leadership {
             from_version: 1,
             to_version: 1,
             changes: vec![],
-            incarnation: None,
-            time: None,
+            incarnation: 1,
+            time: FENCE.time,
         };
         let mut bytes = encode_to_bytes(&empty).to_vec();
-        *bytes.last_chunk_mut().unwrap() = u32::MAX.to_be_bytes();
+        // The count follows the kind and the two versions.
+        bytes[17..21].fill(u8::MAX);
         let error = PeerMessage::decode(bytes.into()).unwrap_err();
         assert!(matches!(error.kind, DecodeErrorKind::ArrayTooLong { .. }));
         assert_eq!(error.at, "node message Leadership");
@@ -693,8 +607,8 @@ mod tests {
         let directory = DirectoryId(1);
         let members = (0..=IDENTITY_MEMBERS_MAX as i32).map(|node| (NodeId(node), directory)).collect();
         for message in [
-            NodeMessage::ControllerCall { call_id: 1, fence: None, command },
-            NodeMessage::VoterStatusReply { incarnation: 1, directory, members, levels: None },
+            NodeMessage::ControllerCall { call_id: 1, fence: FENCE, command },
+            NodeMessage::VoterStatusReply { incarnation: 1, directory, members, levels: LEVEL_REPORT },
         ] {
             let error = PeerMessage::decode(encode_to_bytes(&message)).unwrap_err();
             assert!(matches!(error.kind, DecodeErrorKind::TooLarge { .. }), "{error}");

@@ -4,14 +4,11 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use chronik_log::StoredLevels;
 use chronik_metadata::CommandId;
 use chronik_replica::ReachedLimits;
 use chronik_sorted::SortedMap;
-use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 use parking_lot::Mutex;
-use tokio::sync::watch;
 
 use super::calls::{Call, CallResponse, PendingCalls};
 use super::message::{NodeMessage, PeerMessage};
@@ -26,7 +23,6 @@ pub(crate) struct TooManyCalls;
 pub struct NodeRpc {
     node: NodeId,
     incarnation: u64,
-    levels: watch::Receiver<StoredLevels>,
     outbox: Mutex<Vec<(NodeId, NodeMessage)>>,
     /// The relay of each peer whose link is cut (see `shard::cluster::detours`).
     detours: Mutex<SortedMap<NodeId, NodeId>>,
@@ -39,17 +35,11 @@ pub struct NodeRpc {
 }
 
 impl NodeRpc {
-    /// Creates the endpoint. Only messages that the active cluster level in `levels` allows are sent. `wake`
-    /// notifies the I/O layer that the outbox is not empty.
-    pub(crate) fn new(
-        config: &BrokerConfig,
-        levels: watch::Receiver<StoredLevels>,
-        wake: Arc<dyn Fn() + Send + Sync>,
-    ) -> NodeRpc {
+    /// Creates the endpoint. `wake` notifies the I/O layer that the outbox is not empty.
+    pub(crate) fn new(config: &BrokerConfig, wake: Arc<dyn Fn() + Send + Sync>) -> NodeRpc {
         NodeRpc {
             node: config.node,
             incarnation: config.incarnation,
-            levels,
             outbox: Mutex::default(),
             detours: Mutex::default(),
             wake,
@@ -63,19 +53,12 @@ impl NodeRpc {
     /// Queues a message for another node.
     ///
     /// The message is dropped if the outbox is full, which is safe because every sender retries or recovers.
-    /// A message that requires a higher cluster level than this node has activated is dropped too; it can
-    /// only be a response to a peer that activated the level earlier.
     pub(crate) fn send(&self, to: NodeId, message: NodeMessage) {
         let via = self.detours.lock().get(&to).copied();
         match via.filter(|_| message.may_be_relayed()) {
             Some(via) => self.send_through(via, to, message),
             None => self.enqueue(to, message),
         }
-    }
-
-    /// Whether the cluster level allows fences in messages.
-    pub(crate) fn sends_fences(&self) -> bool {
-        self.levels.borrow().active >= Level::V8
     }
 
     /// Sends the message that `message` builds from a new call id.
@@ -114,10 +97,6 @@ impl NodeRpc {
     }
 
     fn enqueue(&self, to: NodeId, message: NodeMessage) {
-        if message.required_level() > self.levels.borrow().active {
-            tracing::debug!(peer = to.0, "dropping a message above this node's cluster level");
-            return;
-        }
         let mut outbox = self.outbox.lock();
         if outbox.len() < limits::NODE_OUTBOX_MAX {
             outbox.push((to, message));

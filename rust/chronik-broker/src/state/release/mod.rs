@@ -19,8 +19,6 @@ pub(crate) struct Release(pub(crate) u8, pub(crate) u8);
 impl Release {
     /// The release whose API versions chronik implements.
     pub(crate) const LATEST: Release = Release(4, 4);
-    /// The latest release that all nodes support below cluster level 7. Requests can be forwarded to any node.
-    pub(crate) const LATEST_BELOW_LEVEL_7: Release = Release(4, 3);
 
     /// Returns the release that a broker's configuration selects. The catalogue has validated the value.
     pub(crate) fn from_config(config: &SortedMap<String, String>) -> Release {

@@ -28,19 +28,17 @@ use crate::limits;
 pub(crate) enum AdminRequest {
     /// Requests the disks with which the cluster was bootstrapped, and the addresses of its nodes.
     Join,
-    /// Raises the cluster level to the given one. Release 0.1 closes the connection instead of responding.
+    /// Raises the cluster level to the given one.
     RaiseLevel(Level),
-    /// Removes a node in a single request. The `remove` command of release 0.1 sends this.
-    Remove(NodeId),
     /// Starts to remove a node.
     StartRemoval(NodeId),
     /// Finishes a removal, or reports its progress after a short wait.
     FinishRemoval(NodeId),
     /// Cancels a removal.
     CancelRemoval(NodeId),
-    /// Turns the connection into a backup session. Only for nodes that support level 6.
+    /// Turns the connection into a backup session.
     Backup,
-    /// Announces a Kafka request, which follows the response. Only for nodes that support level 6.
+    /// Announces a Kafka request, which follows the response.
     Kafka,
 }
 
@@ -69,7 +67,6 @@ pub(crate) enum AdminResponse {
 
 coded_enum!(AdminRequest, "admin request" {
     0 => Join,
-    1 => Remove(node),
     2 => StartRemoval(node),
     3 => FinishRemoval(node),
     4 => CancelRemoval(node),
@@ -127,7 +124,6 @@ impl AdminRequest {
             AdminRequest::Join | AdminRequest::Backup | AdminRequest::Kafka => {
                 limits::PEER_ADMIN_REQUEST_TIMEOUT
             }
-            AdminRequest::Remove(_) => limits::DRAIN_TIMEOUT + limits::PEER_ADMIN_REQUEST_TIMEOUT,
             AdminRequest::StartRemoval(_)
             | AdminRequest::FinishRemoval(_)
             | AdminRequest::CancelRemoval(_) => limits::ADMIN_TIMEOUT + limits::PEER_ADMIN_REQUEST_TIMEOUT,
@@ -244,7 +240,6 @@ mod tests {
             prop_assert_eq!(run(AdminResponse::receive(&mut &bytes[..])).unwrap(), response);
             let others = [AdminRequest::Join, AdminRequest::RaiseLevel(Level::V2)];
             let about = [
-                AdminRequest::Remove,
                 AdminRequest::StartRemoval,
                 AdminRequest::FinishRemoval,
                 AdminRequest::CancelRemoval,
@@ -267,8 +262,8 @@ mod tests {
     #[test]
     fn admin_wire_format_is_stable() {
         let mut bytes = Vec::new();
-        run(AdminRequest::Remove(NodeId(4)).send(&mut bytes)).unwrap();
-        assert_eq!(bytes, b"\0\0\0\x05\x01\0\0\0\x04");
+        run(AdminRequest::StartRemoval(NodeId(4)).send(&mut bytes)).unwrap();
+        assert_eq!(bytes, b"\0\0\0\x05\x02\0\0\0\x04");
         bytes.clear();
         let initial_members = InitialMembers::from([(NodeId(1), DirectoryId(5))]);
         let nodes = SortedMap::from([(NodeId(2), "h:1".to_owned())]);

@@ -9,7 +9,6 @@ use std::rc::{Rc, Weak};
 
 use chronik_broker::backup::{BackupRequest, BackupResponse, BackupSession};
 use chronik_wire::coded::Coded;
-use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 use tokio::time::timeout;
 
@@ -41,12 +40,6 @@ impl BackupConnection {
         let (stream, theirs) = dialed.map_err(|error| format!("cannot connect to {address}: {error}"))?;
         if theirs.from != node {
             return Err(format!("node {} is at its address {address}", theirs.from));
-        }
-        if theirs.support.max < Level::V6 {
-            return Err(format!(
-                "it runs {}; upgrade it, or use the `backup` command of its release",
-                theirs.support
-            ));
         }
         Ok(BackupConnection::open(stream, &AdminRequest::Backup).await?.0)
     }

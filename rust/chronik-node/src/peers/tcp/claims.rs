@@ -138,8 +138,6 @@ impl Peers {
 #[cfg(test)]
 mod tests {
     use chronik_sorted::SortedMap;
-    use chronik_wire::level::{Level, LevelSupport};
-    use tokio::net::TcpStream;
 
     use super::super::testing::{
         CLOSED_PORT, PEER, TestNode, accept_as_peer, bind_peer_listener, is_closed, peer_handshake, run,
@@ -153,21 +151,15 @@ mod tests {
             let (listener, addresses) = bind_peer_listener().await;
             let clone = Handshake { address: addresses[&PEER].clone(), ..peer_handshake(6) };
             let node = TestNode::start(addresses).await;
-            let dialed = accept_as_peer(&listener, 5).await;
+            let _dialed = accept_as_peer(&listener, 5).await;
             let respond_to_probe = async {
                 let (mut probe, _) = listener.accept().await.unwrap();
                 peer_handshake(5).send(&mut probe).await.unwrap();
                 probe
             };
             let ((response, mut stream), _probe) =
-                tokio::join!(node.connect_as_peer(clone.clone()), respond_to_probe);
+                tokio::join!(node.connect_as_peer(clone), respond_to_probe);
             assert!(response.admission == Admission::Duplicate && is_closed(&mut stream).await);
-            drop((listener, dialed));
-            // Release 0.6 would take the rejection for its removal, so it gets no response.
-            let support = LevelSupport { max: Level::V6, ..LevelSupport::CURRENT };
-            let mut stream = TcpStream::connect(node.address).await.unwrap();
-            Handshake { support, ..clone }.send(&mut stream).await.unwrap();
-            assert!(is_closed(&mut stream).await);
             node.scope.abort_all_and_wait().await;
         });
     }

@@ -19,8 +19,8 @@ use std::io;
 use chronik_log::StoredLevels;
 use chronik_wire::codec::{DecodeError, Reader};
 use chronik_wire::coded::formats::{Short, Trailing};
-use chronik_wire::coded::{Coded, Format, coded_enum, coded_struct, encoded_bytes};
-use chronik_wire::level::{Level, LevelSupport};
+use chronik_wire::coded::{Coded, coded_enum, coded_struct};
+use chronik_wire::level::{Level, LevelSupport, ReleaseVersion};
 use chronik_wire::types::{DirectoryId, NodeId};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 
@@ -31,6 +31,9 @@ const MAGIC: u32 = 0x4348_524b;
 /// The version of the peer protocol. Nodes with different versions reject each other, so releases use cluster
 /// levels for compatible changes instead.
 const PROTOCOL_VERSION: u16 = 2;
+
+const UPGRADE_REMEDY: &str = "for a rolling upgrade, first run release 0.8 on every node and raise the level with its \
+     `chronik-server level --raise`; otherwise stop all nodes, and then start them with this release";
 
 /// The target node ID for a dialer that accepts whichever node is at the address. Such a connection carries
 /// an admin request instead of peer messages.
@@ -53,16 +56,15 @@ pub(crate) struct Handshake {
     /// The `host:port` of the sender's peer listener, or empty if it has none.
     pub(crate) address: String,
     pub(crate) admission: Admission,
-    /// The cluster levels that the sender's binary supports. This field and `levels` are encoded after the
-    /// address, where release 0.1 stops reading.
+    /// The cluster levels that the sender's binary supports.
     pub(crate) support: LevelSupport,
     /// The cluster level stored on the sender's disk.
     pub(crate) levels: StoredLevels,
     /// The first disk with which the sender's cluster was bootstrapped. Unlike the cluster ID, it is known before
     /// the metadata log is applied, so it keeps a restarting member of a lost cluster out of the recovered one. It
-    /// is encoded only if it is known. Releases before 0.4 ignore it.
+    /// is encoded only if it is known.
     pub(crate) origin: Option<DirectoryId>,
-    /// The dialer's shard, if the connection is a lane. It requires `origin`, and a peer that supports level 6.
+    /// The dialer's shard, if the connection is a lane. It requires `origin`.
     pub(crate) lane: Option<u16>,
 }
 
@@ -74,8 +76,8 @@ coded_struct!(Handshake {
     to: NodeId,
     incarnation: u64,
     address: String as Short,
-    support: LevelSupport as OrFirstRelease,
-    levels: StoredLevels as OrFirstRelease,
+    support: LevelSupport,
+    levels: StoredLevels,
     origin: Option<DirectoryId> as Trailing,
     lane: Option<u16> as Trailing,
 });
@@ -86,7 +88,7 @@ pub(crate) enum Admission {
     Accepted,
     /// The dialer has been removed from the cluster and should shut down.
     Removed,
-    /// See [`chronik_broker::ClaimDecision`] for this value and the next. Both require a dialer that supports level 7.
+    /// See [`chronik_broker::ClaimDecision`] for this value and the next.
     Deferred,
     Duplicate,
 }
@@ -97,33 +99,6 @@ coded_enum!(Admission, "admission" {
     2 => Deferred,
     3 => Duplicate,
 });
-
-/// A trailing field that has the value for release 0.1 if it is missing.
-struct OrFirstRelease;
-
-impl Format<LevelSupport> for OrFirstRelease {
-    const BYTES_MIN: usize = 0;
-
-    fn put(value: &LevelSupport, out: &mut Vec<u8>) {
-        value.put(out);
-    }
-
-    fn get(from: &mut Reader) -> Result<LevelSupport, DecodeError> {
-        Ok(Trailing::get(from)?.unwrap_or(LevelSupport::RELEASE_0_1))
-    }
-}
-
-impl Format<StoredLevels> for OrFirstRelease {
-    const BYTES_MIN: usize = 0;
-
-    fn put(value: &StoredLevels, out: &mut Vec<u8>) {
-        value.put(out);
-    }
-
-    fn get(from: &mut Reader) -> Result<StoredLevels, DecodeError> {
-        Ok(Trailing::get(from)?.unwrap_or(StoredLevels::at(Level::V1)))
-    }
-}
 
 /// Hashes a cluster name or ID with 128-bit FNV-1a. The hash only has to be the same on every node, so it is
 /// not cryptographic.
@@ -179,6 +154,15 @@ pub(crate) enum HandshakeError {
         /// The level that this node requires.
         required: Level,
     },
+    /// The peer runs at a lower level than this release speaks.
+    #[error(
+        "node {from} runs release {release} at cluster level {level}, but this release needs level {}; {UPGRADE_REMEDY}",
+        Level::OLDEST
+    )]
+    PeerAtLowerLevel { from: NodeId, release: ReleaseVersion, level: Level },
+    /// The handshake ends before the levels.
+    #[error("the peer reports no cluster level, as in release 0.1; {UPGRADE_REMEDY}")]
+    NoLevel,
     /// This node does not support the level that the peer requires.
     #[error("the cluster requires level {required}, but this is {support}; upgrade this binary")]
     Outdated {
@@ -282,13 +266,10 @@ impl Handshake {
         if theirs != PROTOCOL_VERSION {
             return Err(HandshakeError::Version { theirs });
         }
-        let received_bytes = frame.remaining();
-        let handshake = Handshake::get(&mut frame)?;
-        // Only release 0.1 omits the levels. In any other handshake, a missing field means that it is truncated.
-        if handshake.support != LevelSupport::RELEASE_0_1 && encoded_bytes(&handshake) > received_bytes {
-            return Err(HandshakeError::NotAPeer);
-        }
-        Ok(handshake)
+        let handshake = Handshake::get(&mut frame);
+        handshake.map_err(|_| {
+            if frame.remaining() == 0 { HandshakeError::NoLevel } else { HandshakeError::NotAPeer }
+        })
     }
 
     /// Validates the other side's handshake against this one: cluster name and ID, removal flag, target node
@@ -310,7 +291,7 @@ impl Handshake {
         if theirs.levels.required > self.support.max {
             return Err(HandshakeError::Outdated { support: self.support, required: theirs.levels.required });
         }
-        // An admin request from an outdated binary is rejected in the response instead, because release 0.1
+        // An admin request from an outdated binary is rejected in the response instead, because its command
         // shows that reason to the operator.
         if theirs.to == ANY_NODE { Ok(()) } else { self.check_level_support(theirs) }
     }
@@ -320,8 +301,22 @@ impl Handshake {
         self.origin.zip(own).is_some_and(|(theirs, own)| theirs != own)
     }
 
+    /// Checks that the sender does not run below [`Level::OLDEST`].
+    pub(crate) fn check_not_at_lower_level(&self) -> Result<(), HandshakeError> {
+        let Handshake {
+            from,
+            support: LevelSupport { release, max, .. },
+            levels: StoredLevels { active: level, .. },
+            ..
+        } = *self;
+        // A new disk of release 0.8 is at level 1 until it has learned the level of its cluster.
+        let is_new = level == Level::V1 && self.cluster_id == 0 && max >= Level::OLDEST;
+        (level >= Level::OLDEST || is_new).ok_or(HandshakeError::PeerAtLowerLevel { from, release, level })
+    }
+
     /// Checks that the other side supports the cluster level that this side requires.
     pub(super) fn check_level_support(&self, theirs: &Handshake) -> Result<(), HandshakeError> {
+        theirs.check_not_at_lower_level()?;
         let required = self.levels.required;
         if theirs.support.max < required {
             return Err(HandshakeError::PeerOutdated {
@@ -355,7 +350,7 @@ mod tests {
             address: "host:5001".to_owned(),
             admission: Admission::Accepted,
             support: LevelSupport::CURRENT,
-            levels: StoredLevels::at(Level::V1),
+            levels: StoredLevels::at(Level::OLDEST),
             origin: None,
             lane: None,
         }
@@ -391,17 +386,38 @@ mod tests {
         assert_eq!(bytes[..11], *b"\0\0\0\x50CHRK\0\x02\x01", "length, magic, version, removed");
         assert_eq!(bytes[11..43], *[7_u128.to_be_bytes(), 8_u128.to_be_bytes()].as_flattened());
         assert_eq!(bytes[43..70], *b"\0\0\0\x01\0\0\0\x02\0\0\0\0\0\0\0\x03\0\x09host:5001");
-        assert_eq!(bytes[70 + LevelSupport::BYTES_MIN..], [0, 1, 0, 1], "required and active level");
+        assert_eq!(bytes[70 + LevelSupport::BYTES_MIN..], [0, 8, 0, 8], "required and active level");
     }
 
     #[test]
-    fn release_0_1_handshake_is_accepted_only_at_level_1() {
+    fn a_handshake_that_ends_after_the_address_is_that_of_release_0_1() {
         let mut bytes = encode(&handshake(2, 1))[..70].to_vec();
         bytes[3] = 66;
-        let old = decode(&bytes).unwrap();
-        assert_eq!(old, Handshake { support: LevelSupport::RELEASE_0_1, ..handshake(2, 1) });
+        assert!(matches!(decode(&bytes), Err(HandshakeError::NoLevel)));
+    }
+
+    fn previous_release(level: Level) -> Handshake {
+        let support = LevelSupport { max: Level::OLDEST, ..LevelSupport::CURRENT };
+        Handshake { support, levels: StoredLevels::at(level), cluster_id: 8, ..handshake(2, 1) }
+    }
+
+    #[test]
+    fn a_peer_below_the_oldest_level_is_rejected_unless_its_disk_is_new() {
+        let validate = |theirs| handshake(1, 2).validate(&theirs);
+        for level in [Level::V1, Level::V7] {
+            assert!(matches!(
+                validate(previous_release(level)),
+                Err(HandshakeError::PeerAtLowerLevel { .. })
+            ));
+        }
+        assert!(validate(Handshake { cluster_id: 0, ..previous_release(Level::V1) }).is_ok());
+    }
+
+    #[test]
+    fn the_previous_release_is_accepted_until_the_level_rises() {
+        let old = previous_release(Level::OLDEST);
         assert!(handshake(1, 2).validate(&old).is_ok());
-        let raised = Handshake { levels: StoredLevels::at(Level::V2), ..handshake(1, 2) };
+        let raised = Handshake { levels: StoredLevels::at(Level::LATEST), ..handshake(1, 2) };
         assert!(matches!(raised.validate(&old), Err(HandshakeError::PeerOutdated { from: NodeId(2), .. })));
         assert!(matches!(old.validate(&raised), Err(HandshakeError::Outdated { .. })));
         assert!(
@@ -451,7 +467,7 @@ mod tests {
         assert!(matches!(decode(&[0, 0, 0, 40]), Err(HandshakeError::Socket(_))));
         let mut without_levels = encode(&handshake(1, 2));
         without_levels[3] -= 4;
-        assert!(matches!(decode(&without_levels), Err(HandshakeError::NotAPeer)));
+        assert!(matches!(decode(&without_levels), Err(HandshakeError::NoLevel)));
         let mut newer = encode(&handshake(1, 2));
         newer[9] = 9;
         assert!(matches!(decode(&newer), Err(HandshakeError::Version { theirs: 9 })));

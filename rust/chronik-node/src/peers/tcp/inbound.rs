@@ -10,7 +10,6 @@ use std::rc::{Rc, Weak};
 use chronik_broker::PeerMessage;
 use chronik_transport::frames::FrameReader;
 use chronik_wire::frame::FrameLimits;
-use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 use tokio::net::TcpStream;
 
@@ -190,9 +189,6 @@ impl Peers {
             if is_main {
                 own.admission = self.check_inbound_claim(&peer, &theirs).await;
             }
-            if own.admission != Admission::Accepted && theirs.support.max < Level::V7 {
-                return Ok(None);
-            }
         }
         // Send this node's handshake even if the dialer's is invalid, so that the dialer can detect and report a
         // mismatch too.
@@ -272,7 +268,7 @@ mod tests {
 
     use chronik_log::StoredLevels;
     use chronik_sorted::SortedMap;
-    use chronik_wire::level::LevelSupport;
+    use chronik_wire::level::{Level, LevelSupport};
     use tokio::net::TcpListener;
 
     use super::super::admin::{AdminRequest, AdminResponse};
@@ -299,13 +295,16 @@ mod tests {
     }
 
     #[test]
-    fn release_0_1_is_disconnected_and_rejected_once_level_2_is_required() {
+    fn the_previous_release_is_disconnected_and_rejected_once_the_next_level_is_required() {
         run(async {
             let node = TestNode::start(SortedMap::from([(PEER, CLOSED_PORT.to_owned())])).await;
-            let old = Handshake { support: LevelSupport::RELEASE_0_1, ..peer_handshake(5) };
+            let old = Handshake {
+                support: LevelSupport { max: Level::OLDEST, ..LevelSupport::CURRENT },
+                ..peer_handshake(5)
+            };
             let (_, mut stream) = node.connect_as_peer(old.clone()).await;
             wait_until(|| node.peers.known.borrow()[&PEER].incarnation.get() == Some(5)).await;
-            node.levels.send_replace(StoredLevels { required: Level::V2, active: Level::V1 });
+            node.levels.send_replace(StoredLevels { required: Level::LATEST, active: Level::OLDEST });
             assert!(is_closed(&mut stream).await);
             let (_, mut stream) = node.connect_as_peer(old.clone()).await;
             assert!(is_closed(&mut stream).await);
@@ -313,7 +312,7 @@ mod tests {
             AdminRequest::Join.send(&mut stream).await.unwrap();
             let response = AdminResponse::receive(&mut stream).await.unwrap();
             assert!(
-                matches!(&response, AdminResponse::Rejected(reason) if reason.contains("requires level 2")),
+                matches!(&response, AdminResponse::Rejected(reason) if reason.contains("requires level 9")),
                 "{response:?}"
             );
             node.scope.abort_all_and_wait().await;

@@ -160,15 +160,6 @@ impl Peers {
             AdminRequest::Join | AdminRequest::RaiseLevel(_) | AdminRequest::Backup | AdminRequest::Kafka => {
                 return None;
             }
-            AdminRequest::Remove(node) => {
-                match broker.start_removal(node, deadline_after(limits::ADMIN_TIMEOUT)).await {
-                    Ok(_) => broker
-                        .finish_removal(node, deadline_after(limits::DRAIN_TIMEOUT))
-                        .await
-                        .map(|()| AdminResponse::Removed),
-                    Err(error) => Err(error),
-                }
-            }
             AdminRequest::StartRemoval(node) => broker
                 .start_removal(node, deadline_after(limits::ADMIN_TIMEOUT))
                 .await

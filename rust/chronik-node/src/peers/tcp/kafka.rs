@@ -12,7 +12,6 @@ use bytes::Bytes;
 use chronik_broker::Connection;
 use chronik_wire::api::ApiKey;
 use chronik_wire::coded::Coded;
-use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 use tokio::time::timeout;
 
@@ -23,7 +22,7 @@ use super::{Handshake, HandshakeError, PeerSecurity, dial};
 use crate::limits;
 use crate::shard::Shard;
 
-/// The Kafka APIs that the Raft listener serves, each with a version that every release with level 6 supports.
+/// The Kafka APIs that the Raft listener serves, each with a version that the previous release supports too.
 pub const ADMIN_APIS: [(ApiKey, i16); 8] = [
     (ApiKey::AlterPartitionReassignments, 0),
     (ApiKey::DescribeConfigs, 4),
@@ -67,12 +66,6 @@ pub(crate) async fn call(
     let (mut stream, theirs) = dial::dial(address, own, security).await?;
     if theirs.from != node {
         return Err(AdminCallError::Unavailable(format!("node {} is at this address", theirs.from)));
-    }
-    if theirs.support.max < Level::V6 {
-        return Err(AdminCallError::Unsupported(format!(
-            "it runs {}; upgrade it, or use the `chronik cluster` command of the Python package",
-            theirs.support
-        )));
     }
     let exchange = async {
         AdminRequest::Kafka.send(&mut stream).await.map_err(HandshakeError::from)?;

@@ -6,8 +6,8 @@
 //! large frame and for the socket buffers, which on a slow link takes longer than the election timeout.
 //!
 //! Shard 0 dials, accepts and authenticates a lane like any connection, and then passes its socket to the shard. A lane
-//! ends with the main connection. A shard without a lane sends through shard 0, as it always does to a release before
-//! 0.6. Raft tolerates the reordering that a change between the two causes.
+//! ends with the main connection. A shard without a lane sends through shard 0. Raft tolerates the
+//! reordering that a change between the two causes.
 
 use std::cell::RefCell;
 use std::rc::{Rc, Weak};
@@ -17,7 +17,6 @@ use chronik_broker::{LocalFuture, PeerMessage};
 use chronik_sorted::SortedMap;
 use chronik_transport::peers::SendMode;
 use chronik_transport::peers::SendQueue;
-use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
@@ -106,7 +105,7 @@ impl Peers {
     /// Starts to maintain the lanes that accompany a main connection. They close when the result is dropped.
     pub(super) fn start_lanes(self: &Rc<Self>, outbound: &Rc<Outbound>, theirs: &Handshake) -> LaneTasks {
         let mut tasks = LaneTasks(Vec::new());
-        let Some(shard) = self.shard.upgrade().filter(|_| theirs.support.max >= Level::V6) else {
+        let Some(shard) = self.shard.upgrade() else {
             return tasks;
         };
         let Some(hosted) = shard.hosted_node(self.config.node) else { return tasks };

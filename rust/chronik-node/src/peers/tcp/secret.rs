@@ -21,7 +21,7 @@ use crate::system::random::secret_random;
 /// The first four bytes of the exchange. Read as the length of a handshake, the value is far too large, so a
 /// node without a secret closes the connection.
 const MAGIC: u32 = 0x4348_5253;
-/// Like [`MAGIC`], but asks for a proof of the listener's current secret. Nodes before release 0.6 close the connection.
+/// Like [`MAGIC`], but asks for a proof of the listener's current secret.
 const MAGIC_CURRENT: u32 = 0x4348_5254;
 const NONCE_BYTES: usize = 32;
 const DIALER_ROLE: &str = "caller";

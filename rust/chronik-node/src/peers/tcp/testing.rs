@@ -38,7 +38,7 @@ pub(super) fn peer_handshake(incarnation: u64) -> Handshake {
         address: CLOSED_PORT.to_owned(),
         admission: Admission::Accepted,
         support: LevelSupport::CURRENT,
-        levels: StoredLevels::at(Level::V1),
+        levels: StoredLevels::at(Level::OLDEST),
         origin: None,
         lane: None,
     }
@@ -92,7 +92,7 @@ impl TestNode {
             foreign_peers: None,
         };
         let counters = Arc::new(IoCounters::default());
-        let levels = tokio::sync::watch::Sender::new(StoredLevels::at(Level::V1));
+        let levels = tokio::sync::watch::Sender::new(StoredLevels::at(Level::OLDEST));
         let node_config =
             Arc::new(chronik_broker::testing::broker_config(config.node, &[config.node], 1, 1_000));
         let peers = Peers::start(

@@ -13,7 +13,7 @@ use raft::eraftpb::{Entry, Message, MessageType};
 
 use super::RaftMember;
 use crate::message::ReplicaMessage;
-use crate::shared::{Environment, Outbox};
+use crate::shared::Outbox;
 use crate::{entry, limits};
 
 impl RaftMember {
@@ -38,16 +38,9 @@ impl RaftMember {
         }
     }
 
-    /// If `message` is a probe, first sends the log checksum at its position (cluster level 2). A follower
-    /// that has different entries with the same terms then finds the mismatch before it appends to them or
-    /// acknowledges them.
-    pub(super) fn send_probe_checksum(
-        &self,
-        to: NodeId,
-        message: &Message,
-        env: &Environment,
-        outbox: &mut Outbox,
-    ) {
+    /// If `message` is a probe, first sends the log checksum at its position. A follower that has different entries
+    /// with the same terms then finds the mismatch before it appends to them or acknowledges them.
+    pub(super) fn send_probe_checksum(&self, to: NodeId, message: &Message, outbox: &mut Outbox) {
         let is_probe = message.get_msg_type() == MessageType::MsgAppend
             && self.progress(message.to).is_some_and(|progress| progress.state == ProgressState::Probe);
         if is_probe
@@ -55,12 +48,7 @@ impl RaftMember {
             && checkpoint.index > Index::ZERO
         {
             let term = Term(message.term);
-            outbox.send(
-                to,
-                self.key,
-                ReplicaMessage::Checksum { term, checkpoint, wants_reply: false },
-                env.level,
-            );
+            outbox.send(to, self.key, ReplicaMessage::Checksum { term, checkpoint, wants_reply: false });
         }
     }
 

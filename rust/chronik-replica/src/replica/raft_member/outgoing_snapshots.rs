@@ -4,7 +4,6 @@
 
 use bytes::Bytes;
 use chronik_log::Index;
-use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 use raft::eraftpb::Message;
 use raft::{ProgressState, SnapshotStatus};
@@ -36,37 +35,21 @@ impl RaftMember {
         self.snapshots_sent.retain(|sent| sent.to != to);
         let mut sent = OutgoingSnapshot { to, active_ms: env.now_ms, offered: None };
         let bytes = message.get_snapshot().data.len();
-        let outgoing = if env.level >= Level::V2 && bytes > env.config.snapshot_chunk_bytes {
+        let outgoing = if bytes > env.config.snapshot_chunk_bytes {
             env.snapshots_out.reserve(bytes).map(|memory| {
                 let data = std::mem::take(&mut message.mut_snapshot().data);
                 let id = SnapshotId::from_encoded(Index(message.get_snapshot().get_metadata().index), &data);
                 sent.offered = Some((id, data, memory));
                 ReplicaMessage::SnapshotOffer { message, id }
             })
-        } else if bytes > env.config.snapshot_message_bytes_max {
-            self.report_snapshot_too_large(to, bytes, env);
-            None
         } else {
             self.wrap_outgoing(message, env)
         };
         self.snapshots_sent.push(sent);
         if let Some(outgoing) = outgoing {
             env.counters.snapshots_sent.increment();
-            outbox.send(to, self.key, outgoing, env.level);
+            outbox.send(to, self.key, outgoing);
         }
-    }
-
-    fn report_snapshot_too_large(&self, to: NodeId, bytes: usize, env: &Environment) {
-        env.counters.snapshots_too_large.increment();
-        tracing::error!(
-            key = ?self.key,
-            node = %self.node,
-            follower = %to,
-            bytes,
-            limit = env.config.snapshot_message_bytes_max,
-            "snapshot is too large to send at cluster level 1, so the follower cannot catch up; upgrade all \
-             nodes and raise the cluster level"
-        );
     }
 
     /// Sends a chunk. A request for a snapshot that is no longer on offer is ignored; a new offer will follow.
@@ -84,7 +67,7 @@ impl RaftMember {
             sent.active_ms = env.now_ms;
             env.counters.snapshot_chunks_sent.increment();
             let bytes = data.slice(position..end);
-            outbox.send(to, self.key, ReplicaMessage::SnapshotChunk { id, position, bytes }, env.level);
+            outbox.send(to, self.key, ReplicaMessage::SnapshotChunk { id, position, bytes });
         }
     }
 

@@ -119,15 +119,15 @@ impl RaftMember {
                 continue;
             }
             self.attach_disk_space(to, &mut message, env);
-            self.send_probe_checksum(to, &message, env, outbox);
+            self.send_probe_checksum(to, &message, outbox);
             if is_oversized(&message) {
                 for message in
                     split_append(message).into_iter().filter_map(|part| self.wrap_outgoing(part, env))
                 {
-                    outbox.send(to, self.key, message, env.level);
+                    outbox.send(to, self.key, message);
                 }
             } else if let Some(message) = self.wrap_outgoing(message, env) {
-                outbox.send(to, self.key, message, env.level);
+                outbox.send(to, self.key, message);
             }
         }
     }
@@ -328,6 +328,6 @@ impl RaftMember {
         (rejection.reject_hint, rejection.log_term) = (last, log.term(last).unwrap_or(0));
         rejection.commit = log.committed;
         rejection.priority = self.disk_budget.effective_space(env).to_raft_priority();
-        outbox.send(to, self.key, ReplicaMessage::Raft(rejection), env.level);
+        outbox.send(to, self.key, ReplicaMessage::Raft(rejection));
     }
 }

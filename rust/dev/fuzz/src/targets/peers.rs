@@ -68,23 +68,18 @@ pub fn seeds() -> Vec<Vec<u8>> {
     let change =
         LeaderChange { key, leader: Some(NodeId(1)), epoch: LeaderEpoch(4), isr: vec![NodeId(1), NodeId(2)] };
     let bytes = Bytes::from_static(b"bytes");
+    let fence = RequestFence { connection: Some(2), sequence: 1, time: LogicalTime::default() };
     let nodes = [
-        NodeMessage::Heartbeat {
-            incarnation: 5,
-            leadership_version: 6,
-            levels: None,
-            condition: None,
-            time: None,
-        },
+        chronik_broker::testing::heartbeat(),
         NodeMessage::LeadershipRequest,
         NodeMessage::Leadership {
             from_version: 1,
             to_version: 2,
             changes: vec![change.clone(), change],
-            incarnation: Some(3),
-            time: None,
+            incarnation: 3,
+            time: fence.time,
         },
-        NodeMessage::ControllerCall { call_id: 1, fence: None, command: bytes.clone() },
+        NodeMessage::ControllerCall { call_id: 1, fence, command: bytes.clone() },
         NodeMessage::ControllerReply { call_id: 1, reply: Some(bytes.clone()) },
         NodeMessage::AwaitTopics { call_id: 1, applied: Offset(3), topics: vec![TopicId(1), TopicId(2)] },
         NodeMessage::AwaitTopicsReply { call_id: 1 },
@@ -93,13 +88,8 @@ pub fn seeds() -> Vec<Vec<u8>> {
         NodeMessage::SurveyRequest { call_id: 1, applied: Offset(3), partitions: vec![key] },
         NodeMessage::SurveyReply { call_id: 1, reply: sample_survey().encode().ok() },
         NodeMessage::RegistryRead { call_id: 1, from: Offset(3) },
-        NodeMessage::ForwardRequest {
-            call_id: 1,
-            fence: Some(RequestFence { connection: Some(2), sequence: 1, time: LogicalTime::default() }),
-            client: None,
-            frame: bytes.clone(),
-        },
-        NodeMessage::RegistryWrite { call_id: 1, fence: None, command: bytes.clone() },
+        NodeMessage::ForwardRequest { call_id: 1, fence: Some(fence), client: None, frame: bytes.clone() },
+        NodeMessage::RegistryWrite { call_id: 1, fence, command: bytes.clone() },
         NodeMessage::RegistryReply { call_id: 1, reply: Some(bytes.clone()) },
     ];
     let position =

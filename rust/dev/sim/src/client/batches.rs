@@ -6,7 +6,6 @@ use chronik_history::{ACKS_ALL, Call, Operation, Producer, SendArgs, SendResult,
 use chronik_splitmix::mix;
 use chronik_wire::batch::BatchBuilder;
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::level::Level;
 use chronik_wire::messages::produce::PartitionProduceResponse;
 use chronik_wire::types::NodeId;
 
@@ -91,8 +90,6 @@ impl Batch {
         let args = SendArgs {
             values: self.values.clone(),
             acks,
-            ungated: acks != ACKS_ALL
-                && client.workload.env.replica_watch.borrow().level(node) < Some(Level::V7),
             producer: self.producer,
             transaction: transaction.map(|transaction| transaction.name.clone()),
             ..SendArgs::default()

@@ -37,8 +37,7 @@ mod workload;
 use std::rc::Rc;
 
 use chronik_history::{Consistency, Operation, Status, Text};
-use chronik_wire::api::{ApiKey, Request};
-use chronik_wire::level::Level;
+use chronik_wire::api::Request;
 use chronik_wire::types::{NodeId, PartitionIndex, PartitionKey, TopicId};
 
 use crate::random::{Random, SharedRandom};
@@ -188,11 +187,7 @@ impl Client {
         version: i16,
         request: &R,
     ) -> Result<R::Response, CallError> {
-        // Below level 8, a late commit can replace one that another node has forwarded, as the manual states.
-        let lacks_fence = matches!(R::KEY, ApiKey::OffsetCommit | ApiKey::TxnOffsetCommit | ApiKey::EndTxn)
-            && self.workload.env.replica_watch.borrow().level(node) < Some(Level::V8);
-        let pinned = pinned || (self.is_pinned && !lacks_fence);
-        self.send_with_timeout(self.timeout_us(), node, pinned, version, request).await
+        self.send_with_timeout(self.timeout_us(), node, pinned || self.is_pinned, version, request).await
     }
 
     async fn send_with_timeout<R: Request>(

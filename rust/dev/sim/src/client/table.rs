@@ -117,8 +117,7 @@ pub(super) async fn read_table_repeatedly(client: Client, table: Rc<Table>) {
             continue;
         };
         let took_ms = env.now_us().div_ceil(1_000) - started_ms;
-        // Below level 8, a late compaction shortens the retention, as the manual states.
-        if took_ms < retention_ms && client.workload.is_latest_level {
+        if took_ms < retention_ms {
             client.workload.observations.record_rare_path("tables_compared");
             if let Some(wrong) = table.describe_wrong_key(&read, end.max(acknowledged_end)) {
                 let when =

@@ -33,8 +33,6 @@ pub(crate) struct Workload {
     pub(super) env: Rc<Environment>,
     pub(super) plan: WorkloadPlan,
     pub(super) size_limits: SizeLimits,
-    /// Whether the cluster has the latest level from its start.
-    pub(super) is_latest_level: bool,
     pub(crate) observations: Observations,
     /// The nodes that clients know at the start.
     bootstrap_nodes: Vec<NodeId>,
@@ -55,7 +53,6 @@ impl Workload {
             env: Rc::clone(env),
             plan: plan.workload.clone(),
             size_limits: SizeLimits::of(plan),
-            is_latest_level: !plan.cluster.previous_release,
             observations: Observations::new(env, plan.cluster.slowest_clock_per_mille()),
             known_nodes: RefCell::new(bootstrap_nodes.clone()),
             bootstrap_nodes,

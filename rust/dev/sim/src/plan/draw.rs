@@ -87,7 +87,7 @@ fn draw_cluster(random: &mut Random) -> ClusterPlan {
         scrubs: false,
         misconfigured_node: None,
         previous_release: false,
-        previous_level: None,
+        read_index_rounds: false,
         compacted: small_segments && segment_bytes.is_multiple_of(3),
         balancing: None,
         shards_max: None,

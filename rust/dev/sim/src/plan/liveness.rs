@@ -134,7 +134,7 @@ pub(super) fn draw_healthy_plan(seed: u64, duration_ms: u64) -> Plan {
     cluster.clock_per_mille = vec![1_000; cluster.nodes as usize];
     (cluster.durability, cluster.server_timers, cluster.tick_ms) = (SyncPlan::Fsync, true, 50);
     cluster.min_insync = cluster.min_insync.min(cluster.nodes / 2 + 1);
-    (cluster.previous_release, cluster.previous_level, cluster.scrubs) = (false, None, false);
+    (cluster.previous_release, cluster.read_index_rounds, cluster.scrubs) = (false, false, false);
     (network.noise, network.ordered) = (Noise::default(), true);
     cluster.maybe_add_shards(&mut Random::new(seed ^ 0x7368_6172_6473));
     workload.unclean_elections = false;

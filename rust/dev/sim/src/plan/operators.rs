@@ -4,8 +4,6 @@
 //! Each action has its own random generator, so that changing one does not change the other faults of a known
 //! seed.
 
-use chronik_wire::level::Level;
-
 use super::conditions::{draw_node_target, draw_start_times};
 use super::{ClusterPlan, CutShape, Fault, FaultKind, Target, Unsynced};
 use crate::random::Random;
@@ -33,18 +31,15 @@ pub(super) fn with_operator_actions(
 }
 
 /// In some plans, starts the cluster on the previous release. Its nodes are then upgraded, and some are
-/// rolled back and upgraded again, while an operator tries to raise the cluster level. The previous release
-/// supports either level 1, or the level before the latest, at which some clusters stay.
+/// rolled back and upgraded again. An operator tries to raise the cluster level, or it rises by itself, or it stays.
+/// About half of these plans use only ReadIndex rounds.
 fn draw_rolling_upgrade(random: &mut Random, cluster: &mut ClusterPlan, duration_ms: u64) -> Vec<Fault> {
-    cluster.previous_release = random.chance(200);
-    let mut stays_at_previous_level = false;
+    cluster.read_index_rounds = random.chance(200);
+    cluster.previous_release = cluster.read_index_rounds || random.chance(180);
     if !cluster.previous_release {
-        if !random.chance(180) {
-            return Vec::new();
-        }
-        (cluster.previous_release, cluster.previous_level) = (true, Some(Level::LATEST.0 - 1));
-        stays_at_previous_level = random.chance(300);
+        return Vec::new();
     }
+    let stays_at_previous_level = !cluster.read_index_rounds && random.chance(300);
     let mut faults =
         vec![Fault { at_ms: random.below(duration_ms * 2 / 3), for_ms: 0, kind: FaultKind::RaiseLevel }];
     let mut at_ms = 0;
@@ -61,7 +56,13 @@ fn draw_rolling_upgrade(random: &mut Random, cluster: &mut ClusterPlan, duration
         }
     }
     faults.retain(|fault| fault.at_ms < duration_ms);
-    faults.retain(|fault| !(stays_at_previous_level && fault.kind == FaultKind::RaiseLevel));
+    let rises_by_itself = !stays_at_previous_level && random.chance(400);
+    if rises_by_itself {
+        cluster.settings.push(format!("chronik.level.rise.delay.ms={}", random.below(duration_ms / 10)));
+    }
+    faults.retain(|fault| {
+        !((stays_at_previous_level || rises_by_itself) && fault.kind == FaultKind::RaiseLevel)
+    });
     faults
 }
 

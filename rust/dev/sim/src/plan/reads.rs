@@ -126,8 +126,7 @@ fn maybe_weaken_consistency(cluster: &mut ClusterPlan, random: &mut Random) {
 
 /// In some plans, delivers most messages a second time, so that old responses arrive while a new read waits.
 fn maybe_duplicate_most_messages(plan: &mut Plan, random: &mut Random) {
-    // Below level 6, every read uses a ReadIndex round. From that level on, rounds are rare.
-    let per_mille = if plan.cluster.previous_release { 300 } else { 50 };
+    let per_mille = if plan.cluster.read_index_rounds { 300 } else { 50 };
     // Late duplicates would keep idle partitions awake.
     if plan.cluster.idle_partitions == 0 && random.chance(per_mille) {
         let network = &mut plan.network;

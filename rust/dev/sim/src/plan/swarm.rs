@@ -5,7 +5,6 @@
 //! adds a random subset of the features that standard plans lack. Many plans have only one kind of fault.
 
 use chronik_sorted::SortedMap;
-use chronik_wire::level::Level;
 
 use super::balancing::needs_unchanged_cluster;
 use super::conditions::draw_start_times;
@@ -157,7 +156,7 @@ impl ClusterPlan {
         self.maybe_add_shards(random);
         self.memory_limit_mib = random.chance(500).then(|| random.log_uniform(MEMORY_MIB.0, MEMORY_MIB.1));
         if self.previous_release {
-            self.previous_level = Some(random.between(1, u64::from(Level::LATEST.0) - 1) as u16);
+            self.read_index_rounds = random.chance(700);
         }
         self.draw_settings(random);
     }

@@ -226,10 +226,7 @@ impl Simulation {
                 servers.update_each(victims, |server| server.disk.fill())
             }
             FaultKind::Upgrade { node } => releases::install_release(servers, NodeId(*node), Level::LATEST),
-            FaultKind::RollBack { node } => {
-                let level = servers.plan().previous_max_level();
-                releases::install_release(servers, NodeId(*node), level)
-            }
+            FaultKind::RollBack { node } => releases::install_release(servers, NodeId(*node), Level::OLDEST),
             FaultKind::RaiseLevel => changes.raise_cluster_level(),
             FaultKind::Throttle { bytes_per_second } => {
                 changes.throttle(*bytes_per_second, env.now_us() + fault.for_ms * 1_000)

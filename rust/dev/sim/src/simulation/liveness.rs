@@ -83,7 +83,7 @@ fn describe_compaction_backlog(servers: &Servers, key: PartitionKey, now_us: u64
     servers.healthy_replica_nodes(key).into_iter().find_map(|id| {
         let node = servers.node(id)?;
         let host = node.host_of(key).borrow();
-        let is_behind = !host.replica(key)?.is_compaction_caught_up(node.clock.wall_ms(now_us), host.level());
+        let is_behind = !host.replica(key)?.is_compaction_caught_up(node.clock.wall_ms(now_us));
         is_behind.then(|| format!("compaction has not caught up at node {id}"))
     })
 }

@@ -245,12 +245,11 @@ impl MembershipChanges {
     }
 
     /// Schedules the removal of a node that no other node can replace, and its cancellation at `until_us`.
-    /// Returns false if the cluster level does not support cancellation or if nodes have been added.
+    /// Returns false if nodes have been added.
     pub(super) fn schedule_mistaken_removal(&mut self, servers: &Servers, id: NodeId, until_us: u64) -> bool {
-        let can_cancel = servers.newest_image().is_some_and(|image| image.level >= Level::V2);
         let is_unchanged = servers.ids().len() == servers.plan().nodes as usize;
         let goal = ChangeGoal::RemovedByMistake(id, self.env.now_us() + WRONG_REMOVAL_DELAY_US, until_us);
-        can_cancel && is_unchanged && self.start_change(goal)
+        is_unchanged && self.start_change(goal)
     }
 
     /// Starts to repair a node that has lost data, with only the operator actions that the manual prescribes.

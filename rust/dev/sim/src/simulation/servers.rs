@@ -37,7 +37,7 @@ impl Servers {
             let per_mille = plan.clock_per_mille.get(index).copied().unwrap_or(1_000);
             let mut server = Server::new(per_mille, plan.sync_us, random);
             if plan.previous_release {
-                server.max_level = plan.previous_max_level();
+                server.max_level = chronik_wire::level::Level::OLDEST;
             }
             by_id.insert(id, server);
         }

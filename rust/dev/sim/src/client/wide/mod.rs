@@ -230,7 +230,7 @@ impl<'a> WideReader<'a> {
                 is_incremental && self.assigned.iter().any(AssignedPartition::is_new),
             ),
             ("wide_fetches_at_latest_level", level == Some(Level::LATEST)),
-            ("wide_fetches_at_previous_level", level == Some(Level(Level::LATEST.0 - 1))),
+            ("wide_fetches_at_previous_level", level == Some(Level::OLDEST)),
             ("sessions_across_level_rise", has_level_risen),
         ];
         paths.into_iter().filter(|(_, is_taken)| *is_taken).for_each(|(path, _)| self.count(path));

@@ -1,7 +1,6 @@
 //! Operator actions that delete files from a data directory or replace it with an older copy.
 
 use chronik_log::{Disk, DiskImage, MemDisk, UnsyncedPolicy, read_levels};
-use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 
 use crate::environment::Environment;
@@ -9,14 +8,11 @@ use crate::plan::SyncPlan;
 use crate::random::SharedRandom;
 use crate::simulation::servers::Servers;
 
-/// Whether a node can lose data now without breaking the guarantees. It must be running on an intact disk at
-/// cluster level 2 or higher, so that it notices the loss, and its groups must tolerate the loss of that
-/// disk.
+/// Whether a node can lose data now without breaking the guarantees. It must be running on an intact disk, and its
+/// groups must tolerate the loss of that disk.
 pub(super) fn can_safely_lose_data(servers: &Servers, id: NodeId) -> bool {
     let is_intact = servers.get(id).is_some_and(|server| !server.disk.is_corrupt());
-    let is_protected =
-        servers.node(id).is_some_and(|node| node.broker.node().membership.active_level() >= Level::V2);
-    is_intact && is_protected && servers.can_lose_disk(id)
+    is_intact && servers.node(id).is_some() && servers.can_lose_disk(id)
 }
 
 /// Stops a node and deletes random files or directories from its disk. Returns false and does nothing if the

@@ -1,7 +1,6 @@
 //! Simulates nodes that run different releases. The previous release is the current broker, limited to a
 //! lower cluster level.
 
-use chronik_broker::PeerMessage;
 use chronik_log::UnsyncedPolicy;
 use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
@@ -35,12 +34,11 @@ pub(super) fn start_installed_release(servers: &mut Servers, id: NodeId, coverag
     }
 }
 
-/// Returns whether the peer handshake would connect two nodes. Reports a violation if the receiver's release
-/// cannot read the message, or if the cluster level rose while one of the nodes runs the previous release.
+/// Returns whether the peer handshake would connect two nodes. Reports a violation if the cluster level rose
+/// while one of the nodes runs the previous release.
 pub(in crate::simulation) fn check_release_compatibility(
     servers: &mut Servers,
     (from, to): (NodeId, NodeId),
-    message: &PeerMessage,
 ) -> bool {
     let is_previous = |id: &NodeId| servers.get(*id).is_some_and(|server| server.max_level < Level::LATEST);
     let Some((previous, other)) = [(from, to), (to, from)].into_iter().find(|(id, _)| is_previous(id)) else {
@@ -55,19 +53,12 @@ pub(in crate::simulation) fn check_release_compatibility(
     // previous release, so nodes whose disk ever failed are exempt.
     let has_run_without_data_loss = servers.node(previous).is_some()
         && servers.get(previous).is_some_and(|server| !server.disk.has_ever_failed());
-    let max_level = servers.plan().previous_max_level();
     // A removed node runs until the operator stops it.
     let is_removed = servers.newest_image().is_some_and(|image| image.is_removed_from_cluster(previous));
-    if levels.active > max_level && has_run_without_data_loss && !is_removed {
+    if levels.active > Level::OLDEST && has_run_without_data_loss && !is_removed {
         servers
             .auditor
             .report_violation(format!("the level rose although node {previous} runs the previous release"));
     }
-    let connected = levels.required <= max_level;
-    if connected && previous == to && message.required_level() > max_level {
-        servers
-            .auditor
-            .report_violation(format!("node {from} sent {message:?} to the previous release at node {to}"));
-    }
-    connected
+    levels.required <= Level::OLDEST
 }

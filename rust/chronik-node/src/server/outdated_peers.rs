@@ -1,0 +1,51 @@
+//! Keeps a server from starting next to a peer that runs below [`Level::OLDEST`].
+//!
+//! A start upgrades the data directory (`broker/shard/upgrade.rs`). The node could then neither work with such a peer nor
+//! return to the earlier release, so this check runs before the start changes anything.
+
+use std::sync::Arc;
+
+use chronik_broker::stored::read_metadata;
+use chronik_log::{Disk, ReadOnlyDisk, read_levels};
+use chronik_sorted::SortedSet;
+use chronik_wire::level::Level;
+use futures_util::future::join_all;
+
+use super::joining::{admin_handshake, build_runtime};
+use super::options::NodeOptions;
+use crate::error::NodeError;
+use crate::network::address::HostPort;
+use crate::peers::tcp::{ANY_NODE, HandshakeError, PeerSecurity, admin};
+
+/// Fails if the node has yet to reach [`Level::OLDEST`], and a peer that responds runs below it.
+pub(super) fn check(options: &NodeOptions, security: &PeerSecurity) -> Result<(), NodeError> {
+    // The start itself reports a directory that cannot be read.
+    let disk =
+        options.data_dir.as_deref().map(|directory| Arc::new(ReadOnlyDisk::new(directory)) as Arc<dyn Disk>);
+    let stored = disk.as_ref().and_then(|disk| read_levels(&**disk).ok().flatten());
+    if stored.is_some_and(|stored| stored.active >= Level::OLDEST) {
+        return Ok(());
+    }
+    let others = options.peers.iter().filter(|(node, _)| **node != options.node).map(|(_, address)| address);
+    let mut addresses: SortedSet<String> = others.chain(&options.join).map(HostPort::to_string).collect();
+    // Nodes that joined later are only in the metadata.
+    if let Some(image) = disk.filter(|_| stored.is_some()).and_then(|disk| read_metadata(&disk).ok()) {
+        let others = image.brokers.values().filter(|broker| broker.id != options.node);
+        let endpoints = others.filter_map(|broker| broker.peer.clone());
+        addresses.extend(endpoints.map(|peer| HostPort { host: peer.host, port: peer.port }.to_string()));
+    }
+    let own = admin_handshake(ANY_NODE, &options.cluster_name, String::new());
+    let check_peer = async |address: &String| {
+        let theirs = admin::fetch_handshake(address, own.clone(), security).await;
+        match theirs.and_then(|theirs| theirs.check_not_at_lower_level()) {
+            Err(error @ (HandshakeError::PeerAtLowerLevel { .. } | HandshakeError::NoLevel)) => {
+                Err(NodeError::Start {
+                    node: options.node,
+                    problem: format!("at {address}, {error}. The data directory is unchanged"),
+                })
+            }
+            _ => Ok(()),
+        }
+    };
+    build_runtime()?.block_on(join_all(addresses.iter().map(check_peer))).into_iter().collect()
+}
