@@ -8,9 +8,12 @@ import subprocess
 import threading
 
 import pytest
-from kafka.protocol.admin import AlterClientQuotasRequest, AlterUserScramCredentialsRequest
+from kafka.protocol.admin import (
+    AlterUserScramCredentialsRequest,
+    CreateAclsRequest,
+    DeleteAclsRequest,
+)
 from kafka.protocol.metadata import MetadataRequest
-from kafka.protocol.producer import ProduceRequest
 
 import chronik
 from chronik.testing import wait_for
@@ -22,6 +25,8 @@ from tests.tools.parity.sasl import BEARER, PLAIN, SHA_256, SHA_512, bearer_toke
 from tests.tools.parity.secured import SaslConnection, credential
 
 TIMEOUT = 60
+TOPIC_AUTHORIZATION_FAILED = 29
+DENY, ALLOW = 2, 3
 PLAIN_LOGIN_MODULE = "org.apache.kafka.common.security.plain.PlainLoginModule"
 AUTHORIZER = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
 KEY_SET_URL = "sasl.oauthbearer.jwks.endpoint.url"
@@ -95,25 +100,47 @@ def test_denials_beyond_the_budget_are_counted_but_not_logged(tmp_path):
         assert 0 < len(node.log_lines("name=topic-")) < len(topics)
 
 
-def test_quota_for_a_principal_in_release_0_1_format_still_applies(tmp_path):
-    user = "2.5.4.5=#13023432"
-    config = {
+def test_a_deny_acl_in_the_spelling_of_release_0_1_stops_the_start_until_it_is_rewritten(tmp_path):
+    user, old = "2.5.4.5=#13023432", "SERIALNUMBER=42"
+    users = f'user_admin="secret" "user_{user}"="secret"'
+    config = AUTHORIZER | {
         "sasl.enabled.mechanisms": PLAIN,
-        "listener.name.sasl_plaintext.plain.sasl.jaas.config": f'{PLAIN_LOGIN_MODULE} required "user_{user}"="secret";',
+        "listener.name.sasl_plaintext.plain.sasl.jaas.config": f"{PLAIN_LOGIN_MODULE} required {users};",
+        "allow.everyone.if.no.acl.found": "true",
+        "super.users": "User:admin",
     }
-    quota = {
-        "entity": [{"entity_type": "user", "entity_name": "SERIALNUMBER=42"}],
-        "ops": [{"key": "producer_byte_rate", "value": 1.0, "remove": False}],
-    }
+
+    def connect(name):
+        return SaslConnection(node.address, name, PLAIN, plain_token(name, "secret"))
+
+    def acl(name, topic, permission):
+        resource = {"resource_type": 2, "resource_name": topic, "resource_pattern_type": 3}
+        return resource | {"principal": f"User:{name}", "host": "*", "operation": 2, "permission_type": permission}
+
+    def denied_topics():
+        with connect(user) as client:
+            topics = client.ask(MetadataRequest, topics=[{"name": "orders"}, {"name": "secret"}]).topics
+        return {topic.name for topic in topics if topic.error_code == TOPIC_AUTHORIZATION_FAILED}
+
+    with secured_server(tmp_path, "SASL_PLAINTEXT", config) as node, connect("admin") as admin:
+        admin.ask(CreateAclsRequest, creations=[acl("*", "secret", ALLOW), acl(old, "secret", DENY)])
+        assert denied_topics() == {"orders", "secret"}
+    command = secured_server(tmp_path, "SASL_PLAINTEXT", config).command
+    rejected = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT, check=False)
+    assert rejected.returncode == 2
+    assert f"a DENY ACL names User:{old} in the spelling of release 0.1" in rejected.stderr
+    assert "--set chronik.start.with.outdated.acls=true" in rejected.stderr
+    allowed = config | {"chronik.start.with.outdated.acls": "true"}
+    with secured_server(tmp_path, "SASL_PLAINTEXT", allowed) as node, connect("admin") as admin:
+        assert denied_topics() == {"orders", "secret"}
+        node.wait_for_log("create the ACL for the current spelling and delete the old one")
+        admin.ask(CreateAclsRequest, creations=[acl(user, "secret", DENY)])
+        resource = {"resource_type_filter": 2, "resource_name_filter": None, "pattern_type_filter": 3}
+        entry = {"principal_filter": f"User:{old}", "host_filter": None, "operation": 2, "permission_type": DENY}
+        admin.ask(DeleteAclsRequest, filters=[resource | entry])
+        assert denied_topics() == {"secret"}
     with secured_server(tmp_path, "SASL_PLAINTEXT", config) as node:
-        with SaslConnection(node.address, user, PLAIN, plain_token(user, "secret")) as client:
-            client.ask(AlterClientQuotasRequest, entries=[quota], validate_only=False)
-        with SaslConnection(node.address, user, PLAIN, plain_token(user, "secret")) as client:
-            response = client.ask(ProduceRequest, 12, acks=1, timeout_ms=9000, transactional_id=None, topic_data=[])
-        assert response.throttle_time_ms > 0
-        wait_for(
-            lambda: node.log_lines(f"User:SERIALNUMBER=42, as release 0.1 did; replace it with User:{user}"), TIMEOUT
-        )
+        assert denied_topics() == {"secret"}
 
 
 def test_a_test_cluster_reads_jaas_comments_and_signs_tokens_for_the_expected_audience():
@@ -132,8 +159,8 @@ def test_a_test_cluster_reads_jaas_comments_and_signs_tokens_for_the_expected_au
         assert try_authentication(address, BEARER, bearer_token(cluster.token("alice")))["served"]
 
 
-def test_a_common_name_with_special_characters_keeps_its_acls():
-    acls = [chronik.Acl("team#1", "read", topic="orders"), chronik.Acl("CN=admin", "read", topic="orders")]
+def test_a_common_name_with_special_characters_is_escaped_in_acls():
+    acls = [chronik.Acl(r"team\#1", "read", topic="orders"), chronik.Acl("CN=admin", "read", topic="orders")]
     with chronik.Cluster(3, http=True, security="SSL", acls=acls, topics=["orders"]) as cluster:
         for user, status in (("team#1", 200), ("CN=admin", 403)):
             web = WebClient(cluster.http_url, cluster.client_config(user, "aiokafka")["ssl_context"])
@@ -142,7 +169,7 @@ def test_a_common_name_with_special_characters_keeps_its_acls():
 
 @uses_openssl
 @needs_openssl
-def test_release_0_1_principal_names_work_with_a_warning_and_allow_no_impersonation(tmp_path):
+def test_only_kafkas_spelling_of_a_subject_gets_permissions(tmp_path):
     def principal_and_metrics_status(subject):
         context = ssl.create_default_context(cafile=authority.certificate)
         context.verify_flags &= ~ssl.VERIFY_X509_STRICT
@@ -155,17 +182,18 @@ def test_release_0_1_principal_names_work_with_a_warning_and_allow_no_impersonat
         "ssl.keystore.location": authority.issue("node"),
         "ssl.truststore.location": authority.certificate,
         "ssl.client.auth": "required",
-        "ssl.principal.mapping.rules": "RULE:^EMAIL=([^,]+),.*$/$1/,RULE:^CN=.*CN=([a-z]*)$/$1/,DEFAULT",
-        "super.users": "User:admin;User:SERIALNUMBER=42,CN=ops;User:ops@example.org",
+        "ssl.principal.mapping.rules": "RULE:^CN=.*CN=([a-z]*)$/$1/,DEFAULT",
+        "super.users": "User:admin;User:SERIALNUMBER=42,CN=ops;User:2.5.4.5=#13023433,CN=ops",
     }
     with secured_server(tmp_path, "SSL", config) as node:
         assert principal_and_metrics_status("/OU=CN=admin/CN=alice") == (r"CN=alice,OU=CN\=admin", 403)
-        assert principal_and_metrics_status("/CN=ops/serialNumber=43") == ("2.5.4.5=#13023433,CN=ops", 403)
-        assert principal_and_metrics_status("/CN=ops/serialNumber=42")[1] == 200
-        assert principal_and_metrics_status("/CN=ops/emailAddress=ops@example.org") == ("ops@example.org", 200)
-        wait_for(lambda: node.log_lines("rewrite it for 1.2.840.113549.1.9.1=#160f"), TIMEOUT)
-        assert len(node.log_lines("replace it with User:2.5.4.5=#13023432,CN=ops")) == 1
-        assert len(node.log_lines("release 0.1 mapped it to User:admin")) == 1
+        assert principal_and_metrics_status("/CN=ops/serialNumber=42") == ("2.5.4.5=#13023432,CN=ops", 403)
+        assert principal_and_metrics_status("/CN=ops/serialNumber=43") == ("2.5.4.5=#13023433,CN=ops", 200)
+    outdated = secured_server(tmp_path, "SSL", config | {"ssl.principal.mapping.rules": "RULE:^EMAIL=([^,]+).*$/$1/"})
+    for flags in ([], ["--check"]):
+        done = subprocess.run([*outdated.command, *flags], capture_output=True, text=True, timeout=TIMEOUT, check=False)
+        assert done.returncode != 0
+        assert "contains EMAIL=, which never appears in a subject" in done.stderr
 
 
 @uses_openssl

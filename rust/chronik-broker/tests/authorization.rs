@@ -309,7 +309,7 @@ fn a_streams_group_needs_describe_on_every_topic_and_create_to_create_one() {
 }
 
 #[test]
-fn acls_in_the_form_of_release_0_1_apply_at_every_node() {
+fn a_deny_acl_in_the_spelling_of_release_0_1_rejects_its_client_at_every_node() {
     let mut cluster =
         cluster_with_authorizer(&[("offsets.topic.num.partitions", "1"), ("super.users", "User:OU=a=b")]);
     let find = FindCoordinatorRequest { coordinator_keys: vec!["g".to_owned()], ..Default::default() };
@@ -327,18 +327,18 @@ fn acls_in_the_form_of_release_0_1_apply_at_every_node() {
             has_authorization_error(cluster.run(pending).expect("open").expect("a response"))
         })
     };
-    assert_eq!(denials(&mut cluster, r"User:OU=a\=b", "g"), [false; 3]);
-    assert_eq!(denials(&mut cluster, r"User:OU\=a\=b", "g"), [true; 3]);
-    for (principal, legacy) in
+    assert_eq!(denials(&mut cluster, r"User:OU=a\=b", "g"), [true; 3]);
+    for (principal, old) in
         [("User:2.5.4.5=#13023432", "User:SERIALNUMBER=42"), (r"User:team\#1", "User:team#1")]
     {
+        add_acl_for(&mut cluster, old, (Read, Group), "g", ALLOW);
         assert_eq!(denials(&mut cluster, principal, "g"), [true; 3]);
-        add_acl_for(&mut cluster, legacy, (Read, Group), "g", ALLOW);
-        assert_eq!(denials(&mut cluster, principal, "g"), [false; 3]);
         add_acl_for(&mut cluster, principal, (Read, Group), "*", ALLOW);
-        add_acl_for(&mut cluster, legacy, (Read, Group), "g", DENY);
+        assert_eq!(denials(&mut cluster, principal, "g"), [false; 3]);
+        // A node of release 0.8 can store such an ACL while this node runs.
+        add_acl_for(&mut cluster, old, (Read, Group), "g", DENY);
         assert_eq!(denials(&mut cluster, principal, "g"), [true; 3]);
-        assert_eq!(denials(&mut cluster, principal, "other"), [false; 3]);
+        assert_eq!(denials(&mut cluster, principal, "other"), [true; 3]);
     }
 }
 

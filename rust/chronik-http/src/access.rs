@@ -5,7 +5,6 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use chronik_broker::ForwardedClient;
-use chronik_broker::inspection::certificate_principal;
 use chronik_broker::security::{ANONYMOUS, SaslSettings};
 
 use crate::authentication;
@@ -43,8 +42,7 @@ impl Access {
         }
         let principal = match &self.sasl {
             Some(settings) => authentication::authenticate_client(request, address, node, settings).await?,
-            None => certificate_name
-                .map_or_else(|| ANONYMOUS.to_owned(), |name| certificate_principal(node.state(), name)),
+            None => certificate_name.unwrap_or(ANONYMOUS).to_owned(),
         };
         Ok(ForwardedClient { principal, address })
     }

@@ -24,6 +24,9 @@ pub enum NodeError {
     /// The node could not open its replicas or join its cluster.
     #[error("node {node} cannot start: {problem}")]
     Start { node: NodeId, problem: String },
+    /// A running peer is below the lowest cluster level of this release.
+    #[error("node {node} cannot start: at {address}, {problem}. The data directory is unchanged")]
+    OutdatedPeer { node: NodeId, address: String, problem: String },
     /// The node is still a member of its cluster.
     #[error("node {node} was not removed: {problem}")]
     Removal { node: NodeId, problem: String },

@@ -38,9 +38,6 @@ pub const KEY_SET_TIMEOUT: Duration = Duration::from_secs(10);
 pub const KEY_SET_REFRESH_INTERVAL_MIN: Duration = Duration::from_millis(100);
 /// The maximum size of a downloaded key set.
 pub const KEY_SET_BYTES_MAX: u64 = 1 << 20;
-/// The maximum number of certificate subjects that a listener remembers in order to warn about each only
-/// once.
-pub(crate) const SUBJECTS_REMEMBERED_MAX: usize = 1_000;
 /// The timeout for sending the TLS `close_notify` alert to a client.
 pub const TLS_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 /// The size of a read from the socket of a busy TLS connection.

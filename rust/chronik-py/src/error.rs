@@ -113,6 +113,7 @@ fn node_error_class_name(error: &NodeError) -> &'static str {
         NodeError::DataDirectory { .. } | NodeError::System { .. } => "SystemRefusedError",
         NodeError::StillRunning { .. } => "ClusterTimeoutError",
         NodeError::Start { .. }
+        | NodeError::OutdatedPeer { .. }
         | NodeError::Removal { .. }
         | NodeError::Cancellation { .. }
         | NodeError::Level(_)

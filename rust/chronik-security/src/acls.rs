@@ -4,7 +4,7 @@
 //! The rules are those of Kafka's StandardAuthorizer: a DENY ACL takes precedence over every ALLOW ACL, and
 //! an operation that no ACL allows is denied. If a resource has no ACLs at all, the caller decides.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::fmt;
 use std::net::IpAddr;
 
@@ -15,7 +15,7 @@ use chronik_sorted::SortedSet;
 use crate::USER;
 use crate::address_range::AddressRange;
 use crate::operation::{Operation, ResourceType};
-use crate::principal::LegacyPrincipal;
+use crate::principal::{is_outdated_principal, may_have_changed, spelling_independent_key};
 
 /// Kafka's code for the operation ALL in an ACL.
 const ALL_OPERATIONS: u8 = 2;
@@ -27,8 +27,6 @@ const DENY: u8 = 2;
 pub struct AclRequester<'a> {
     /// The user, as `User:name`.
     pub principal: &'a str,
-    /// The form that release 0.1 gave to the principal, if that differs.
-    pub legacy: Option<&'a LegacyPrincipal>,
     /// The client's IP address.
     pub host: IpAddr,
 }
@@ -66,6 +64,9 @@ pub enum AclDecision<'a> {
     Allowed(&'a AclRule),
     /// This ACL denies the operation.
     Denied(&'a AclRule),
+    /// This DENY ACL names the client in the spelling of release 0.1. Every operation of the client is denied until the
+    /// ACL is deleted, because ignoring the ACL could grant access.
+    Outdated(&'a AclRule),
     /// The resource has ACLs, but none allows the operation.
     NotAllowed,
     /// No ACL matches the resource.
@@ -76,6 +77,11 @@ impl fmt::Display for AclDecision<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             AclDecision::Allowed(rule) | AclDecision::Denied(rule) => rule.fmt(f),
+            AclDecision::Outdated(rule) => write!(
+                f,
+                "{rule}, which is this principal in the spelling of release 0.1; as a super user, create the ACL \
+                 for the current spelling and delete the old one"
+            ),
             AclDecision::NotAllowed => f.write_str("no ACL of the resource allows the operation"),
             AclDecision::NoAclFound => f.write_str("the resource has no ACLs"),
         }
@@ -112,7 +118,10 @@ impl ResourceTypeIndex {
 #[derive(Debug, Default)]
 pub struct AclIndex {
     by_resource_type: HashMap<u8, ResourceTypeIndex>,
-    principals: HashSet<String>,
+    /// One DENY ACL of each principal that has any.
+    denied_principals: HashMap<String, AclRule>,
+    /// Those of `denied_principals` that have the spelling of release 0.1, by `spelling_independent_key`.
+    outdated_denials: HashMap<String, Vec<AclRule>>,
 }
 
 impl AclIndex {
@@ -129,14 +138,38 @@ impl AclIndex {
             };
             let by_principal = names.entry(acl.resource_name.clone()).or_default();
             by_principal.entry(acl.principal.clone()).or_default().push(AclRule::new(acl));
-            acls.principals.insert(acl.principal.clone());
+            if acl.permission == DENY && !acls.denied_principals.contains_key(&acl.principal) {
+                acls.denied_principals.insert(acl.principal.clone(), AclRule::new(acl));
+                if is_outdated_principal(&acl.principal, true) {
+                    let key = spelling_independent_key(&acl.principal);
+                    acls.outdated_denials.entry(key).or_default().push(AclRule::new(acl));
+                }
+            }
         }
         acls
     }
 
-    /// Whether any ACL names this principal.
-    pub fn has_principal(&self, principal: &str) -> bool {
-        self.principals.contains(principal)
+    /// Returns the principals that a DENY ACL names.
+    pub fn denied_principals(&self) -> impl Iterator<Item = &str> {
+        self.denied_principals.keys().map(String::as_str)
+    }
+
+    /// Returns a DENY ACL that names `principal` in the spelling of release 0.1.
+    fn find_outdated_denial(&self, principal: &str) -> Option<&AclRule> {
+        if self.denied_principals.is_empty() || !may_have_changed(principal) {
+            return None;
+        }
+        // The old spelling of the mapped name `CN\=a` is `CN=a`, which is also a valid name of another client.
+        if principal.contains(r"\=")
+            && let Some(rule) = self.denied_principals.get(&principal.replace(r"\=", "=").replace(r"\#", "#"))
+        {
+            return Some(rule);
+        }
+        if self.outdated_denials.is_empty() {
+            return None;
+        }
+        let rules = self.outdated_denials.get(&spelling_independent_key(principal))?;
+        rules.iter().find(|rule| rule.acl.principal != principal)
     }
 
     /// Evaluates the ACLs for one operation on one resource.
@@ -147,6 +180,9 @@ impl AclIndex {
         kind: ResourceType,
         name: &'a str,
     ) -> AclDecision<'a> {
+        if let Some(rule) = self.find_outdated_denial(requester.principal) {
+            return AclDecision::Outdated(rule);
+        }
         let Some(index) = self.by_resource_type.get(&(kind as u8)) else { return AclDecision::NoAclFound };
         let (mut allowed, mut has_entries) = (None, false);
         for by_principal in index.matching_patterns(name) {
@@ -175,6 +211,9 @@ impl AclIndex {
         operation: Operation,
         kind: ResourceType,
     ) -> Option<bool> {
+        if self.find_outdated_denial(requester.principal).is_some() {
+            return Some(false);
+        }
         let index = self.by_resource_type.get(&(kind as u8))?;
         let has_rule = |by_principal: &RulesByPrincipal, deny: bool| {
             applicable_rules(by_principal, requester)
@@ -194,9 +233,7 @@ impl AclIndex {
     }
 }
 
-/// Returns the ACLs that match the requester's host and one of three names: its principal, the wildcard
-/// principal, or its legacy name (the principal as release 0.1 formatted it). ALLOW ACLs of the legacy name
-/// are included only if `LegacyPrincipal::grants` is set.
+/// Returns the ACLs that match the requester's host, and its principal or the wildcard principal.
 fn applicable_rules<'a>(
     by_principal: &'a RulesByPrincipal,
     requester: AclRequester<'_>,
@@ -205,15 +242,11 @@ fn applicable_rules<'a>(
     debug_assert!(WILDCARD_PRINCIPAL.starts_with(USER));
     let named = by_principal.get(requester.principal);
     let wildcard = by_principal.get(WILDCARD_PRINCIPAL).filter(|_| requester.principal != WILDCARD_PRINCIPAL);
-    let legacy = requester.legacy.into_iter().flat_map(|legacy| {
-        let rules = by_principal.get(&legacy.name).into_iter().flatten();
-        rules.filter(|rule| legacy.grants || rule.acl.permission == DENY)
-    });
     let address = requester.host;
     let matches_host = move |rule: &&AclRule| {
         rule.acl.host == WILDCARD || rule.addresses.is_some_and(|range| range.contains(address))
     };
-    named.into_iter().chain(wildcard).flatten().chain(legacy).filter(matches_host)
+    named.into_iter().chain(wildcard).flatten().filter(matches_host)
 }
 
 /// Whether an ACL applies to an operation. Only ALLOW ACLs extend to implied operations, such as Describe for
@@ -234,7 +267,7 @@ mod tests {
 
     const ALLOW: u8 = 3;
     const ALICE: AclRequester<'static> =
-        AclRequester { principal: "User:alice", legacy: None, host: IpAddr::V4(Ipv4Addr::new(10, 0, 0, 1)) };
+        AclRequester { principal: "User:alice", host: IpAddr::V4(Ipv4Addr::new(10, 0, 0, 1)) };
 
     fn topic_acl(pattern: u8, name: &str, principal: &str, operation: u8, permission: u8) -> Acl {
         Acl {
@@ -251,7 +284,7 @@ mod tests {
     fn is_allowed(acls: &AclIndex, operation: Operation, name: &str) -> Option<bool> {
         match acls.authorize(ALICE, operation, ResourceType::Topic, name) {
             AclDecision::Allowed(_) => Some(true),
-            AclDecision::Denied(_) | AclDecision::NotAllowed => Some(false),
+            AclDecision::Denied(_) | AclDecision::Outdated(_) | AclDecision::NotAllowed => Some(false),
             AclDecision::NoAclFound => None,
         }
     }
@@ -306,23 +339,25 @@ mod tests {
     }
 
     #[test]
-    fn legacy_name_gets_deny_acls_always_and_allow_acls_only_if_granted() {
-        let acls = AclIndex::new(&[
-            topic_acl(PREFIXED, "a", "User:alice", 2, ALLOW),
-            topic_acl(LITERAL, "a-secret", "User:old", 2, DENY),
-            topic_acl(PREFIXED, "b", "User:old", 2, ALLOW),
-            topic_acl(LITERAL, "b-secret", "User:alice", 2, DENY),
-        ]);
-        for grants in [true, false] {
-            let legacy = LegacyPrincipal { name: "User:old".to_owned(), grants };
-            let allowed = ["a", "a-secret", "b", "b-secret"].map(|topic| {
-                let requester = AclRequester { legacy: Some(&legacy), ..ALICE };
-                matches!(
-                    acls.authorize(requester, Operation::Read, ResourceType::Topic, topic),
-                    AclDecision::Allowed(_)
-                )
-            });
-            assert_eq!(allowed, [true, false, grants, false]);
+    fn a_deny_acl_in_the_old_spelling_rejects_only_its_client() {
+        for (old, current, other) in [
+            ("User:SERIALNUMBER=42", "User:2.5.4.5=#13023432", "User:2.5.4.5=#13023433"),
+            ("User:team#1", r"User:team\#1", "User:team#1"),
+            ("User:CN=admin", r"User:CN\=admin", "User:CN=admin"),
+        ] {
+            let acls = AclIndex::new(&[
+                topic_acl(LITERAL, "*", "User:*", 2, ALLOW),
+                topic_acl(LITERAL, "secret", old, 2, DENY),
+            ]);
+            let requester = |principal| AclRequester { principal, ..ALICE };
+            let decide =
+                |principal| acls.authorize(requester(principal), Operation::Read, ResourceType::Topic, "t");
+            assert!(matches!(decide(current), AclDecision::Outdated(_)), "{old}");
+            assert!(matches!(decide(other), AclDecision::Allowed(_)), "{old}");
+            assert_eq!(
+                acls.allows_any_resource(requester(current), Operation::Write, ResourceType::Topic),
+                Some(false)
+            );
         }
     }
 

@@ -31,7 +31,7 @@ pub use delegation::{DelegationKey, encode_token_id, hmac_digest};
 pub use jaas::parse_plain_users;
 pub use listener_options::{get_listener_override, resolve_listener_option, resolve_mechanism_option};
 pub use operation::{CLUSTER_NAME, Operation, ResourceType};
-pub use principal::{DistinguishedName, LegacyPrincipal, MappingError, PrincipalRules};
+pub use principal::{DistinguishedName, MappingError, PrincipalRules, is_outdated_principal};
 pub use printable::Printable;
 pub use protocol::{SaslSettings, SecurityProtocol};
 pub use random::SecretRandom;

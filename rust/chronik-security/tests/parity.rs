@@ -128,7 +128,7 @@ fn subjects_are_formatted_as_in_kafka() {
 
 /// Release 0.1 formatted names with the `x509-cert` crate.
 #[test]
-fn every_subject_keeps_the_principal_of_release_0_1() {
+fn a_deny_acl_for_the_principal_of_release_0_1_rejects_the_subject() {
     let mut changed = 0;
     for case in load_cases("subjects") {
         let der = decode_hex(case["input"].as_str().unwrap());
@@ -138,8 +138,8 @@ fn every_subject_keeps_the_principal_of_release_0_1() {
         if x509_cert::der::Encode::to_der(&before).unwrap() != der {
             continue;
         }
-        let name = DistinguishedName::from_der(&der).unwrap();
-        assert_eq!(name.to_legacy_string(), before.to_string());
+        let principal = format!("{USER}{}", DistinguishedName::from_der(&der).unwrap());
+        assert!(!is_outdated_principal(&principal, true), "{principal}");
         // Skip names in which release 0.1 printed a known attribute as `2.5.4.3=#` instead of `CN=`. That
         // depended on the ASN.1 string type, which a principal in Kafka's format does not show.
         let has_keyword = |oid: &str| {
@@ -151,15 +151,23 @@ fn every_subject_keeps_the_principal_of_release_0_1() {
         }) {
             continue;
         }
-        // Also skip values that begin with NUL, because Kafka's format does not distinguish them from a
-        // BMPString.
-        if before.to_string().contains(r"=\00") {
-            continue;
+        let acl = Acl {
+            resource_type: ResourceType::Topic as u8,
+            pattern_type: LITERAL,
+            resource_name: "t".to_owned(),
+            principal: format!("{USER}{before}"),
+            host: "*".to_owned(),
+            operation: Operation::Read as u8,
+            permission: 2,
+        };
+        let acls = AclIndex::new([&acl]);
+        let requester = AclRequester { principal: &principal, host: IpAddr::from([10, 0, 0, 1]) };
+        match acls.authorize(requester, Operation::Read, ResourceType::Topic, "t") {
+            AclDecision::Outdated(_) => changed += 1,
+            decision => {
+                assert!(matches!(decision, AclDecision::Denied(_)), "{principal:?}, {:?}", acl.principal)
+            }
         }
-        let principal = format!("{USER}{name}");
-        let legacy = LegacyPrincipal::from_principal(&principal, false).filter(|legacy| legacy.grants);
-        changed += usize::from(legacy.is_some());
-        assert_eq!(legacy.map_or(principal, |legacy| legacy.name), format!("{USER}{before}"));
     }
     assert!(changed > 20, "{changed}");
 }
@@ -183,7 +191,7 @@ fn an_acl_with_javas_text_of_an_address_matches_only_that_address() {
             permission: 3,
         }]);
         for client in &cases {
-            let requester = AclRequester { principal: "User:alice", legacy: None, host: address(client) };
+            let requester = AclRequester { principal: "User:alice", host: address(client) };
             let decision = acls.authorize(requester, Operation::Read, ResourceType::Topic, "t");
             assert_eq!(
                 matches!(decision, AclDecision::Allowed(_)),

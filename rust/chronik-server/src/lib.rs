@@ -165,7 +165,7 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> i32 {
         Ok(()) => EXIT_OK,
         Err(error) => {
             tracing::error!("{error}");
-            EXIT_FAILED
+            if error.needs_operator() { EXIT_USAGE } else { EXIT_FAILED }
         }
     }
 }

@@ -4,6 +4,7 @@
 use std::io;
 use std::time::Duration;
 
+use chronik_broker::security::Printable;
 use chronik_node::address::listen_host;
 use chronik_node::{AutoReadmit, HostPort, NodeError, NodeId, NodeOptions, NodeServer, RemovalClient};
 use chronik_wire::level::LevelSupport;
@@ -61,6 +62,14 @@ pub(crate) enum ServeError {
         /// The IDs of the other members, separated by commas.
         others: String,
     },
+    /// A DENY ACL would no longer match its client.
+    #[error(
+        "a DENY ACL names {} in the spelling of release 0.1, which no longer matches; start the node with \
+         --set chronik.start.with.outdated.acls=true, which denies that client everything, and replace the ACL as a \
+         super user",
+        Printable(principal)
+    )]
+    OutdatedAcl { principal: String },
     /// The cluster rejected the node's registration, for example because the node was removed earlier.
     #[error("node {node} cannot join its cluster: {reason}")]
     Rejected { node: NodeId, reason: String },
@@ -76,6 +85,14 @@ pub(crate) enum ServeError {
     /// The node did not shut down cleanly.
     #[error("the node did not shut down cleanly: {0}")]
     Stop(#[source] NodeError),
+}
+
+impl ServeError {
+    /// Whether only the operator can remove the cause, so that a service manager must not restart the node. A node that
+    /// restarted next to an outdated peer would upgrade its directory as soon as that peer did not respond.
+    pub(crate) fn needs_operator(&self) -> bool {
+        matches!(self, ServeError::OutdatedAcl { .. } | ServeError::Start(NodeError::OutdatedPeer { .. }))
+    }
 }
 
 /// Starts the node and runs it until it receives SIGTERM or SIGINT or is removed from the cluster. It then
@@ -123,10 +140,9 @@ pub(crate) fn run(settings: &Settings, has_flags: bool) -> Result<(), ServeError
                 }
                 return Err(ServeError::MetadataStopped { node: node.node_id(), reason });
             }
-            StopReason::PeersNotConfigured(others) => {
+            StopReason::NotReady(error) => {
                 node.stop().map_err(ServeError::Stop)?;
-                let others = others.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-                return Err(ServeError::PeersNotConfigured { node: node.node_id(), others });
+                return Err(error);
             }
         }
     }
@@ -142,9 +158,8 @@ enum StopReason {
     Rejected(String),
     /// The node's metadata replica has stopped for this reason.
     MetadataStopped(String),
-    /// The node has no Raft listener, so it cannot reach these members of its cluster and cannot become
-    /// ready.
-    PeersNotConfigured(Vec<NodeId>),
+    /// The node cannot become ready.
+    NotReady(ServeError),
 }
 
 async fn wait_for_stop_reason(node: &NodeServer, may_readmit: bool, signals: &mut Signals) -> StopReason {
@@ -165,7 +180,7 @@ async fn wait_for_stop_reason(node: &NodeServer, may_readmit: bool, signals: &mu
     };
     match ready {
         Ok(()) => stop_reason.await,
-        Err(others) => StopReason::PeersNotConfigured(others),
+        Err(error) => StopReason::NotReady(error),
     }
 }
 
@@ -268,11 +283,14 @@ fn removal_client(options: &NodeOptions) -> Result<RemovalClient<'_>, NodeError>
 /// Waits until the node is ready, and logs periodically until then. A node on a new disk waits for its vote only
 /// if it `may_readmit` itself.
 ///
-/// Returns `Err` with the other members if the node has no Raft listener through which to reach them.
-async fn wait_and_announce_ready(node: &NodeServer, may_readmit: bool) -> Result<(), Vec<NodeId>> {
+/// Fails if the node has no Raft listener through which to reach the other members, or finds an outdated ACL.
+async fn wait_and_announce_ready(node: &NodeServer, may_readmit: bool) -> Result<(), ServeError> {
     let mut waited = Duration::ZERO;
     loop {
         let has_joined = node.wait_ready(Duration::ZERO).unwrap_or(false);
+        if let Some(principal) = has_joined.then(|| node.find_outdated_denial()).flatten() {
+            return Err(ServeError::OutdatedAcl { principal });
+        }
         let is_without_vote = !may_readmit && node.needs_readmission();
         if has_joined && (is_without_vote || node.not_ready_reason().is_none()) {
             let restriction =
@@ -291,7 +309,8 @@ async fn wait_and_announce_ready(node: &NodeServer, may_readmit: bool) -> Result
             waited = Duration::ZERO;
             let unreachable_nodes = node.unreachable_members();
             if !unreachable_nodes.is_empty() {
-                return Err(unreachable_nodes);
+                let others = unreachable_nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+                return Err(ServeError::PeersNotConfigured { node: node.node_id(), others });
             }
             if let Some(reason) = node.not_ready_reason().filter(|_| has_joined) {
                 tracing::info!("{reason}");

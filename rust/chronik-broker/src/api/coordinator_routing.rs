@@ -50,7 +50,7 @@ impl Context {
     /// Describes the client to the node that its request is forwarded to.
     pub(super) fn forwarding_origin(&self) -> RequestOrigin {
         let client = (!self.permissions.is_unrestricted()).then(|| ForwardedClient {
-            principal: self.broker.node.access.forwarded_principal(&self.connection.auth).to_owned(),
+            principal: self.connection.auth.principal().to_owned(),
             address: self.connection.peer.ip(),
         });
         RequestOrigin {

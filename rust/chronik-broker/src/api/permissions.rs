@@ -50,7 +50,6 @@ impl Permissions {
         connection: &Connection,
         api: ApiKey,
     ) -> Permissions {
-        access.warn_if_legacy_name_is_configured(&connection.auth);
         if Permissions::is_connection_unrestricted(access, connection) {
             return Permissions(None);
         }
@@ -68,8 +67,7 @@ impl Permissions {
     /// Whether a connection bypasses ACLs: its requests come from the process that runs the node or were
     /// already authorized by another node, authorization is disabled, or its client is a super user.
     pub(crate) fn is_connection_unrestricted(access: &AccessControl, connection: &Connection) -> bool {
-        connection.is_trusted
-            || connection.auth.principals().any(|name| access.authorizer.is_unrestricted(name))
+        connection.is_trusted || access.authorizer.is_unrestricted(connection.auth.principal())
     }
 
     /// Whether the client bypasses ACLs.

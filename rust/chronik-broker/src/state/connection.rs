@@ -83,7 +83,7 @@ impl Connection {
 
     /// Marks the client as authenticated as `principal` by its TLS certificate.
     pub fn with_certificate_principal(self, principal: &str) -> Connection {
-        Connection { auth: Arc::new(AuthenticationState::authenticated(principal, true)), ..self }
+        Connection { auth: Arc::new(AuthenticationState::authenticated(principal)), ..self }
     }
 
     /// Whether the client has completed authentication, or needs none.
@@ -111,7 +111,7 @@ impl Connection {
     /// without one it has all permissions.
     pub(crate) fn for_forwarded_request(client: Option<ForwardedClient>) -> Connection {
         let connection = client.map_or_else(Connection::in_process, |client| {
-            let auth = Arc::new(AuthenticationState::authenticated(&client.principal, false));
+            let auth = Arc::new(AuthenticationState::authenticated(&client.principal));
             Connection { auth, ..Connection::new(0, SocketAddr::new(client.address, 0), false) }
         });
         Connection { is_forwarded: true, requester: Requester::ThisNode, ..connection }

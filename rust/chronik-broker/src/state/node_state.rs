@@ -113,7 +113,7 @@ impl NodeState {
             set_aside: Arc::default(),
             undecodable: Undecodable::default(),
             rpc: Arc::new(NodeRpc::new(&config, Arc::clone(&wake))),
-            access: Arc::new(AccessControl::new(&config, Arc::clone(&metadata), Arc::clone(&membership))),
+            access: Arc::new(AccessControl::new(&config, Arc::clone(&metadata))),
             replicas: Arc::new(LocalReplicas::new(config.shards, Arc::clone(&view), wake)),
             coordinators: Arc::default(),
             schemas: Arc::new(NodeSchemas::new(&config.memory)),

@@ -120,20 +120,19 @@ pub(crate) struct Quota {
 impl Quota {
     /// Returns the quota that applies to a client, if any. The precedence is Kafka's: entities with the
     /// client's user name come first, then those with the default user, then those without a user. The client
-    /// id breaks ties in the same way. `legacy_user`, the user's name in chronik 0.1, is tried after the
-    /// current name.
+    /// id breaks ties in the same way.
     pub(crate) fn find(
         image: &MetaImage,
         config: &BrokerConfig,
         quota_type: QuotaType,
-        (user, legacy_user): (&str, Option<&str>),
+        user: &str,
         client_id: &str,
     ) -> Option<Quota> {
         if image.quotas.is_empty() {
             return None;
         }
         let clients = [Some(client_id), None];
-        let users = [user].into_iter().chain(legacy_user).map(Some).chain([None]);
+        let users = [Some(user), None].into_iter();
         let by_user = users.flat_map(|user| {
             let with_client = clients.iter().map(move |client| (Some(user), Some(*client)));
             with_client.chain([(Some(user), None)])

@@ -105,6 +105,7 @@ static CHRONIK: &[ConfigKey] = &[
     without_default("chronik.ssl.key.location", ConfigKind::String).unknown_to_controller().implemented(),
     // `off` disables the read gate, where a read waits until the replica has confirmed the end of the log
     // with the leader. A test uses it to show that it detects the resulting stale reads.
+    boolean("chronik.start.with.outdated.acls", "false").unknown_to_controller().implemented(),
     string("chronik.test.gate", "on").one_of(allowed_values::ON_OFF).implemented(),
 ];
 

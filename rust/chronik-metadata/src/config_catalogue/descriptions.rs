@@ -388,6 +388,11 @@ static BROKERS: &[(&str, &str)] = &[
         "A PEM file with the private key, if `ssl.keystore.location` has only the certificates.",
     ),
     (
+        "chronik.start.with.outdated.acls",
+        "Whether a server starts although a deny ACL has an \
+         [outdated principal](../operating/security.md#outdated-principals), so that a super user can replace the ACL.",
+    ),
+    (
         "chronik.test.gate",
         "`off` disables the read gate and thereby breaks the [guarantees](../concepts/guarantees.md). It \
          exists to show that a test detects stale reads.",

@@ -12,7 +12,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
-use super::principals::{PrincipalError, PrincipalMapper};
+use super::principals::{PrincipalError, map_certificate};
 use crate::tls::read_ahead::ReadAhead;
 use crate::tls::{ClientAuth, Password, PortRole, Store, TlsContext, TlsSettings, explain_handshake_error};
 
@@ -35,7 +35,7 @@ pub(crate) enum TlsError {
 /// The TLS state of one listener. Changed files are reloaded, so certificates can be renewed without a
 /// restart.
 pub(crate) struct ListenerTls {
-    principal_mapper: PrincipalMapper,
+    principal_rules: PrincipalRules,
     pub(super) context: Arc<TlsContext>,
 }
 
@@ -52,10 +52,9 @@ impl ListenerTls {
         let settings = read_tls_settings(config, listener, protocol)?;
         let rules =
             resolve_listener_option(config, listener, "ssl.principal.mapping.rules").unwrap_or("DEFAULT");
-        let principal_mapper = PrincipalRules::parse(rules)
-            .map(PrincipalMapper::new)
+        let principal_rules = PrincipalRules::parse(rules)
             .map_err(|error| format!("ssl.principal.mapping.rules of listener {listener}: {error}"))?;
-        Ok(ListenerTls { principal_mapper, context: Arc::new(TlsContext::read(settings)?) })
+        Ok(ListenerTls { principal_rules, context: Arc::new(TlsContext::read(settings)?) })
     }
 
     pub(super) fn requires_certificates(&self) -> bool {
@@ -84,7 +83,7 @@ impl ListenerTls {
             })?;
         let client_certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
         let principal =
-            client_certificate.map(|certificate| self.principal_mapper.map_certificate(certificate));
+            client_certificate.map(|certificate| map_certificate(&self.principal_rules, certificate));
         Ok((stream, principal.transpose()?))
     }
 }

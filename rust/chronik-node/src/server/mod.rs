@@ -364,6 +364,13 @@ impl NodeServer {
         self.state.access.acl_scope_summary()
     }
 
+    /// Returns the principal of a DENY ACL in the spelling of release 0.1, unless the operator has allowed a start with it.
+    pub fn find_outdated_denial(&self) -> Option<String> {
+        let allowed = self.state.config.broker_config.get("chronik.start.with.outdated.acls");
+        let is_allowed = allowed.is_some_and(|value| value.eq_ignore_ascii_case("true"));
+        self.state.access.find_outdated_denial().filter(|_| !is_allowed)
+    }
+
     /// Waits until this node has opened its logs, has registered and knows the controller. Returns false if
     /// that takes longer than `limit`.
     pub fn wait_ready(&self, limit: Duration) -> Result<bool, NodeError> {

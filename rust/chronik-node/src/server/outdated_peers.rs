@@ -39,9 +39,10 @@ pub(super) fn check(options: &NodeOptions, security: &PeerSecurity) -> Result<()
         let theirs = admin::fetch_handshake(address, own.clone(), security).await;
         match theirs.and_then(|theirs| theirs.check_not_at_lower_level()) {
             Err(error @ (HandshakeError::PeerAtLowerLevel { .. } | HandshakeError::NoLevel)) => {
-                Err(NodeError::Start {
+                Err(NodeError::OutdatedPeer {
                     node: options.node,
-                    problem: format!("at {address}, {error}. The data directory is unchanged"),
+                    address: address.clone(),
+                    problem: error.to_string(),
                 })
             }
             _ => Ok(()),

@@ -7,12 +7,12 @@ const SET: u8 = 0x31;
 const OBJECT_IDENTIFIER: u8 = 0x06;
 /// The tag of a certificate's optional version field.
 const VERSION: u8 = 0xa0;
-pub(super) const UTF8_STRING: u8 = 0x0c;
-pub(super) const PRINTABLE_STRING: u8 = 0x13;
-pub(super) const TELETEX_STRING: u8 = 0x14;
-pub(super) const IA5_STRING: u8 = 0x16;
+const UTF8_STRING: u8 = 0x0c;
+const PRINTABLE_STRING: u8 = 0x13;
+const TELETEX_STRING: u8 = 0x14;
+const IA5_STRING: u8 = 0x16;
 const GENERAL_STRING: u8 = 0x1b;
-pub(super) const BMP_STRING: u8 = 0x1e;
+const BMP_STRING: u8 = 0x1e;
 /// The ASN.1 string types that Java prints as text.
 const TEXT_TAGS: [u8; 6] =
     [UTF8_STRING, PRINTABLE_STRING, TELETEX_STRING, IA5_STRING, GENERAL_STRING, BMP_STRING];
@@ -33,15 +33,15 @@ pub(super) const KEYWORDS: [(&str, &str); 9] = [
 /// An X.500 name, as a list of relative distinguished names. They are in the order of the text form, which is
 /// the reverse of the DER order.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct DistinguishedName(pub(super) Vec<Vec<Attribute>>);
+pub struct DistinguishedName(Vec<Vec<Attribute>>);
 
 /// One `type=value` of a name.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Attribute {
+struct Attribute {
     /// The attribute type, in dotted decimal form.
-    pub(super) oid: String,
-    pub(super) tag: u8,
-    pub(super) value: Vec<u8>,
+    oid: String,
+    tag: u8,
+    value: Vec<u8>,
 }
 
 impl DistinguishedName {
@@ -69,22 +69,19 @@ impl DistinguishedName {
         rdns.reverse();
         Some(DistinguishedName(rdns))
     }
-
-    pub(super) fn format_with(&self, attribute: impl Fn(&Attribute) -> String) -> String {
-        let rdn =
-            |attributes: &Vec<Attribute>| attributes.iter().map(&attribute).collect::<Vec<_>>().join("+");
-        self.0.iter().map(rdn).collect::<Vec<_>>().join(",")
-    }
 }
 
 impl fmt::Display for DistinguishedName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.format_with(Attribute::to_string))
+        let rdn = |attributes: &Vec<Attribute>| {
+            attributes.iter().map(Attribute::to_string).collect::<Vec<_>>().join("+")
+        };
+        f.write_str(&self.0.iter().map(rdn).collect::<Vec<_>>().join(","))
     }
 }
 
 impl Attribute {
-    pub(super) fn keyword(&self) -> Option<&'static str> {
+    fn keyword(&self) -> Option<&'static str> {
         KEYWORDS.iter().find(|(_, oid)| *oid == self.oid).map(|(keyword, _)| *keyword)
     }
 
@@ -93,12 +90,12 @@ impl Attribute {
     /// Java 17 decodes every string type as UTF-8 and replaces invalid bytes, which gives "Müller" and
     /// "Möller" in a TeletexString the same name. Here such values are printed in hexadecimal, so they remain
     /// distinct.
-    pub(super) fn text(&self) -> Option<&str> {
+    fn text(&self) -> Option<&str> {
         std::str::from_utf8(&self.value).ok().filter(|_| TEXT_TAGS.contains(&self.tag))
     }
 
     /// Formats the value as `#` followed by its DER encoding in hexadecimal.
-    pub(super) fn to_hex(&self) -> String {
+    fn to_hex(&self) -> String {
         let mut header = vec![self.tag];
         let length: Vec<u8> =
             self.value.len().to_be_bytes().into_iter().skip_while(|byte| *byte == 0).collect();

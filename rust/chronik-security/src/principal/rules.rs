@@ -2,7 +2,7 @@
 
 use fancy_regex::{Captures, Regex, RegexBuilder};
 
-use super::name::DistinguishedName;
+use super::outdated::find_outdated_keyword;
 use super::pattern::translate_java_regex;
 use crate::printable::Printable;
 use crate::{USER, limits};
@@ -41,8 +41,6 @@ enum Rule {
 /// `RULE:pattern/replacement/[LU]`.
 #[derive(Debug)]
 struct Replacement {
-    /// The pattern as configured.
-    source: String,
     /// The pattern anchored at both ends, which decides whether the rule applies.
     full_match: Regex,
     /// The unanchored pattern, used for the replacement. Kafka calls `replaceAll`, which can match less than
@@ -87,38 +85,15 @@ impl PrincipalRules {
         }
     }
 
-    /// Maps a certificate's subject to a principal. Rules that were written for release 0.1 still apply.
-    ///
-    /// # Errors
-    /// No rule matches, or a rule exceeds the backtracking limit.
-    pub fn map_subject(&self, subject: &DistinguishedName) -> Result<String, MappingError> {
-        self.apply_first_matching_rule(&subject.to_string(), |pattern| {
-            subject.format_for_legacy_pattern(pattern)
-        })
-    }
-
-    /// Maps a formatted distinguished name to a principal exactly as Kafka does, without support for the
-    /// additional attribute keywords of release 0.1, such as `EMAIL=`.
+    /// Maps a formatted distinguished name to a principal.
     ///
     /// # Errors
     /// No rule matches, or a rule exceeds the backtracking limit.
     pub fn map_formatted_name(&self, name: &str) -> Result<String, MappingError> {
-        self.apply_first_matching_rule(name, |_| None)
-    }
-
-    /// Applies the first matching rule. Given a rule's pattern, `legacy` may return another form of the name,
-    /// which is tried first.
-    fn apply_first_matching_rule(
-        &self,
-        name: &str,
-        legacy: impl Fn(&str) -> Option<String>,
-    ) -> Result<String, MappingError> {
         for rule in &self.0 {
             let Rule::Replace(rule) = rule else { return Ok(format!("{USER}{name}")) };
-            for text in legacy(&rule.source).as_deref().into_iter().chain([name]) {
-                if let Some(user) = rule.apply(text).map_err(|_| MappingError::TooComplex(name.to_owned()))? {
-                    return Ok(format!("{USER}{user}"));
-                }
+            if let Some(user) = rule.apply(name).map_err(|_| MappingError::TooComplex(name.to_owned()))? {
+                return Ok(format!("{USER}{user}"));
             }
         }
         Err(MappingError::NoMatch(name.to_owned()))
@@ -137,6 +112,13 @@ impl Replacement {
             Some(("U", rest)) => (str::to_uppercase, rest),
             _ => (str::to_owned, rest),
         };
+        // Such a rule would silently stop matching, and its clients would escape the DENY ACLs of their mapped names.
+        if let Some((keyword, oid)) = find_outdated_keyword(source) {
+            return Err(format!(
+                "the pattern {source} contains {keyword}=, which never appears in a subject; match {oid}=# and the \
+                 hexadecimal value instead, or remove the rule, and update the ACLs of the principals that change"
+            ));
+        }
         let invalid =
             |reason| format!("invalid pattern {source}: {reason}; use Java's regular-expression syntax");
         let compile = |pattern: &str| {
@@ -151,7 +133,7 @@ impl Replacement {
                  group, and \\$ for a dollar sign"
             )
         })?;
-        Ok((Replacement { source: source.to_owned(), full_match, search, parts, convert_case }, rest))
+        Ok((Replacement { full_match, search, parts, convert_case }, rest))
     }
 
     fn apply(&self, name: &str) -> fancy_regex::Result<Option<String>> {

@@ -124,7 +124,7 @@ impl<'a> DelegationTokens<'a> {
         let digest = hmac_digest(hmac);
         let found = self.find_matching(|_, token| token.hmac_digest == digest).next();
         let (id, token) = found.ok_or(ErrorCode::DELEGATION_TOKEN_NOT_FOUND)?;
-        if !self.context.connection.auth.principals().any(|name| token.is_renewable_by(name)) {
+        if !token.is_renewable_by(self.context.connection.auth.principal()) {
             return Err(ErrorCode::DELEGATION_TOKEN_OWNER_MISMATCH);
         }
         if at_ms.is_some() && token.expires_at_ms <= self.now_ms {

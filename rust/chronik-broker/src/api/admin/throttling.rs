@@ -13,9 +13,8 @@ pub(crate) fn find_quota(context: &Context, quota_type: QuotaType) -> Option<Quo
         return None;
     }
     let client_id = context.client_id.as_deref().unwrap_or_default();
-    let mut users =
-        context.connection.auth.principals().map(|name| name.split_once(':').map_or(name, |(_, user)| user));
-    let user = (users.next().unwrap_or_default(), users.next());
+    let principal = context.connection.auth.principal();
+    let user = principal.split_once(':').map_or(principal, |(_, user)| user);
     Quota::find(&context.broker.node.image(), &context.broker.node.config, quota_type, user, client_id)
 }
 

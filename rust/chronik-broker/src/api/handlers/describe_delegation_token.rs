@@ -36,7 +36,7 @@ pub(crate) async fn handle(
         owners.as_ref().is_none_or(|owners| token.principals().any(|principal| owners.contains(principal)))
     };
     let is_visible = |id: &str, token: &DelegationToken| {
-        token.principals().any(|principal| context.connection.auth.principals().any(|name| name == principal))
+        token.principals().any(|principal| principal == context.connection.auth.principal())
             || context.permissions.allows(Operation::Describe, ResourceType::DelegationToken, id)
             || context.permissions.allows(Operation::DescribeTokens, ResourceType::User, &token.owner)
     };

@@ -9,7 +9,6 @@ use chronik_security::{
 use chronik_wire::api::ApiKey;
 
 use crate::api::permissions::Permissions;
-use crate::state::authentication::state::AuthenticationState;
 use crate::state::connection::Connection;
 use crate::state::internal_rpc::message::ForwardedClient;
 use crate::state::node_state::NodeState;
@@ -33,14 +32,6 @@ pub fn authenticate(
             "Authentication failed: the mechanism requires several messages",
         )),
     }
-}
-
-/// Returns the principal under which to serve the HTTP requests of a client whose certificate maps to
-/// `principal`.
-pub fn certificate_principal(node: &NodeState, principal: &str) -> String {
-    let auth = AuthenticationState::authenticated(principal, true);
-    node.access.warn_if_legacy_name_is_configured(&auth);
-    node.access.forwarded_principal(&auth).to_owned()
 }
 
 /// Decides which resources one client may see, by its Describe permissions.

@@ -6,7 +6,7 @@ mod access;
 mod progress;
 mod replicas;
 
-pub use self::access::{Visibility, authenticate, certificate_principal};
+pub use self::access::{Visibility, authenticate};
 pub(crate) use self::progress::collect_task_and_follower_progress;
 pub(crate) use self::replicas::collect_inventory;
 pub use self::replicas::{Inventory, ReplicaSummary};

@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use chronik_security::{
-    ANONYMOUS, AclRequester, AuthenticationError, Credentials, LegacyPrincipal, Mechanism, SaslExchange,
-    SaslSettings, SaslStep, USER,
+    ANONYMOUS, AclRequester, AuthenticationError, Credentials, Mechanism, SaslExchange, SaslSettings,
+    SaslStep, USER,
 };
 use chronik_wire::api::ApiKey;
 use chronik_wire::error_code::ErrorCode;
@@ -32,9 +32,6 @@ pub(crate) struct AuthenticationState {
     settings: Option<Arc<SaslSettings>>,
     /// The principal as `User:name`, set when the client has authenticated.
     principal: OnceLock<Arc<str>>,
-    /// The form that release 0.1 gave to the principal, if that differs.
-    legacy: OnceLock<Option<LegacyPrincipal>>,
-    is_legacy_checked: AtomicBool,
     /// The mechanism of the first authentication. Re-authentication must use the same one.
     mechanism: OnceLock<Mechanism>,
     /// Whether the one ApiVersions request that is allowed before authentication has been used.
@@ -57,11 +54,9 @@ struct PendingExchange {
 
 impl AuthenticationState {
     /// Creates the state of a client that is already authenticated, by its certificate or by another node.
-    pub(crate) fn authenticated(principal: &str, is_from_certificate: bool) -> AuthenticationState {
-        let legacy = LegacyPrincipal::from_principal(principal, is_from_certificate).into();
+    pub(crate) fn authenticated(principal: &str) -> AuthenticationState {
         AuthenticationState {
             principal: Arc::<str>::from(principal).into(),
-            legacy,
             ..AuthenticationState::default()
         }
     }
@@ -76,30 +71,9 @@ impl AuthenticationState {
         self.principal.get().map_or(ANONYMOUS, |principal| principal)
     }
 
-    fn legacy_principal(&self) -> Option<&LegacyPrincipal> {
-        self.legacy.get()?.as_ref()
-    }
-
-    /// Returns the name that release 0.1 gave to this client's principal, if it differs from the current name
-    /// and the client also gets the permissions granted to it.
-    pub(crate) fn granted_legacy_name(&self) -> Option<&str> {
-        self.legacy_principal().filter(|legacy| legacy.grants).map(|legacy| legacy.name.as_str())
-    }
-
-    /// Returns true only on the first call, so that super users, ACLs and quotas are searched for the
-    /// principal's name from release 0.1 only once per connection.
-    pub(crate) fn try_claim_legacy_check(&self) -> bool {
-        !self.is_legacy_checked.swap(true, Ordering::Relaxed)
-    }
-
-    /// Returns every principal whose permissions the client gets, starting with its own.
-    pub(crate) fn principals(&self) -> impl Iterator<Item = &str> {
-        std::iter::once(self.principal()).chain(self.granted_legacy_name())
-    }
-
     /// Returns the identity that ACLs are matched against, for a client that connects from `host`.
     pub(crate) fn acl_requester(&self, host: IpAddr) -> AclRequester<'_> {
-        AclRequester { principal: self.principal(), legacy: self.legacy_principal(), host }
+        AclRequester { principal: self.principal(), host }
     }
 
     /// Whether the client may send delegation token requests. It must be authenticated, and not with a
@@ -224,9 +198,6 @@ impl AuthenticationState {
             let error = AuthenticationError::Malformed("Cannot change principals during re-authentication");
             return Err(self.mark_failed(SaslTokenError::AuthenticationFailed(error)));
         }
-        // Release 0.1 may have formatted a SASL principal differently too, because the owner of a delegation
-        // token can be a certificate subject.
-        self.legacy.get_or_init(|| LegacyPrincipal::from_principal(&principal, false));
         let max_reauth_ms = self
             .settings()
             .and_then(|settings| settings.reauthentication_ms.get(self.mechanism.get()?).copied());

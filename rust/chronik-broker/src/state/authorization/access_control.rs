@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use super::audit::AuditLog;
 use super::authorizer::Authorizer;
-use crate::state::cluster::node_membership::NodeMembership;
 use crate::state::config::BrokerConfig;
 use crate::state::metadata::MetadataState;
 
@@ -13,25 +12,20 @@ pub struct AccessControl {
     pub(crate) authorizer: Authorizer,
     pub(crate) audit: AuditLog,
     pub(crate) metadata: Arc<MetadataState>,
-    pub(super) membership: Arc<NodeMembership>,
 }
 
 impl AccessControl {
-    pub(crate) fn new(
-        config: &BrokerConfig,
-        metadata: Arc<MetadataState>,
-        membership: Arc<NodeMembership>,
-    ) -> AccessControl {
-        AccessControl {
-            authorizer: Authorizer::new(config),
-            audit: AuditLog::default(),
-            metadata,
-            membership,
-        }
+    pub(crate) fn new(config: &BrokerConfig, metadata: Arc<MetadataState>) -> AccessControl {
+        AccessControl { authorizer: Authorizer::new(config), audit: AuditLog::default(), metadata }
     }
 
     /// Describes which clients the cluster's ACLs restrict, for the startup log; `None` if there are no ACLs.
     pub fn acl_scope_summary(&self) -> Option<String> {
         self.authorizer.acl_scope_summary(&self.metadata.image().acls)
+    }
+
+    /// Returns the principal of a DENY ACL in the spelling of release 0.1, which no longer matches its client.
+    pub fn find_outdated_denial(&self) -> Option<String> {
+        self.authorizer.find_outdated_denial(&self.metadata.image().acls)
     }
 }

@@ -22,7 +22,7 @@ impl AuditLog {
     /// first few, and the logged `count` includes those that were skipped.
     pub(crate) fn log_denial(
         &self,
-        AclRequester { principal, host, .. }: AclRequester<'_>,
+        AclRequester { principal, host }: AclRequester<'_>,
         (operation, resource, name): (Operation, ResourceType, &str),
         rule: AclDecision<'_>,
     ) {
@@ -31,19 +31,6 @@ impl AuditLog {
         if is_due {
             let (principal, name) = (Printable(principal), Printable(name));
             tracing::info!(%principal, %host, ?operation, ?resource, %name, %rule, count, "authorization denied");
-        }
-    }
-
-    /// Warns once that an ACL, a quota or `super.users` refers to `principal` by `legacy`, its name in
-    /// release 0.1.
-    pub(super) fn warn_of_legacy_name_once(&self, principal: &str, legacy: &str) {
-        if self.count_occurrence((principal, legacy)) == 1 {
-            tracing::warn!(
-                "an ACL, a quota or super.users names {}, as release 0.1 did; replace it with {}, the form that \
-                 Apache Kafka uses, after all nodes are upgraded",
-                Printable(legacy),
-                Printable(principal)
-            );
         }
     }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use chronik_metadata::Acl;
-use chronik_security::{ANONYMOUS, AclDecision, AclIndex};
+use chronik_security::{ANONYMOUS, AclDecision, AclIndex, is_outdated_principal};
 use chronik_sorted::SortedSet;
 use parking_lot::Mutex;
 
@@ -15,6 +15,8 @@ pub(crate) struct Authorizer {
     super_users: SortedSet<String>,
     /// `allow.everyone.if.no.acl.found`: whether access to a resource without any ACL is allowed.
     allow_if_no_acl_found: bool,
+    /// Whether a listener has `ssl.principal.mapping.rules`.
+    has_mapping_rules: bool,
     cached: Mutex<CachedAclIndex>,
 }
 
@@ -37,6 +39,10 @@ impl Authorizer {
             is_enabled: !setting("authorizer.class.name").is_empty(),
             super_users,
             allow_if_no_acl_found: setting("allow.everyone.if.no.acl.found").eq_ignore_ascii_case("true"),
+            has_mapping_rules: config
+                .broker_config
+                .keys()
+                .any(|name| name.ends_with("ssl.principal.mapping.rules")),
             cached: Mutex::default(),
         }
     }
@@ -62,6 +68,13 @@ impl Authorizer {
             };
         }
         Arc::clone(&cached.index)
+    }
+
+    /// Returns the principal of a DENY ACL in the spelling of release 0.1, if authorization is enabled.
+    pub(crate) fn find_outdated_denial(&self, entries: &Arc<SortedSet<Acl>>) -> Option<String> {
+        let index = self.acl_index(entries);
+        let mut denied = index.denied_principals().filter(|_| self.is_enabled);
+        denied.find(|principal| is_outdated_principal(principal, self.has_mapping_rules)).map(str::to_owned)
     }
 
     /// Describes which clients the ACLs restrict, for the startup log; `None` if authorization is disabled or

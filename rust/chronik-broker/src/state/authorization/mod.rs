@@ -3,4 +3,3 @@
 pub(crate) mod access_control;
 pub(crate) mod audit;
 mod authorizer;
-mod legacy_names;

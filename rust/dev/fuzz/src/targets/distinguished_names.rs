@@ -1,7 +1,7 @@
 //! Fuzzes certificate subjects and principal mapping rules. In a formatted name, an attribute value must
 //! never be mistaken for another attribute.
 
-use chronik_broker::security::{DistinguishedName, LegacyPrincipal, PrincipalRules};
+use chronik_broker::security::{DistinguishedName, PrincipalRules, is_outdated_principal};
 
 use crate::FuzzOutcome;
 
@@ -9,7 +9,7 @@ use crate::FuzzOutcome;
 /// otherwise.
 pub fn run(data: &[u8]) -> FuzzOutcome {
     let text = String::from_utf8_lossy(data);
-    LegacyPrincipal::from_principal(&format!("User:{text}"), true);
+    is_outdated_principal(&format!("User:{text}"), true);
     DistinguishedName::from_certificate(data);
     if text.starts_with("RULE:") {
         let rules = PrincipalRules::parse(&text);
@@ -28,9 +28,6 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
         }
     }
     assert!(text.is_empty() || separators.split([',', '+']).all(|attribute| attribute == "="), "{text}");
-    let legacy =
-        LegacyPrincipal::from_principal(&format!("User:{text}"), true).filter(|legacy| legacy.grants);
-    assert!(legacy.is_none_or(|legacy| legacy.name != "User:CN=admin"), "{text}");
     FuzzOutcome::Accepted
 }
 
