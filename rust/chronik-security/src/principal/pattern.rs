@@ -187,8 +187,6 @@ impl Translator<'_> {
         if let Some(kind) = self.chars.next_if(|c| matches!(c, '=' | '!' | '>')) {
             return Ok(format!("(?{kind}"));
         }
-        // Release 0.1 accepted Python's `(?P<name>`.
-        self.eat('P');
         if self.eat('<') {
             return Ok(match self.chars.next_if(|c| matches!(c, '=' | '!')) {
                 Some(kind) => format!("(?<{kind}"),

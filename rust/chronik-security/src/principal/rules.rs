@@ -228,8 +228,15 @@ mod tests {
 
     #[test]
     fn invalid_rules_are_rejected() {
-        for text in ["RULE:a", "RULE:a/b", "SOMETHING", "DEFAULT DEFAULT", "RULE:(/a/", "RULE:[[:alpha:]]/a/"]
-        {
+        for text in [
+            "RULE:a",
+            "RULE:a/b",
+            "SOMETHING",
+            "DEFAULT DEFAULT",
+            "RULE:(/a/",
+            "RULE:[[:alpha:]]/a/",
+            "RULE:(?P<a>b)/c/",
+        ] {
             assert!(PrincipalRules::parse(text).is_err(), "{text}");
         }
     }
