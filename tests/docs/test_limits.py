@@ -83,7 +83,6 @@ ROWS = {
     "State of a coordinator": "coordinator STATE_BYTES_MAX",
     "State of a coordinator, for running applications": "coordinator STATE_BYTES_MAX * EXISTING_STATE_FACTOR",
     "Stored snapshot": "wire MAX_STORED_STATE_BYTES",
-    "Snapshot sent at cluster level 1": "replica SNAPSHOT_MESSAGE_BYTES_MAX",
     "Snapshot chunk": "replica SNAPSHOT_CHUNK_BYTES_MAX",
     "Snapshots that a shard sends at a time, and that it receives": "replica SNAPSHOT_TRANSFER_BYTES_MAX",
     "Body of a registry request": "registry BODY_BYTES_MAX",

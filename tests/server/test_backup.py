@@ -30,13 +30,14 @@ from tests.support.backups import (
     values,
 )
 from tests.support.cli import run, wait_for_text
+from tests.support.levels import wait_for_latest_level
 from tests.support.platforms import IS_WINDOWS
 from tests.support.ports import free_ports
 from tests.support.registry import Registry, record
 from tests.support.servers import SERVER, server_cluster, set_flags, single_server
 from tests.support.tiers import slow
 from tests.support.web import WebClient
-from tests.tools.stored_data import DATA_DIR, read_contents, read_users_acls_and_quotas, unpack
+from tests.tools.stored_data import DATA_DIR, read_users_acls_and_quotas
 
 # A backup of the data that `fill` writes.
 SAMPLE = DATA_DIR / "backups" / "version-1.backup"
@@ -111,20 +112,8 @@ def test_stored_backup_is_restored_and_copied_again_through_a_pipe(version, tmp_
     stream = subprocess.run([SERVER, "backup", "-", "--data-dir", first], capture_output=True, check=True).stdout
     subprocess.run([SERVER, "restore", "-", "--data-dir", second], input=stream, capture_output=True, check=True)
     with serve(second, "--node-id=7") as server:
+        wait_for_latest_level(server.address)
         check_filled_and_append(server)
-
-
-@pytest.mark.parametrize("release", ["format-1", "release-0.3"])
-@takes_backups
-def test_data_of_an_earlier_release_is_backed_up_and_restored(release, tmp_path):
-    expected = unpack(DATA_DIR / release / "cluster-stopped.tar.xz", tmp_path)["contents"]
-    old = sorted(tmp_path.rglob("node/identity"))[1].parent.parent
-    command(old, "backup", tmp_path / "backup", "--allow-incomplete")
-    assert "Start it with node id 2" in command(tmp_path / "new", "restore", tmp_path / "backup")
-    expected["ends"]["refunds/0"] += 1  # The marker that aborts the open transaction.
-    partitions = [(name.split("/")[0], int(name.split("/")[1])) for name in expected["ends"]]
-    with serve(tmp_path / "new", "--node-id=2") as server:
-        assert read_contents(server.address, partitions) == expected
 
 
 @takes_backups

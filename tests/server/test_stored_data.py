@@ -3,7 +3,6 @@
 import json
 import lzma
 import shutil
-import subprocess
 from contextlib import closing
 
 import pytest
@@ -12,6 +11,7 @@ from confluent_kafka import Message, Producer
 import chronik
 from chronik.testing import Connection, History, encode_batch, wait_for
 from tests.support.backups import command, serve, transactional_producer, values
+from tests.support.levels import LATEST_LEVEL, OLDEST_LEVEL, RISE_DELAY, cluster_level, wait_for_latest_level
 from tests.support.registry import Registry
 from tests.support.servers import server_cluster, single_server
 from tests.support.tiers import slow, with_slow
@@ -30,7 +30,6 @@ from tests.tools.stored_data import (
     PartitionId,
     archive_id,
     as_running_cluster,
-    cluster_level,
     compressions,
     produce_at_leader,
     read_contents,
@@ -44,7 +43,6 @@ HISTORIES = sorted(DATA_DIR.glob("*/history.jsonl.xz"))
 RELEASES = sorted({path.parent for path in ARCHIVES})
 SLOW_ARCHIVES = set(ARCHIVES) - {RELEASES[0] / "cluster-stopped.tar.xz", RELEASES[-1] / "cluster-killed.tar.xz"}
 SLOW_REASON = "reads a whole data set through every node"
-LATEST_LEVEL = 8
 
 
 def releases_since(first: str) -> list[str]:
@@ -81,8 +79,11 @@ def test_every_stored_release_has_a_complete_set_of_archives():
 @pytest.mark.parametrize("archive", with_slow(ARCHIVES, SLOW_ARCHIVES, SLOW_REASON), ids=archive_id)
 def test_stored_data_is_complete_and_writable(archive, tmp_path):
     expected = unpack(archive, tmp_path)
-    with RUN_MODES[archive.name.partition("-")[0]](tmp_path) as opened:
-        verify_and_append(opened, expected)
+    deployment = archive.name.partition("-")[0]
+    # Servers wait ten minutes before they end the rollback to the previous release.
+    level = max(expected.get("level", 1), OLDEST_LEVEL) if deployment == "servers" else LATEST_LEVEL
+    with RUN_MODES[deployment](tmp_path) as opened:
+        verify_and_append(opened, expected, level)
 
 
 @pytest.mark.parametrize("folder", with_slow(RELEASES, RELEASES[:-1], SLOW_REASON), ids=lambda folder: folder.name)
@@ -99,54 +100,19 @@ def test_snapshot_file_of_version_2_is_complete_and_writable():
         verify_and_append(as_running_cluster(running), json.loads((folder / "snapshot.json").read_text()))
 
 
-@pytest.mark.parametrize(
-    ("release", "deployment"),
-    [
-        ("release-0.1", "cluster"),
-        ("release-0.2", "cluster"),
-        ("release-0.3", "cluster"),
-        ("release-0.4", "cluster"),
-        ("release-0.5", "cluster"),
-        ("release-0.6", "cluster"),
-        ("release-0.7", "cluster"),
-        ("release-0.1", "servers"),
-    ],
-)
+@pytest.mark.parametrize("deployment", RUN_MODES)
+@pytest.mark.parametrize("folder", RELEASES, ids=lambda folder: folder.name)
 @slow(SLOW_REASON)
-def test_data_of_an_earlier_release_is_complete_after_raising_the_cluster_level(release, deployment, tmp_path):
-    expected = unpack(DATA_DIR / release / f"{deployment}-killed.tar.xz", tmp_path)
-    with RUN_MODES[deployment](tmp_path, kill=True) as opened:
-        raise_level(opened.pinned_addresses[0])
-        assert [cluster_level(address) for address in opened.pinned_addresses] == [LATEST_LEVEL] * 3
+def test_stored_data_is_complete_after_the_level_has_risen_and_the_nodes_were_killed(folder, deployment, tmp_path):
+    expected = unpack(folder / f"{deployment}-killed.tar.xz", tmp_path)
+    with RUN_MODES[deployment](tmp_path, kill=True, config=OPEN_CONFIG | {RISE_DELAY: "0"}) as opened:
+        wait_for_latest_level(*opened.pinned_addresses)
     with RUN_MODES[deployment](tmp_path) as opened:
-        verify_and_append(opened, expected | {"level": LATEST_LEVEL})
+        verify_and_append(opened, expected)
 
 
-def test_level_command_raises_the_cluster_level_of_a_single_server(tmp_path):
-    unpack(DATA_DIR / "release-0.1" / "secured" / "cluster.tar.xz", tmp_path)
-    (identity,) = tmp_path.rglob("node/identity")
-
-    def run_level_command(*arguments: str) -> str:
-        return subprocess.run([*server.command, "level", *arguments], capture_output=True, text=True, check=True).stdout
-
-    with single_server(identity.parent.parent) as server:
-        server.wait_for_log(f"all nodes support level {LATEST_LEVEL}")
-        assert run_level_command() == "The cluster is at level 1.\n"
-        assert run_level_command("--raise") == f"The cluster is at level {LATEST_LEVEL}.\n"
-    assert identity.read_bytes().startswith(b"CHRIDEN2")
-
-
-def raise_level(address: str) -> None:
-    def is_raised() -> bool:
-        update = {"feature": "chronik.level", "max_version_level": LATEST_LEVEL}
-        with Connection(address, timeout=TIMEOUT_SECONDS) as connection:
-            return connection.ask("UpdateFeatures", 1, feature_updates=[update])["error_code"] == 0
-
-    # A node that has just started may not have caught up with the metadata.
-    wait_for(is_raised, TIMEOUT_SECONDS, "the cluster to reach the latest level")
-
-
-def verify_and_append(opened, expected):
+def verify_and_append(opened, expected, level=LATEST_LEVEL):
+    assert [cluster_level(address) for address in opened.pinned_addresses] == [level] * 3
     old = expected["contents"]
     partitions = partitions_of(old)
     # Leaders may still change, and the retries of a non-idempotent producer could create duplicates. The producer is
@@ -158,7 +124,6 @@ def verify_and_append(opened, expected):
     for address in opened.pinned_addresses:
         assert read_contents(address, partitions) == old
         assert read_users_acls_and_quotas(address) == expected.get("access", {"users": [], "acls": [], "quotas": []})
-        assert cluster_level(address) == expected.get("level", 1)
     assert compressions(opened.address, "orders") == set(COMPRESSIONS)
 
     # The producer state of orders/1 was restored, so a retry of the last batch is recognized as a duplicate.
@@ -179,12 +144,10 @@ def verify_and_append(opened, expected):
 
 
 @pytest.mark.parametrize("folder", RELEASES, ids=lambda folder: folder.name)
-@pytest.mark.parametrize("raised", [False, True], ids=["as-stored", "raised"])
-def test_stored_users_acls_and_delegation_tokens_are_restored(folder, raised, tmp_path):
+def test_stored_users_acls_and_delegation_tokens_are_restored(folder, tmp_path):
     tokens = unpack(folder / "secured" / "cluster.tar.xz", tmp_path)
     with chronik.Cluster(1, data_dir=tmp_path / "data", acls=[], **SECURED) as opened:
-        if raised:
-            raise_level(opened.bootstrap_servers)
+        assert cluster_level(opened.bootstrap_servers) == LATEST_LEVEL
         alice = {"sasl.mechanism": "SCRAM-SHA-512", "sasl.username": "alice", "sasl.password": "secret"}
         client = Producer(
             alice | {"bootstrap.servers": opened.bootstrap_servers, "security.protocol": "SASL_PLAINTEXT"}
@@ -203,12 +166,12 @@ def test_stored_schemas_are_restored_and_their_ids_are_not_reused(release, tmp_p
         assert call(opened, "POST", "/subjects/new/versions", {"schema": '"bytes"'})["id"] == HIGHEST_ID + 1
 
 
-def test_a_registry_setting_that_release_0_5_lacks_needs_level_6(tmp_path):
+def test_stored_registry_of_release_0_5_accepts_a_setting_of_a_later_release(tmp_path):
     unpack(DATA_DIR / "release-0.5" / "registry" / "cluster.tar.xz", tmp_path)
     with chronik.Cluster(1, data_dir=tmp_path / "data", schema_registry=True) as opened:
         registry = Registry.of(opened)
-        registry.ok("PUT", "/config/new", normalize=True)
-        assert "needs cluster level 6" in registry.send("PUT", "/config/new", validateNewSchemas=False)[1]["message"]
+        registry.ok("PUT", "/config/new", validateNewSchemas=False)
+        assert call(opened, "GET", "/config/new")["validateNewSchemas"] is False
 
 
 @pytest.mark.parametrize("release", releases_since("release-0.4"))
@@ -242,9 +205,31 @@ def test_stored_settings_and_elections_of_level_6_are_restored(release, tmp_path
 @pytest.mark.parametrize("release", releases_since("release-0.6"))
 def test_stored_backup_of_a_running_cluster_is_restored(release, tmp_path):
     expected = json.loads((DATA_DIR / release / "running-cluster.json").read_text())
-    expected["ends"]["refunds/0"] += 1  # The marker that aborts the open transaction.
     command(tmp_path / "data", "restore", DATA_DIR / release / "running-cluster.backup")
-    with serve(tmp_path / "data") as server:
+    verify_restored(tmp_path / "data", expected)
+
+
+@pytest.mark.parametrize("folder", RELEASES, ids=lambda folder: folder.name)
+@slow(SLOW_REASON)
+def test_stored_directory_is_backed_up_and_restored(folder, tmp_path):
+    expected = unpack(folder / "cluster-stopped.tar.xz", tmp_path)["contents"]
+    command(tmp_path / "data" / "node-2", "backup", tmp_path / "backup", "--allow-incomplete")
+    assert "Start it with node id 2" in command(tmp_path / "new", "restore", tmp_path / "backup")
+    verify_restored(tmp_path / "new", expected, "--node-id=2")
+
+
+@pytest.mark.parametrize("folder", RELEASES, ids=lambda folder: folder.name)
+@slow(SLOW_REASON)
+def test_stored_directories_are_restored(folder, tmp_path):
+    expected = unpack(folder / "servers-killed.tar.xz", tmp_path)["contents"]
+    command(tmp_path / "new", "restore", *sorted(tmp_path.glob("data?")), "--node-id=1")
+    verify_restored(tmp_path / "new", expected)
+
+
+def verify_restored(data, expected, *flags):
+    expected["ends"]["refunds/0"] += 1  # The marker that aborts the open transaction.
+    with serve(data, *flags) as server:
+        wait_for_latest_level(server.address)
         assert read_contents(server.address, partitions_of(expected)) == expected
 
 

@@ -30,6 +30,7 @@ import chronik
 from chronik import cli
 from chronik.testing import Connection, FetchResult, ListOffsetsResult, ProduceResult, encode_batch, wait_for
 from tests.support import backups, journals
+from tests.support.levels import cluster_level
 from tests.support.paths import ROOT
 from tests.support.servers import NODES, Server, single_server
 from tests.tools.chaos.servers import ProxiedServers
@@ -167,14 +168,6 @@ def read_users_acls_and_quotas(address: str) -> dict[str, Any]:
             "acls": connection.ask("DescribeAcls", 1, **any_acl, **unnamed)["resources"],
             "quotas": connection.ask("DescribeClientQuotas", 0)["entries"],
         }
-
-
-def cluster_level(address: str) -> int:
-    """Returns the cluster level, which selects the data formats. Release 0.1 reports none, which means level 1."""
-    with Connection(address) as connection:
-        response = connection.ask("ApiVersions", 3, client_software_name="test", client_software_version="1")
-    levels = {feature["name"]: feature["max_version_level"] for feature in response["finalized_features"]}
-    return int(levels.get("chronik.level", 1))
 
 
 def read_topic_configs(address: str, topics: Sequence[str]) -> dict[str, dict[str, str]]:

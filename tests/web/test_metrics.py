@@ -15,6 +15,7 @@ import chronik
 from chronik import cli
 from chronik.testing import Connection, encode_batch, wait_for
 from tests.support.group_requests import join
+from tests.support.levels import LATEST_LEVEL
 from tests.support.paths import ROOT
 from tests.support.polling import poll_slowly
 from tests.support.ports import free_ports, is_listening
@@ -78,7 +79,7 @@ def test_metrics_count_client_activity_once_and_are_all_documented(tmp_path):
     for name in ("read_gate_wait_seconds_sum", "disk_sync_seconds_sum", "disk_free_bytes", "raft_elections_won_total"):
         assert found.sum(f"chronik_{name}") > 0
     assert found.sum("chronik_shard_longest_turn_seconds", shard=0) > 0
-    assert found.values("chronik_cluster_level") == found.values("chronik_max_supported_level") == [8, 8, 8]
+    assert found.values("chronik_cluster_level") == found.values("chronik_max_supported_level") == [LATEST_LEVEL] * 3
     served = {family.name + "_total" * (family.type == "counter") for family in found.families}
     assert served == set(re.findall(r"`((?:kafka|chronik)_\w+)`", (ROOT / "docs" / "reference/metrics.md").read_text()))
 

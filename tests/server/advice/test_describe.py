@@ -12,12 +12,14 @@ import pytest
 
 from tests.support.advice import RECORDS, TOPIC, corrupt_bytes
 from tests.support.disks import NO_DISK_FAULTS, SYNC, Disk, can_delay_disks
+from tests.support.levels import HOLD_FLAG, LATEST_LEVEL, NO_DELAY_FLAG, OLDEST_LEVEL, RISE_DELAY, cluster_level
 from tests.support.listeners import HOST
 from tests.support.platforms import skip_on_windows
 from tests.support.ports import free_ports
 from tests.support.remedies import follow
 from tests.support.servers import to_toml
 from tests.support.tiers import slow
+from tests.tools.stored_data import DATA_DIR, unpack
 
 restarts_nodes = slow("restarts server processes and runs many commands")
 POLICY_VIOLATION, NOT_ENOUGH_REPLICAS = 44, 19
@@ -292,6 +294,25 @@ def test_nodes_that_disagree_on_a_setting_get_the_same_value(prepare):
     assert problem["cause"].endswith("; log.retention.hours=3000 applies")
     step = "give all nodes the same value, and restart the changed ones one at a time"
     follow(site, problem["remedy"], step, setting="log.retention.hours", value="3000")
+    site.verify()
+
+
+@pytest.mark.covers("level_held")
+def test_a_level_that_one_node_holds_is_raised(prepare):
+    site = prepare(3)
+    unpack(DATA_DIR / "release-0.8" / "servers-stopped.tar.xz", site.folder)
+    # The stored cluster has another ACL of the same user, which the comparison would not expect.
+    site.may_lack_acl = True
+    for node, server in site.nodes.items():
+        server.command.append(HOLD_FLAG if node == 3 else NO_DELAY_FLAG)
+    site.seed()
+    for node in (1, 2):
+        site[node].wait_for_log("this node allows the rise")
+    problem = site.wait_for_problems("level_held")["level_held"]
+    assert problem["cause"] == f"node 3 holds the cluster at level {OLDEST_LEVEL} with {RISE_DELAY}=-1"
+    site.run("cluster describe --check", code=1)
+    assert {cluster_level(server.address) for server in site.nodes.values()} == {OLDEST_LEVEL}
+    assert f"The cluster is at level {LATEST_LEVEL}." in site.run_quoted(problem["remedy"])
     site.verify()
 
 
