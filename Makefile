@@ -148,7 +148,7 @@ soak: install ## age three server processes with careless clients, under a memor
 	$(BIN)/python -m tests.tools.soak $(SOAK_ARGS)
 
 .PHONY: upgrade-test
-upgrade-test: install ## test a rolling upgrade from each earlier release and a rollback under load; UPGRADE_ARGS="--old PATH" uses a given binary
+upgrade-test: install ## test upgrades from earlier releases and a rollback under load; UPGRADE_ARGS="--only 0.8"
 	$(BIN)/python -m tests.tools.upgrade $(UPGRADE_ARGS)
 
 .PHONY: migration-test

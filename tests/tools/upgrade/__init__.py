@@ -1,5 +1,5 @@
-"""`make upgrade-test`: a rolling upgrade from each earlier release and back, on three server processes under load.
+"""`make upgrade-test`: upgrades three server processes under load from earlier releases.
 
-`old_release` builds the earlier binary, `servers` runs the nodes with TLS and SASL, and `load` produces and
-consumes. `admin` sends every kind of request and compares the nodes' metadata. `run` contains the procedure.
+`old_release` builds the earlier binaries, `servers` runs the nodes with TLS and SASL, and `load` produces and
+consumes. `admin` sends every kind of request and compares the nodes' metadata. `run` contains the scenarios.
 """

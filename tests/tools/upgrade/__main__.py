@@ -5,35 +5,16 @@ import shutil
 import tempfile
 from pathlib import Path
 
-from tests.support.servers import SERVER
+from .old_release import build
+from .run import SCENARIOS, run
 
-from . import old_release
-from .run import run
-
-
-def main() -> None:
-    parser = argparse.ArgumentParser(
-        prog="python -m tests.tools.upgrade",
-        description="Upgrades a three-node cluster from earlier releases and back.",
-    )
-    parser.add_argument(
-        "--old", type=Path, help="an existing chronik-server of an earlier release (default: build each release)"
-    )
-    old = parser.parse_args().old
-    for binary in [old] if old else old_release.build_all():
-        upgrade_from(binary)
-
-
-def upgrade_from(old: Path) -> None:
+parser = argparse.ArgumentParser(prog="python -m tests.tools.upgrade", description="Upgrades from earlier releases.")
+parser.add_argument("--only", nargs="+", choices=SCENARIOS, default=SCENARIOS, help="the scenarios (default: all)")
+selected = {name: SCENARIOS[name] for name in parser.parse_args().only}
+binaries = build(release for _, *releases in selected.values() for release in releases)
+for name, (scenario, *releases) in selected.items():
     folder = Path(tempfile.mkdtemp(prefix="chronik-upgrade-"))
-    try:
-        run(folder, old=old.absolute(), new=SERVER)
-    except BaseException:
-        print(f"failed; the logs and data directories are in {folder}")
-        raise
+    print(f"{name}: the logs and data directories are in {folder}", flush=True)
+    run(folder, scenario, [binaries[release] for release in releases])
     shutil.rmtree(folder)
-    print("passed")
-
-
-if __name__ == "__main__":
-    main()
+    print(f"{name}: passed")

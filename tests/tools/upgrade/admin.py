@@ -118,7 +118,7 @@ class Admin:
 
         def nodes_agree() -> bool:
             with suppress(chronik.ChronikError):
-                views[:] = [self._metadata_at(id) for id in NODES]
+                views[:] = [self._metadata_at(id) for id in self._servers]
                 return all(view == views[0] for view in views)
             return False
 

@@ -3,28 +3,21 @@
 import os
 import subprocess
 import tempfile
+from collections.abc import Iterable
 from pathlib import Path
 
 from tests.support.paths import ROOT
 
-# The last commit of each earlier release.
-COMMITS = {
-    "0.1": "ccd64b2",
-    "0.2": "fb99f0eb",
-    "0.3": "5f852401",
-    "0.4": "3495496d",
-    "0.5": "412bf0ed",
-    "0.6": "a2f86052",
-    "0.7": "ca21ca3a",
-}
+# The last commit of the first release, of the last one without a rolling upgrade to this one, and of the previous one.
+COMMITS = {"0.1": "ccd64b2", "0.7": "ca21ca3a", "0.8": "152f9fe1"}
 CACHE = ROOT / "target" / "upgrade"
 
 
-def build_all() -> list[Path]:
+def build(releases: Iterable[str]) -> dict[str, Path]:
     """Returns the paths of the binaries. The builds share their dependencies, and only the binaries are kept."""
     CACHE.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(dir=CACHE) as folder:
-        return [_build(release, Path(folder)) for release in COMMITS]
+        return {release: _build(release, Path(folder)) for release in releases}
 
 
 def _build(release: str, folder: Path) -> Path:
@@ -34,10 +27,7 @@ def _build(release: str, folder: Path) -> Path:
         return binary
     archive = subprocess.run(["git", "archive", commit], cwd=ROOT, capture_output=True, check=False)
     if archive.returncode != 0:
-        raise SystemExit(
-            f"cannot read commit {commit}: {archive.stderr.decode().strip()}; "
-            f"run `git fetch --unshallow`, or name a binary of release {release} with --old"
-        )
+        raise SystemExit(f"cannot read commit {commit}: {archive.stderr.decode().strip()}; run `git fetch --unshallow`")
     print(f"building release {release} in {source}", flush=True)
     source.mkdir()
     # `-m` gives the files the current time. Cargo could otherwise reuse a crate of the previous release.

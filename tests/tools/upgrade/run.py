@@ -1,128 +1,140 @@
-"""The procedure: upgrade, roll back, upgrade again, raise the cluster level, and check the old binary is rejected."""
+"""The scenarios. Each starts with three nodes of an earlier release under load, and ends by checking every record."""
 
-import hashlib
-import subprocess
+from collections.abc import Callable, Sequence
 from contextlib import closing
 from pathlib import Path
 
-from chronik.testing import wait_for
-from tests.support.listeners import HOST
-from tests.support.servers import NODES, Server
+from tests.support.backups import tree
+from tests.support.levels import HOLD_FLAG, LATEST_LEVEL, NO_DELAY_FLAG, OLDEST_LEVEL, wait_for_latest_level
+from tests.support.servers import NODES, SERVER, Server
 
 from .admin import Admin
 from .load import Load
-from .servers import TIMEOUT_SECONDS, SecuredServers
-
-LATEST_LEVEL = 8
-
-
-def run(folder: Path, *, old: Path, new: Path) -> None:
-    with closing(SecuredServers(folder)) as servers:
-        for id in NODES:
-            servers.spawn(id, old)
-        servers.wait_until_in_sync()
-        with closing(Load(servers)) as load:
-            Upgrade(servers, load, old, new).run()
-            print(load.finish())
-        for id in NODES:
-            servers.stop(id)
-        check_logs(servers)
-
-
-def check_logs(servers: SecuredServers) -> None:
-    lines = [line for id in NODES for line in servers[id].log().splitlines()]
-    errors = [line for line in lines if any(word in line for word in ("ERROR", "panicked", "decode"))]
-    assert not errors, "\n".join(errors)
-
-
-def checksums(folder: Path) -> dict[Path, bytes]:
-    return {path: hashlib.sha256(path.read_bytes()).digest() if path.is_file() else b"" for path in folder.rglob("*")}
+from .servers import SecuredServers
 
 
 class Upgrade:
-    """The steps of the procedure, on a cluster under load whose nodes all start with the old binary."""
+    """The scenarios, on a cluster whose nodes all run the binary `old`."""
 
-    def __init__(self, servers: SecuredServers, load: Load, old: Path, new: Path) -> None:
-        self._servers, self._load, self._old, self._new = servers, load, old, new
-        self._old_version = subprocess.check_output([old, "-V"], text=True).split()[-1]
+    def __init__(self, servers: SecuredServers, load: Load, old: Path) -> None:
+        self._servers, self._load, self.old = servers, load, old
         self._admin = Admin(servers)
-        self._binaries = dict.fromkeys(NODES, old)
 
-    def run(self) -> None:
-        self._exercise_and_check_cluster()
+    def roll_forward_and_back(self) -> None:
+        """From the previous release: an upgrade with a hold, a rollback, a second upgrade and the automatic rise."""
+        servers = self._servers
         for id in NODES:
             self._check_level_cannot_be_raised()
-            self._restart_with(id, self._new)
-        notice = f"all nodes support level {LATEST_LEVEL}"
-        wait_for(lambda: notice in self._servers[1].log(), TIMEOUT_SECONDS, "the notice in the log")
+            self.restart(id, SERVER, HOLD_FLAG if id == 1 else NO_DELAY_FLAG)
+        for server in servers.values():
+            server.wait_for_log(f"all nodes support level {LATEST_LEVEL}")
+        self.exercise_and_check()
         for id in reversed(NODES):
-            self._restart_with(id, self._old)
+            self.restart(id, self.old)
             self._check_level_cannot_be_raised()
         for id in NODES:
-            self._restart_with(id, self._new)
-        status, output = self._servers.run(self._new, 1, "level", "--raise")
-        print(output, end="")
-        assert status == 0
-        assert f"The cluster is at level {LATEST_LEVEL}." in output
-        self._exercise_and_check_cluster()
-        self._servers.stop(3)
-        self._check_old_binary_rejects_data_dir(3)
+            self.restart(id, SERVER, NO_DELAY_FLAG)
+        wait_for_latest_level(*servers.addresses.values())
+        self.exercise_and_check()
+        servers.stop(3)
+        self._check_start_fails_without_changes(3, self.old, 1, f"level {LATEST_LEVEL}")
         self._check_old_binary_cannot_join(3)
-        self._servers.spawn(3, self._new)
-        self._exercise_and_check_cluster()
+        servers.spawn(3, SERVER)
 
-    def _restart_with(self, id: int, binary: Path) -> None:
+    def join_mixed_cluster(self) -> None:
+        """A new node of each release joins during a rolling upgrade, and the one of this release is rolled back."""
+        self.restart(1, SERVER, NO_DELAY_FLAG)
+        for id, binary in {4: self.old, 5: SERVER}.items():
+            self._servers.add(id)
+            self._servers.spawn(id, binary, self._servers.join_flag)
+            self.exercise_and_check()
+        self._check_level_cannot_be_raised()
+        self.restart(5, self.old, self._servers.join_flag)
+
+    def stop_all_and_upgrade(self) -> None:
+        """From a lower level: a rolling upgrade is rejected, and an upgrade of the stopped cluster succeeds."""
+        servers = self._servers
+        servers.stop(3)
+        self._check_start_fails_without_changes(3, SERVER, 2, "stop all nodes, and then start them")
+        servers.spawn(3, self.old)
+        self.exercise_and_check()
+        for id in NODES:
+            servers.stop(id)
+        for id in NODES:
+            servers.spawn(id, SERVER, NO_DELAY_FLAG)
+        servers.wait_until_in_sync()
+        wait_for_latest_level(*servers.addresses.values())
+
+    def restart(self, id: int, binary: Path, *flags: str) -> None:
         self._servers.stop(id)
         self._load.wait_for_progress()
-        self._servers.spawn(id, binary)
-        self._binaries[id] = binary
-        self._exercise_and_check_cluster()
+        self._servers.spawn(id, binary, *flags)
+        self.exercise_and_check()
 
-    def _exercise_and_check_cluster(self) -> None:
-        print("nodes run", *("old" if binary == self._old else "new" for binary in self._binaries.values()), flush=True)
+    def exercise_and_check(self) -> None:
+        print("nodes run", *("new" if node.command[0] == SERVER else "old" for node in self._servers.values()))
         self._servers.wait_until_in_sync()
-        for id in NODES:
+        for id in self._servers:
             self._admin.send_all_requests(id)
         self._admin.compare_metadata()
         self._servers.wait_until_in_sync()
         self._load.wait_for_progress()
-        check_logs(self._servers)
+        self._servers.check_logs()
 
     def _check_level_cannot_be_raised(self) -> None:
-        outdated = [id for id in NODES if self._binaries[id] == self._old]
-        status, output = self._servers.run(self._new, 1, "level")
-        assert status == 0, output
+        outdated = [id for id, server in self._servers.items() if server.command[0] != SERVER]
+        output = self._servers.run(SERVER, 1, "level", status=0)
+        assert f"The cluster is at level {OLDEST_LEVEL}. To reach" in output, output
         assert f"upgrade or start these nodes: {', '.join(map(str, outdated))}." in output, output
-        status, output = self._servers.run(self._new, 1, "level", "--raise")
-        assert status == 1, output
-        if len(outdated) < len(NODES):
-            assert all(f"node {id} runs release {self._old_version}" in output for id in outdated), output
-
-    def _check_old_binary_rejects_data_dir(self, id: int) -> None:
-        before = checksums(self._servers[id].data)
-        status, output = self._servers.run(self._old, id)
-        print("old binary on its directory:", output.splitlines()[-1])
-        assert status == 1
-        # Release 0.1 does not know levels, so it reports the file that stores them as corrupt.
-        assert ("node/identity" if self._old_version == "0.1.0" else f"level {LATEST_LEVEL}") in output, output
-        assert checksums(self._servers[id].data) == before
+        output = self._servers.run(SERVER, 1, "level", "--raise", status=1)
+        if len(outdated) < len(self._servers):
+            assert all(f"node {id} runs release" in output for id in outdated), output
 
     def _check_old_binary_cannot_join(self, id: int) -> None:
         """Starts the old binary with an empty data directory, first as an initial node and then with --join."""
-        servers = self._servers
-        requirement = f"the cluster requires level {LATEST_LEVEL}"
-        reason = f"{requirement}, but node {id} runs release {self._old_version}"
-        for name, arguments in {"rejoin": [], "join": ["--join", f"{HOST}:{servers[1].ports['raft']}"]}.items():
-            data, logged = servers[id].data.with_name(name), servers[1].log().count(reason)
-            command = servers.command(self._old, id, "--data-dir", str(data), *arguments)
-            with closing(Server(command, servers[id].ports, data, data.with_suffix(".log"))) as old:
+        node = self._servers[id]
+        for name, flags in {"rejoin": [], "join": [self._servers.join_flag]}.items():
+            data = node.data.with_name(name)
+            command = self._servers.command(self.old, id, f"--data-dir={data}", *flags)
+            with closing(Server(command, node.ports, data, data.with_suffix(".log"))) as old:
                 old.spawn()
-                if arguments and self._old_version != "0.1.0":
-                    # A release that knows levels gives up at the handshake, before it sends its join request.
-                    old.wait_for_log(requirement)
-                else:
-                    wait_for(lambda n=logged: servers[1].log().count(reason) >= n + 3, TIMEOUT_SECONDS, reason)
-            assert "is ready" not in old.log()
-            # Release 0.1 can show the reason only in response to --join.
-            expected = reason if self._old_version == "0.1.0" else requirement
-            assert not arguments or expected in old.log()
+                old.wait_for_log(f"the cluster requires level {LATEST_LEVEL}")
+            assert old.ready_text not in old.log()
+
+    def _check_start_fails_without_changes(self, id: int, binary: Path, status: int, reason: str) -> None:
+        before = tree(self._servers[id].data)
+        output = self._servers.run(binary, id, status=status)
+        print(output.splitlines()[-1])
+        assert reason in output, output
+        assert tree(self._servers[id].data) == before
+
+
+type Scenario = Callable[[Upgrade], None]
+
+# The first release creates the cluster. A second one replaces it in a rolling upgrade, which keeps the level.
+SCENARIOS: dict[str, tuple[Scenario, *tuple[str, ...]]] = {
+    "0.8": (Upgrade.roll_forward_and_back, "0.8"),
+    "0.8-joining": (Upgrade.join_mixed_cluster, "0.8"),
+    "0.8-at-level-7": (Upgrade.stop_all_and_upgrade, "0.7", "0.8"),
+    "0.7": (Upgrade.stop_all_and_upgrade, "0.7"),
+    "0.1": (Upgrade.stop_all_and_upgrade, "0.1"),
+}
+
+
+def run(folder: Path, scenario: Scenario, binaries: Sequence[Path]) -> None:
+    with closing(SecuredServers(folder)) as servers:
+        for id in NODES:
+            servers.spawn(id, binaries[0])
+        servers.wait_until_in_sync()
+        with closing(Load(servers)) as load:
+            upgrade = Upgrade(servers, load, binaries[-1])
+            upgrade.exercise_and_check()
+            for binary in binaries[1:]:
+                for id in NODES:
+                    upgrade.restart(id, binary)
+            scenario(upgrade)
+            upgrade.exercise_and_check()
+            print(load.finish())
+        for id in servers:
+            servers.stop(id)
+        servers.check_logs()

@@ -1,4 +1,4 @@
-"""Three server processes with TLS and SASL, each of which can run either binary."""
+"""Server processes with TLS and SASL, each of which can run any binary."""
 
 import secrets
 import ssl
@@ -8,7 +8,8 @@ from pathlib import Path
 from chronik._kafka.connection import credential_registry
 from tests.support.certificates import CertificateAuthority
 from tests.support.listeners import HOST
-from tests.support.servers import ENVIRONMENT, Servers, free_node_ports, server_cluster
+from tests.support.ports import free_ports
+from tests.support.servers import ENVIRONMENT, NODES, Servers, server_cluster
 
 TIMEOUT_SECONDS = 90.0
 USER = "admin"
@@ -20,13 +21,20 @@ class SecuredServers(Servers):
     def __init__(self, folder: Path) -> None:
         self._authority = CertificateAuthority(folder / "authority")
         self._password, self._secret = secrets.token_hex(8), secrets.token_hex(32)
-        ports = free_node_ports("kafka", "raft")
-        super().__init__(server_cluster(folder, lambda node: self._config(node, ports[node]["kafka"]), ports=ports))
+        self._folder = folder
         context = ssl.create_default_context(cafile=self._authority.certificate)
         # The test certificates lack extensions that Python 3.13 requires by default.
         context.verify_flags &= ~ssl.VERIFY_X509_STRICT
-        for address in self.addresses.values():
-            credential_registry.register(address, credential_registry.Credentials(USER, self._password, context))
+        self._credentials = credential_registry.Credentials(USER, self._password, context)
+        self.add(*NODES)
+        self.join_flag = f"--join={HOST}:{self[1].ports['raft']}"
+
+    def add(self, *ids: int) -> None:
+        """Prepares nodes whose configuration files list only each other as peers."""
+        ports = {id: dict(zip(("kafka", "raft"), free_ports(2), strict=True)) for id in ids}
+        self.update(server_cluster(self._folder, lambda node: self._config(node, ports[node]["kafka"]), ports=ports))
+        for id in ids:
+            credential_registry.register(self[id].address, self._credentials)
 
     def close(self) -> None:
         self.kill()
@@ -47,18 +55,19 @@ class SecuredServers(Servers):
         }
 
     def command(self, binary: Path, id: int, *arguments: str) -> list[str | Path]:
-        return [binary, *self[id].command[1:], *arguments]
+        return [binary, "--config", self._folder / f"node{id}.toml", *arguments]
 
-    def run(self, binary: Path, id: int, *arguments: str) -> tuple[int, str]:
-        """Runs a command with the configuration of a node. Returns the exit status and all output."""
+    def run(self, binary: Path, id: int, *arguments: str, status: int) -> str:
+        """Runs a command with the configuration of a node, checks its exit status, and returns all output."""
         command = self.command(binary, id, *arguments)
         result = subprocess.run(
             command, env=ENVIRONMENT, capture_output=True, text=True, timeout=TIMEOUT_SECONDS, check=False
         )
-        return result.returncode, result.stdout + result.stderr
+        assert result.returncode == status, f"status {result.returncode}: {result.stdout}{result.stderr}"
+        return result.stdout + result.stderr
 
-    def spawn(self, id: int, binary: Path) -> None:
-        self[id].command = self.command(binary, id)
+    def spawn(self, id: int, binary: Path, *flags: str) -> None:
+        self[id].command = self.command(binary, id, *flags)
         self[id].spawn()
 
     def stop(self, id: int) -> None:
@@ -68,6 +77,11 @@ class SecuredServers(Servers):
     def wait_until_in_sync(self) -> None:
         """Waits until all replicas are in sync, as an operator does before stopping the next node."""
         self.wait_until_healthy(topics=None)
+
+    def check_logs(self) -> None:
+        lines = [line for server in self.values() for line in server.log().splitlines()]
+        errors = [line for line in lines if any(word in line for word in ("ERROR", "panicked", "decode"))]
+        assert not errors, "\n".join(errors)
 
     def _config(self, id: int, port: int) -> dict[str, object]:
         keystore = str(self._authority.issue(f"node{id}"))
