@@ -202,7 +202,7 @@ def test_wrapped_kafka_python_clients_are_recorded_and_behave_normally(chronik_c
 
 
 @pytest.mark.parametrize(("kafka_version", "is_gated"), [(None, True), ("2.3", False), ("3.9", False)])
-def test_reads_must_include_a_write_with_acks_1_only_if_the_broker_advertises_level_7(
+def test_reads_must_include_a_write_with_acks_1_only_if_the_broker_advertises_a_cluster_level(
     chronik_cluster_factory, tmp_path, kafka_version, is_gated
 ):
     cluster, history = chronik_cluster_factory(1, topics=["orders"], kafka_version=kafka_version), History()

@@ -12,8 +12,6 @@ from .operation import Operation, Recorder
 from .responses import FetchResult, ListOffsetsResult, ProduceResult
 
 ACKS_ALL, ACKS_LEADER = -1, 1
-LEADER_ACKS_LEVEL = 7
-"""The cluster level from which the read gate covers writes with ``acks=1``."""
 API_VERSIONS_KEY, FEATURES_VERSION = 18, 3
 ISOLATION_LEVELS = ("read_uncommitted", "read_committed")
 INDETERMINATE_ERRORS = {7, 20}
@@ -67,8 +65,7 @@ class RecordedConnection:
             return False
         software = {"client_software_name": "chronik", "client_software_version": "1"}
         features = self._connection.ask("ApiVersions", FEATURES_VERSION, **software)["finalized_features"]
-        levels = {feature["name"]: feature["max_version_level"] for feature in features}
-        return bool(levels.get("chronik.level", 0) >= LEADER_ACKS_LEVEL)
+        return any(feature["name"] == "chronik.level" for feature in features)
 
     def fetch(
         self,
