@@ -70,7 +70,7 @@ def test_three_kraft_configurations_form_one_cluster_that_reports_replication_fa
             assert re.search(rb"^chronik_topics_with_two_replicas\S* 1$", response.read(), re.MULTILINE)
 
 
-def test_variables_stay_ignored_on_the_directory_of_an_earlier_release_until_the_operator_opts_in(tmp_path):
+def test_variables_keep_the_directory_of_an_earlier_release_from_starting_until_the_operator_chooses(tmp_path):
     [port] = free_ports(1)
     arguments = ["--data-dir", str(tmp_path / "data"), "--kafka-port", str(port)]
 
@@ -80,8 +80,11 @@ def test_variables_stay_ignored_on_the_directory_of_an_earlier_release_until_the
 
     assert (retention(), retention()) == ("1", "1")
     (tmp_path / "data" / "node" / "reads-kafka-variables").unlink()
-    assert (retention(), retention()) == ("168", "168")
-    assert "set CHRONIK_KAFKA_VARIABLES=apply" in (tmp_path / "data.log").read_text()
+    command, variables = [SERVER, *arguments], ENVIRONMENT | {"KAFKA_LOG_RETENTION_HOURS": "1"}
+    rejected = subprocess.run(command, env=variables, capture_output=True, text=True, timeout=60, check=False)
+    assert rejected.returncode == 2
+    assert "remove it, or set CHRONIK_KAFKA_VARIABLES to apply or ignore" in rejected.stderr
+    assert retention(CHRONIK_KAFKA_VARIABLES="ignore") == "168"
     assert retention(CHRONIK_KAFKA_VARIABLES="apply") == "1"
 
 

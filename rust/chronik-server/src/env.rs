@@ -22,7 +22,7 @@ macro_rules! variables {
 variables! {
     CLUSTER_CONFIG = "CHRONIK_CLUSTER_CONFIG", "path of the configuration file: TOML, or Kafka's server.properties";
     KAFKA_VARIABLES = "CHRONIK_KAFKA_VARIABLES",
-        "apply or ignore Kafka's KAFKA_* variables (default: apply, unless a release before 0.6 created the data)";
+        "apply or ignore Kafka's KAFKA_* variables (default: apply; data from before release 0.6 has no default)";
     NODE_ID = "CHRONIK_NODE_ID", "id of this node, as in the list of peers";
     POD_NAME = "CHRONIK_POD_NAME", "name of a StatefulSet's pod, whose ordinal is the default node id";
     CLUSTER_ENABLED = "CHRONIK_CLUSTER_ENABLED", "set to false to ignore the peers and run as a single node";

@@ -3,6 +3,7 @@
 //! All errors are collected, so that the user sees them together and before any port is bound. Each value
 //! records its source for the table that is printed at startup.
 
+mod earlier_directory;
 mod http;
 mod inputs;
 mod kafka_config;
@@ -12,7 +13,6 @@ mod kafka_volumes;
 mod kraft;
 mod listeners;
 mod membership;
-mod opt_in;
 mod peer;
 pub(crate) mod replication;
 pub(crate) mod storage;
@@ -31,12 +31,12 @@ use crate::kafka::listeners::split_list;
 use crate::layers::{Layers, Setting, Sourced, integer_parser, parse_bool};
 use crate::{logging, misplaced};
 
+use earlier_directory::EarlierNode;
 pub use http::HttpSettings;
 pub use inputs::{CheckKafkaKey, ConfigInputs};
 use kafka_config::KafkaConfig;
 pub use listeners::Advertised;
 use membership::Membership;
-use opt_in::OptIn;
 pub use peer::Peer;
 
 /// A valid configuration.
@@ -105,6 +105,8 @@ const GATE_CAP_MS: Setting = Setting {
 /// The Kafka-style names of `FETCH_FROM_FOLLOWERS` and `GATE_CAP_MS`, as used in `[config]` and `--set`.
 const KAFKA_FETCH_FROM_FOLLOWERS: &str = "chronik.fetch.from.followers";
 const KAFKA_GATE_CAP_MS: &str = "chronik.fetch.follower.max.wait.ms";
+const KAFKA_VARIABLES: Setting =
+    Setting { flag: None, variable: Some(env::KAFKA_VARIABLES), key: Some("kafka_variables") };
 const RACK: Setting = Setting { flag: Some("--rack"), variable: Some(env::RACK), key: Some("rack") };
 const KAFKA_RACK: &str = "broker.rack";
 const LOG: Setting = Setting { flag: Some("--log"), variable: Some(env::RUST_LOG), key: Some("log") };
@@ -145,13 +147,18 @@ impl Settings {
         inputs: &ConfigInputs<'_>,
         findings: &mut Findings,
     ) -> Option<Settings> {
-        let opt_in = OptIn::resolve(layers, inputs, findings);
-        let mut kafka_config =
-            KafkaConfig::read(layers, inputs, opt_in.ignores_variables.as_deref(), findings);
-        let kraft = (!opt_in.ignores_kraft).then_some(&kafka_config);
-        let membership = membership::resolve(layers, kraft, inputs.host_name, findings);
+        let applies_variables = layers.parse_value(KAFKA_VARIABLES, findings, parse_apply_or_ignore);
+        let earlier = EarlierNode::find(layers, inputs);
+        if let (Some(earlier), None) = (&earlier, &applies_variables) {
+            earlier.reject_variables(layers, findings);
+        }
+        let ignored_because = applies_variables
+            .filter(|applies| !applies.value)
+            .map(|ignore| format!("{} is set to ignore", ignore.source));
+        let mut kafka_config = KafkaConfig::read(layers, inputs, ignored_because.as_deref(), findings);
+        let membership = membership::resolve(layers, Some(&kafka_config), inputs.host_name, findings);
         if let Some(members) = &membership {
-            complete_kafka_config(&mut kafka_config, members, &opt_in, inputs, findings);
+            complete_kafka_config(&mut kafka_config, members, inputs, findings);
         }
         let listeners = membership
             .as_ref()
@@ -173,8 +180,8 @@ impl Settings {
         if (inputs.inspect)(data_dir) == DirectoryContents::ApacheKafka {
             let (path, cause) = (data_dir.display(), DirectoryContents::KAFKA_ERROR);
             findings.error(source.to_string(), format!("the data directory {path} is rejected: {cause}"));
-        } else if let Some(members) = &membership {
-            opt_in.check_same_node(&members.node_id, data_dir, inputs, findings);
+        } else if let (Some(earlier), Some(members)) = (&earlier, &membership) {
+            earlier.check_same_node(&members.node_id, data_dir, inputs, findings);
         }
         let rack = layers
             .parse_value(RACK, findings, parse_rack)
@@ -255,7 +262,6 @@ impl Settings {
 fn complete_kafka_config(
     config: &mut KafkaConfig,
     members: &Membership,
-    opt_in: &OptIn,
     inputs: &ConfigInputs<'_>,
     findings: &mut Findings,
 ) {
@@ -265,17 +271,23 @@ fn complete_kafka_config(
     if members.has_peers_or_join_addresses() {
         kraft::check_raft_security(config, findings);
     }
-    let cause = match &opt_in.ignores_variables {
-        Some(reason) if opt_in.ignores_kraft => reason,
-        _ if members.is_native => "chronik's own settings define the nodes",
-        _ => return,
-    };
-    config.remove_conflicting(
-        &[server_keys::VOTERS, server_keys::BOOTSTRAP_SERVERS],
-        str::is_empty,
-        cause,
-        findings,
-    );
+    if members.is_native {
+        let cause = "chronik's own settings define the nodes";
+        config.remove_conflicting(
+            &[server_keys::VOTERS, server_keys::BOOTSTRAP_SERVERS],
+            str::is_empty,
+            cause,
+            findings,
+        );
+    }
+}
+
+fn parse_apply_or_ignore(text: &str) -> Result<bool, String> {
+    match text.to_lowercase().as_str() {
+        "apply" => Ok(true),
+        "ignore" => Ok(false),
+        _ => Err(format!("\"{text}\" is not a valid value; expected apply or ignore")),
+    }
 }
 
 /// Returns the path of the configuration file. `--config` takes precedence over `CHRONIK_CLUSTER_CONFIG`.

@@ -216,17 +216,16 @@ fn each_setting_is_applied_reported_or_rejected() {
 }
 
 #[test]
-fn an_earlier_directory_ignores_variables_and_kraft_settings_until_the_operator_opts_in() {
+fn an_earlier_directory_rejects_variables_until_the_operator_chooses() {
     let variables = "KAFKA_LOG_RETENTION_HOURS=1 KAFKA_LOG_DIRS=/new CHRONIK_DEFAULT_DATA_DIR=/earlier";
-    let flags = [("--set", "node.id=2\0controller.quorum.voters=1@localhost:1,2@localhost:2")];
-    let outcome = resolve_file("", "", variables, &flags);
-    assert_eq!((outcome.value("log.retention.hours"), outcome.settings().node_id.value), (None, 1));
-    outcome.assert_warns(
-        "KAFKA_LOG_RETENTION_HOURS: this variable is ignored, because an earlier release created /earlier",
+    resolve("", variables).assert_rejected(
+        "KAFKA_LOG_RETENTION_HOURS: the release that created /earlier ignored this variable",
     );
-    outcome.assert_warns("controller.quorum.voters is ignored: an earlier release");
-    resolve("", &format!("{variables} KAFKA_SUPER_USERS=User:a"))
-        .assert_rejected("CHRONIK_KAFKA_VARIABLES=apply");
+    assert!(resolve("", "CHRONIK_DEFAULT_DATA_DIR=/earlier").settings().peers.is_empty());
+    let ignored = format!("{variables} CHRONIK_KAFKA_VARIABLES=ignore");
+    assert_eq!(resolve("", &ignored).value("log.retention.hours"), None);
+    let flags = [("--set", "node.id=2\0controller.quorum.voters=1@localhost:1,2@localhost:2")];
+    resolve_file("", "", &ignored, &flags).assert_rejected("belongs to node 1");
     resolve("", &format!("{variables} KAFKA_NODE_ID=7 CHRONIK_KAFKA_VARIABLES=apply"))
         .assert_rejected("belongs to node 1");
     let flags = [("--set", "node.id=1\0controller.quorum.voters=1@localhost:1,2@localhost:2")];
