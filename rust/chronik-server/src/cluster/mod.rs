@@ -62,9 +62,6 @@ enum ClusterCommand {
         /// Only this partition; may be repeated
         #[arg(short, long = "partition", value_name = "N")]
         partitions: Vec<i32>,
-        /// Has no effect, because this election needs no confirmation
-        #[arg(short, long)]
-        yes: bool,
     },
     /// Show or change the settings that are set at run time for all brokers, or for a topic.
     Configs {
@@ -133,8 +130,8 @@ fn dispatch(options: &ClusterOptions, check: bool, client: &mut Client, terminal
                 &RebalanceOptions { dry_run, yes, exclude, topics, replication_factor },
             )
         }
-        ClusterCommand::Elect { topic, partitions, yes } => {
-            chronik_admin::elect(client, &ElectOptions { topic, partitions, yes, ..ElectOptions::default() })
+        ClusterCommand::Elect { topic, partitions } => {
+            chronik_admin::elect(client, &ElectOptions { topic, partitions, ..ElectOptions::default() })
         }
         ClusterCommand::Configs { change, topic } => {
             let resource = topic.as_deref().map_or(Resource::Cluster, Resource::Topic);

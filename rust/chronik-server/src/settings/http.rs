@@ -55,17 +55,9 @@ pub(super) fn resolve(
         check_unused(parse_port_or_address(text)?, &used_addresses)
     });
     used_addresses.extend(schema_registry.as_ref().map(|address| address.value.clone()));
-    // An invalid metrics port is only a warning, because earlier releases started with any value.
-    let metrics_port =
-        layers.lookup_text(METRICS_PORT).and_then(|Sourced { value, source }| {
-            match parse_port(&value).and_then(|port| check_unused(on_kafka_host(port), &used_addresses)) {
-                Ok(address) => Some(Sourced { value: address.port, source }),
-                Err(problem) => {
-                    findings.warn(source.to_string(), format!("metrics port is disabled: {problem}"));
-                    None
-                }
-            }
-        });
+    let metrics_port = layers.parse_value(METRICS_PORT, findings, |text| {
+        check_unused(on_kafka_host(parse_port(text)?), &used_addresses).map(|address| address.port)
+    });
     let hosts = layers.lookup_text(HOSTS).map(|Sourced { value, source }| {
         let names = value.split(',').map(str::trim).filter(|name| !name.is_empty());
         Sourced { value: names.map(str::to_owned).collect(), source }

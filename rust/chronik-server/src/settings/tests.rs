@@ -485,13 +485,12 @@ fn schema_registry_is_off_by_default_and_needs_a_port_of_its_own() {
 }
 
 #[test]
-fn invalid_or_colliding_metrics_port_is_only_a_warning() {
+fn invalid_or_colliding_metrics_port_is_an_error() {
     let peers = ("CHRONIK_CLUSTER_PEERS", "localhost:9092:5001,localhost:9093:5002,localhost:9094:5003");
-    for (value, port) in [("9404", Some(9404)), ("9093", None), ("auto", None)] {
-        let (settings, findings) =
-            resolve(&[("--node-id", "1")], &[peers, ("CHRONIK_METRICS_PORT", value)], "");
-        assert_eq!(settings.unwrap().http.metrics_port.map(|port| port.value), port);
-        assert_eq!(findings.warnings.len(), usize::from(port.is_none()), "{value}");
+    let resolve_port = |value| resolve(&[("--node-id", "1")], &[peers, ("CHRONIK_METRICS_PORT", value)], "");
+    assert_eq!(resolve_port("9404").0.unwrap().http.metrics_port.map(|port| port.value), Some(9404));
+    for value in ["9093", "auto"] {
+        assert_eq!(resolve_port(value).1.errors.len(), 1, "{value}");
     }
 }
 
