@@ -48,11 +48,11 @@ def operator(pods, tmp_path):
 
 
 @pytest.fixture
-def packaging_of_0_5(tmp_path):
+def packaging_of_0_8(tmp_path):
     paths = ["packaging/helm", "examples/monitoring"]
-    archive = subprocess.run(["git", "archive", COMMITS["0.5"], *paths], cwd=ROOT, capture_output=True, check=False)
+    archive = subprocess.run(["git", "archive", COMMITS["0.8"], *paths], cwd=ROOT, capture_output=True, check=False)
     if archive.returncode:
-        pytest.skip("the git history lacks release 0.5")
+        pytest.skip("the git history lacks release 0.8")
     subprocess.run(["tar", "-x"], cwd=tmp_path, input=archive.stdout, check=True)
     return tmp_path / "packaging/helm"
 
@@ -237,19 +237,12 @@ def test_the_memory_limit_is_passed_on(limit, expected):
     assert [source["resourceFieldRef"]["resource"] for source in sources] == expected
 
 
-def test_an_image_of_release_0_5_gets_its_secrets_as_before(packaging_of_0_5):
-    arguments = (f"--values={packaging_of_0_5}/values-secure.yaml", "--set-string=image.tag=0.5")
-    old, new = render(*arguments, chart=packaging_of_0_5 / "chronik"), render(*arguments)
-    assert configuration_file(new) == configuration_file(old)
-    for field in ("command", "env"):
-        assert pod_spec(new)["containers"][0][field] == pod_spec(old)["containers"][0][field]
-
-
 @pytest.mark.parametrize(
     ("arguments", "error"),
     [
         ((SECURE, r"--set=config.ssl\.keystore\.location=node.pem"), "both tlsSecret and the setting ssl.keystore"),
         (("--set=securityProtocol=SSL",), "needs a certificate; set tlsSecret"),
+        (("--set-string=image.tag=0.5.0",), "cannot read secrets from files; use a later image"),
         (("--set=tlsSecret=mine",), "no effect with securityProtocol PLAINTEXT"),
         ((f'--set-json=config={{"log.retention.ms": {2**63 - 1}}}',), "log.retention.ms .* put the number in quotes"),
     ],
@@ -411,16 +404,17 @@ def test_pods_keep_their_settings_until_they_are_replaced(pods, operator, tmp_pa
     wait_for(lambda: served_name() == "renewed", SECONDS)
 
 
-def test_pods_upgrade_from_the_chart_of_release_0_5(packaging_of_0_5, tmp_path):
+def test_pods_upgrade_from_the_chart_of_release_0_8(packaging_of_0_8, tmp_path):
     pods = Pods(tmp_path)
+    pem = CertificateAuthority(tmp_path / "ca").issue("node").read_text()
+    key, begin, certificate = pem.partition("-----BEGIN CERTIFICATE")
     pods.secrets |= {
-        "chronik-tls": {"node.pem": CertificateAuthority(tmp_path / "ca").issue("node").read_text()},
+        "chronik-tls": {"tls.key": key, "tls.crt": begin + certificate},
         "chronik-users": {"jaas": JAAS},
-        # Old pods read this from a variable and new ones from a file. Both must ignore the line break.
         "own": {"secret": "a secret of the operator\n"},
     }
-    values = (f"--values={packaging_of_0_5}/values-secure.yaml", "--set=raftSecret.name=own")
-    pods.apply(*values, chart=packaging_of_0_5 / "chronik")
+    values = (f"--values={packaging_of_0_8}/values-secure.yaml", "--set=raftSecret.name=own")
+    pods.apply(*values, chart=packaging_of_0_8 / "chronik")
     try:
         pods.start_and_wait(0, 1, 2)
         pods.apply(reuse_values=True)

@@ -91,7 +91,7 @@ def test_no_skip_is_accepted_on_githubs_linux_runners():
         ("tests/server/test_kafka_integration.py::test_a", "cannot create a network namespace: unshare failed"),
         ("tests/server/test_full_disk.py::test_a", "no mount namespace here: unshare failed"),
         ("tests/packaging/test_helm.py::test_pods_scale_out_and_in", "no mount namespace here"),
-        ("tests/packaging/test_helm.py::test_a_release_0_5", "the git history lacks release 0.5"),
+        ("tests/packaging/test_helm.py::test_a_release_0_8", "the git history lacks release 0.8"),
         ("tests/packaging/test_deployment.py::test_the_image_is_healthy_[binary]", "a PID namespace needs root"),
     ],
 )

@@ -31,11 +31,6 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- merge (deepCopy .Values.secretConfig) $settings | toJson -}}
 {{- end }}
 
-{{/* Not empty if the server can read settings from files, which releases before 0.6 cannot. */}}
-{{- define "chronik.readsFiles" -}}
-{{- if not (regexMatch "^v?0\\.[0-5]($|[.-])" .Values.image.tag) }}true{{ end -}}
-{{- end }}
-
 {{/*
 The name changes with the settings, so a change replaces the pods and does not reach those that still run. The peers
 are left out, so scaling replaces the pods only if it changes the default replication factor.
@@ -55,10 +50,12 @@ are left out, so scaling replaces the pods only if it changes the default replic
 {{- end -}}
 {{- $files := dict -}}
 {{- $secretSettings := include "chronik.secretSettings" . | fromJson -}}
-{{- if include "chronik.readsFiles" . -}}
+{{- /* Such a server would take the following references to files as the secrets themselves. */ -}}
+{{- if regexMatch "^v?0\\.[0-5]($|[.-])" .Values.image.tag -}}
+{{- fail (printf "image.tag %s is a release that cannot read secrets from files; use a later image, or the chart of that release" .Values.image.tag) -}}
+{{- end -}}
 {{- range $setting, $_ := $secretSettings -}}
 {{- $_ := set $files $setting (printf "${directory:/etc/chronik-settings:%s}" $setting) -}}
-{{- end -}}
 {{- end -}}
 {{- if .Values.tlsSecret -}}
 {{- range list "ssl.keystore.location" "ssl.keystore.key" -}}

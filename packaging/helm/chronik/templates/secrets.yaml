@@ -18,23 +18,21 @@ stringData:
     {{- include "chronik.settings" . | nindent 4 }}
     {{- include "chronik.peers" . | nindent 4 }}
 {{- /*
-Pods that have not been replaced yet may need the generated peer secret, or the file from the chart of release 0.5.
-Both therefore stay in the release, unchanged, until the operator deletes them.
+Pods that have not been replaced yet may need the generated peer secret. It therefore stays in the release, unchanged,
+until the operator deletes it.
 */}}
-{{- range $suffix := list "raft" "config" }}
-{{- $secretName := printf "%s-%s" $name $suffix }}
-{{- $existing := include "chronik.lookup" (dict "kind" "Secret" "namespace" $.Release.Namespace "name" $secretName) | fromJson }}
-{{- $isOwned := eq (dig "metadata" "annotations" "meta.helm.sh/release-name" "" $existing) $.Release.Name }}
-{{- if or $isOwned (and (eq $suffix "raft") (not $.Values.raftSecret.name)) }}
+{{- $secretName := print $name "-raft" }}
+{{- $existing := include "chronik.lookup" (dict "kind" "Secret" "namespace" .Release.Namespace "name" $secretName) | fromJson }}
+{{- $isOwned := eq (dig "metadata" "annotations" "meta.helm.sh/release-name" "" $existing) .Release.Name }}
+{{- if or $isOwned (not .Values.raftSecret.name) }}
 ---
 apiVersion: v1
 kind: Secret
 metadata:
   name: {{ $secretName }}
-  namespace: {{ $.Release.Namespace | quote }}
+  namespace: {{ .Release.Namespace | quote }}
   labels:
-    {{- include "chronik.labels" $ | nindent 4 }}
+    {{- include "chronik.labels" . | nindent 4 }}
 data:
   {{- $existing.data | default (dict "secret" (randAlphaNum 48 | b64enc)) | toYaml | nindent 2 }}
-{{- end }}
 {{- end }}

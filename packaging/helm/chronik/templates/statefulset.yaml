@@ -2,9 +2,6 @@
 {{- $hasTls := hasSuffix "SSL" .Values.securityProtocol -}}
 {{- $clientAuth := get .Values.config "listener.name.clients.ssl.client.auth" | default (get .Values.config "ssl.client.auth") -}}
 {{- $secretSettings := include "chronik.secretSettings" . | fromJson -}}
-{{- $readsFiles := include "chronik.readsFiles" . -}}
-{{- /* A server that cannot read files gets these settings as arguments. */ -}}
-{{- $secretArguments := ternary list (keys .Values.secretConfig | sortAlpha) (not (empty $readsFiles)) -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -84,9 +81,6 @@ spec:
             - health
             - --wait=4294967295
             {{- end }}
-            {{- range $index, $setting := $secretArguments }}
-            - {{ printf "--set=%s=$(SECRET_SETTING_%d)" $setting $index | quote }}
-            {{- end }}
           env:
             - name: CHRONIK_POD_NAME
               valueFrom:
@@ -97,25 +91,12 @@ spec:
             # A subdirectory, because the root of a volume belongs to root and may contain lost+found.
             - name: CHRONIK_DATA_DIR
               value: /var/lib/chronik/data
-            {{- /* Release 0.5 keeps its pod template, so that it does not restart for a variable that it ignores. */}}
-            {{- if and $readsFiles ((.Values.resources).limits).memory }}
+            {{- if ((.Values.resources).limits).memory }}
             - name: CHRONIK_MEMORY_LIMIT
               valueFrom:
                 resourceFieldRef:
                   resource: limits.memory
                   divisor: "1"
-            {{- end }}
-            {{- if not $readsFiles }}
-            - name: CHRONIK_RAFT_SECRET
-              valueFrom:
-                secretKeyRef:
-                  {{- get $secretSettings "chronik.raft.secret" | toYaml | nindent 18 }}
-            {{- end }}
-            {{- range $index, $setting := $secretArguments }}
-            - name: SECRET_SETTING_{{ $index }}
-              valueFrom:
-                secretKeyRef:
-                  {{- get $.Values.secretConfig $setting | toYaml | nindent 18 }}
             {{- end }}
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
