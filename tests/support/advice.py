@@ -259,13 +259,13 @@ class Site:
         plans += done.stdout + done.stderr
         return plans + (self.run_quoted(plans.splitlines()[-1]) if done.returncode else "")
 
-    def failed_start(self, node: int) -> str:
-        """Starts a node, which must exit with 1, and returns its last line."""
+    def failed_start(self, node: int, code: int = 1) -> str:
+        """Starts a node, which must exit with `code`, and returns its last line."""
         self[node].spawn()
-        return self.wait_for_failure(node)
+        return self.wait_for_failure(node, code)
 
-    def wait_for_failure(self, node: int) -> str:
-        assert self[node].process.wait(TIMEOUT) == 1, self[node].log()
+    def wait_for_failure(self, node: int, code: int = 1) -> str:
+        assert self[node].process.wait(TIMEOUT) == code, self[node].log()
         error = self[node].log().splitlines()[-1]
         self.transcript += f"node {node}: {error}\n"
         return error

@@ -162,6 +162,22 @@ def start_configured(site: Site, node: int, command: list[str | Path]) -> None:
     site[node].start()
 
 
+@step(r"start the node with --set (?P<setting>\S+)")
+def start_with_setting(site: Site, node: int, setting: str) -> None:
+    site[node].command.append(f"--set={setting}")
+    site[node].start()
+
+
+@step("replace the ACL as a super user")
+def replace_acl(site: Site, acl: dict[str, object], principal: str) -> None:
+    """The test's client is not authenticated, and is therefore a super user by default."""
+    assert site.request("CreateAcls", 1, creations=[acl | {"principal": principal}])["results"][0]["error_code"] == 0
+    any_acl = {"resource_type_filter": 1, "pattern_type_filter": 1, "operation": 1, "permission_type": 1}
+    unnamed = dict.fromkeys(("resource_name_filter", "host_filter"))
+    response = site.request("DeleteAcls", 1, filters=[any_acl | unnamed | {"principal_filter": acl["principal"]}])
+    assert len(response["filter_results"][0]["matching_acls"]) == 1
+
+
 @step("give all nodes the same value, and restart the changed ones one at a time")
 def align_setting(site: Site, setting: str, value: str) -> None:
     flag = f"--set={setting}={value}"

@@ -10,7 +10,16 @@ from crc32c import crc32c
 
 from chronik.testing import Connection, wait_for
 from tests.support import journals
-from tests.support.advice import METADATA_DIRECTORY, RECORDS, TIMEOUT, TOPIC, TOPIC_CONFIG, corrupt_bytes, overwrite
+from tests.support.advice import (
+    ACL,
+    METADATA_DIRECTORY,
+    RECORDS,
+    TIMEOUT,
+    TOPIC,
+    TOPIC_CONFIG,
+    corrupt_bytes,
+    overwrite,
+)
 from tests.support.listeners import HOST
 from tests.support.platforms import skip_on_windows
 from tests.support.remedies import follow, start_restored
@@ -81,6 +90,21 @@ def test_the_data_of_a_later_release_is_left_for_that_release(prepare):
     identity.write_bytes(original.replace(original[:16], levels + struct.pack(">I", crc32c(levels))))
     error = site.failed_start(1)
     follow(site, error, "start the release that wrote the data", fix=lambda: identity.write_bytes(original))
+    site[1].start()
+    site.verify()
+
+
+@pytest.mark.covers("ServeError::OutdatedAcl")
+def test_a_deny_acl_in_an_old_spelling_is_replaced(prepare):
+    site = prepare(1).seed()
+    denial = ACL | {"principal": "User:SERIALNUMBER=42", "permission_type": 2}
+    assert site.request("CreateAcls", 1, creations=[denial])["results"][0]["error_code"] == 0
+    site.stop()
+    error = site.failed_start(1, code=2)
+    follow(site, error, "start the node with --set chronik.start.with.outdated.acls=true", node=1)
+    follow(site, error, "replace the ACL as a super user", acl=denial, principal="User:2.5.4.5=#13023432")
+    site.stop()
+    site[1].command.pop()
     site[1].start()
     site.verify()
 
