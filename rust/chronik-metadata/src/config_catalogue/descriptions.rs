@@ -286,8 +286,8 @@ static BROKERS: &[(&str, &str)] = &[
     (
         "chronik.level.rise.delay.ms",
         "How long after all nodes support the next [cluster level](versioning.md#cluster-levels) this node allows the \
-         rise, which ends the rollback. -1 holds the level until it is raised by hand. Unless this is set, a single node \
-         does not wait.",
+         rise, which ends the rollback. -1 holds the level until it is raised by hand. Unless this is set, a single \
+         node does not wait.",
     ),
     (
         "chronik.node.heartbeat.interval.ms",

@@ -45,7 +45,8 @@ impl EarlierNode {
         let (directory, choice) = (self.data_dir.display(), env::KAFKA_VARIABLES.name);
         for (variable, _) in kafka_variables(layers.environment) {
             let text = format!(
-                "the release that created {directory} ignored this variable; remove it, or set {choice} to apply or ignore"
+                "the release that created {directory} ignored this variable; remove it, or set {choice} to apply \
+                 or ignore"
             );
             findings.error(variable, text);
         }

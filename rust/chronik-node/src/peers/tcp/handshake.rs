@@ -156,7 +156,8 @@ pub(crate) enum HandshakeError {
     },
     /// The peer runs at a lower level than this release speaks.
     #[error(
-        "node {from} runs release {release} at cluster level {level}, but this release needs level {}; {UPGRADE_REMEDY}",
+        "node {from} runs release {release} at cluster level {level}, but this release needs level {}; \
+         {UPGRADE_REMEDY}",
         Level::OLDEST
     )]
     PeerAtLowerLevel { from: NodeId, release: ReleaseVersion, level: Level },
