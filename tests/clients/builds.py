@@ -203,6 +203,12 @@ def rust(name: str) -> Recipe:
 
 
 NON_PYTHON_RECIPES = (go("franz"), kafkajs(), java(), rust("with_rdkafka"))
+# The programs that run the job `actors`, which `ACTORS.md` defines.
+ACTOR_RECIPES: dict[str, Recipe] = {
+    "kafka-python": python("actors_kafka_python.py"),
+    "aiokafka": python("actors_aiokafka.py"),
+    "confluent-kafka": python("actors_confluent.py"),
+}
 
 
 def main() -> None:

@@ -31,6 +31,8 @@ login folder topics
     For each topic in turn, connects with the settings in the file of that name in `folder` (see
     `client_settings`), writes the topic's name to the topic and reads it back. Reports `produced` and `record`,
     or `refused` (error) with the client's error message.
+
+`ACTORS.md` defines one more job, `actors`, which takes no arguments and reads commands from standard input.
 """
 
 import json
@@ -80,6 +82,11 @@ class Program:
         for stream in (self._process.stdin, self._process.stdout, self._stderr):
             if stream is not None:
                 stream.close()
+
+    def send_command(self, name: str, **arguments: object) -> None:
+        """Writes a command of the job `actors` to the program's standard input."""
+        assert self._process.stdin is not None
+        print(name, *(f"{key}={value}" for key, value in arguments.items()), file=self._process.stdin, flush=True)
 
     def wait_for(self, condition: Callable[[], bool], seconds: float, description: str, *others: Program) -> None:
         """Collects events from this program and from `others` until the condition is true."""
