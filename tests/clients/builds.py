@@ -96,7 +96,7 @@ def old_kafka_python(version: str) -> Recipe:
     return python("with_kafka_python.py", KAFKA_PYTHON=str(folder))
 
 
-def java(group_protocol: str = "classic") -> Recipe:
+def java(group_protocol: str = "classic", main_class: str = "Client") -> Recipe:
     """Returns the recipe for the Java client."""
     folder = BUILD_DIR / "java"
     return Recipe(
@@ -104,13 +104,13 @@ def java(group_protocol: str = "classic") -> Recipe:
             *JAVA,
             "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
             f"-Dgroup.protocol={group_protocol}",
-            *("-cp", f"{folder / 'client.jar'}:{folder / 'jars' / '*'}", "Client"),
+            *("-cp", f"{folder / 'client.jar'}:{folder / 'jars' / '*'}", main_class),
         ),
         language="java",
         needs_jdk=True,
         steps=(
             jdk.copy_dependencies("jars"),
-            (*jdk.JAVAC, "-d", "classes", "-cp", "jars/*", "Client.java"),
+            (*jdk.JAVAC, "-d", "classes", "-cp", "jars/*", "Actors.java", "Client.java"),
             # Class data sharing supports only jars.
             ("jar", "--create", "--file", "client.jar", "-C", "classes", "."),
         ),
@@ -208,6 +208,8 @@ ACTOR_RECIPES: dict[str, Recipe] = {
     "kafka-python": python("actors_kafka_python.py"),
     "aiokafka": python("actors_aiokafka.py"),
     "confluent-kafka": python("actors_confluent.py"),
+    "java": java(main_class="Actors"),
+    "franz-go": go("franz"),
 }
 
 

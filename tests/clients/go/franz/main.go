@@ -18,7 +18,7 @@ import (
 func main() {
 	Run(map[string]func(Arguments){
 		"produce": produce, "read": read, "member": member, "share": share, "transact": transact, "copy": copyInTransactions, "admin": admin,
-		"login": Login(pingAndProduce, read),
+		"login": Login(pingAndProduce, read), "actors": actors,
 	})
 }
 
