@@ -34,7 +34,7 @@ mod report;
 mod text;
 pub mod timeline;
 
-pub use check::{check, describe};
+pub use check::{CheckOptions, check, check_with, describe};
 pub use event::{Event, History, Role, Status};
 pub use json::{ReadError, Reader, write_event};
 pub use operation::*;

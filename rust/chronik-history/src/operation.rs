@@ -318,8 +318,8 @@ pub struct FetchResult {
     /// client; it does not imply that the fetch offset is the end of the log.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub preferred: Option<i32>,
-    /// Whether this partition's next batch may not have fitted: the records of other partitions left too little of the
-    /// request's size limits (KIP-74), or the broker lacked memory. If so, only the watermarks report the end of the log.
+    /// Whether the records of other partitions may have left too little of the request's size limits for this
+    /// partition's next batch (KIP-74). If so, only the watermarks report the end of the log.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub size_limited: bool,
 }

@@ -2,7 +2,6 @@
 
 use std::fmt;
 
-use crate::limits::ANOMALIES_KEPT_PER_RULE;
 use crate::text::Text;
 
 /// A consistency rule, named after the anomaly that violates it.
@@ -202,8 +201,8 @@ pub struct Statistics {
 /// The result of checking a history.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct CheckReport {
-    /// The anomalies, ordered by rule and then by detection. At most [`ANOMALIES_KEPT_PER_RULE`] are stored
-    /// for each rule.
+    /// The anomalies, ordered by rule and then by detection. By default, only the first
+    /// [`ANOMALIES_KEPT_PER_RULE`](crate::limits::ANOMALIES_KEPT_PER_RULE) of each rule are stored.
     pub anomalies: Vec<Anomaly>,
     /// The number of violations of each violated rule, including those that are not stored in `anomalies`.
     pub counts: Vec<(Rule, u64)>,
@@ -258,11 +257,12 @@ impl fmt::Display for CheckReport {
         for (rule, count) in &self.counts {
             let times = if *count == 1 { "time" } else { "times" };
             write!(out, "\n{rule}, {count} {times}: {}", rule.description())?;
-            if *count > ANOMALIES_KEPT_PER_RULE as u64 {
-                write!(out, " (the first {ANOMALIES_KEPT_PER_RULE} are shown)")?;
+            let kept = self.anomalies.iter().filter(|anomaly| anomaly.rule == *rule);
+            let shown = kept.clone().count();
+            if *count > shown as u64 {
+                write!(out, " (the first {shown} are shown)")?;
             }
             writeln!(out)?;
-            let kept = self.anomalies.iter().filter(|anomaly| anomaly.rule == *rule);
             for (index, anomaly) in kept.enumerate() {
                 writeln!(out, "  {}. {}", index + 1, anomaly.explanation.replace('\n', "\n     "))?;
             }

@@ -2,6 +2,7 @@
 
 use chronik_sorted::SortedMap;
 
+use super::CheckOptions;
 use super::bounds::OffsetBounds;
 use super::findings::{Explanation, Findings};
 use super::indexed_history::{EventId, IndexedHistory, PartitionEvents};
@@ -48,16 +49,20 @@ fn allowed_error_codes(operation: &Operation) -> &'static [i16] {
 }
 
 /// Checks the error code and the latency of every response, without comparing it with other responses.
-pub(super) fn check_codes_and_latency(findings: &mut Findings<'_, '_>, history: &IndexedHistory<'_>) {
+pub(super) fn check_codes_and_latency(
+    findings: &mut Findings<'_, '_>,
+    history: &IndexedHistory<'_>,
+    options: CheckOptions,
+) {
     let pauses = collect_pauses(history);
     for &id in &history.in_order {
         let event = history.event(id);
-        check_error_code(findings, id, event);
+        check_error_code(findings, id, event, options);
         check_latency(findings, id, event, &pauses);
     }
 }
 
-fn check_error_code(findings: &mut Findings<'_, '_>, id: EventId, event: &Event) {
+fn check_error_code(findings: &mut Findings<'_, '_>, id: EventId, event: &Event, options: CheckOptions) {
     if event.error != 0 && !allowed_error_codes(&event.operation).contains(&event.error) {
         findings.report(Rule::WrongCode, &event.key, &[id], || Explanation {
             what: format!("A {} request returned error {}", event.operation.name(), event.error),
@@ -66,7 +71,9 @@ fn check_error_code(findings: &mut Findings<'_, '_>, id: EventId, event: &Event)
         return;
     }
     match &event.operation {
-        Operation::Fetch(Call { result: Some(result), .. }) => check_watermarks(findings, id, event, result),
+        Operation::Fetch(Call { result: Some(result), .. }) => {
+            check_watermarks(findings, id, event, result, options)
+        }
         Operation::List(Call { args, result: Some(result) })
             if event.is_ok() && [LATEST, EARLIEST].contains(&args.timestamp) && result.offset < 0 =>
         {
@@ -79,9 +86,15 @@ fn check_error_code(findings: &mut Findings<'_, '_>, id: EventId, event: &Event)
     }
 }
 
-fn check_watermarks(findings: &mut Findings<'_, '_>, id: EventId, event: &Event, result: &FetchResult) {
-    let has_watermarks =
-        [result.hw, result.lso, result.log_start].into_iter().flatten().any(|offset| offset != -1);
+fn check_watermarks(
+    findings: &mut Findings<'_, '_>,
+    id: EventId,
+    event: &Event,
+    result: &FetchResult,
+    options: CheckOptions,
+) {
+    let watermarks = || [result.hw, result.lso, result.log_start].into_iter().flatten();
+    let has_watermarks = watermarks().any(|offset| offset != -1);
     if event.error != 0 && (has_watermarks || !result.records.is_empty()) {
         findings.report(Rule::WrongCode, &event.key, &[id], || Explanation {
             what: format!("Error {} was returned with watermarks or records", event.error),
@@ -94,6 +107,12 @@ fn check_watermarks(findings: &mut Findings<'_, '_>, id: EventId, event: &Event,
         findings.report(Rule::WrongCode, &event.key, &[id], || Explanation {
             what: "A fetch succeeded without a HW and without naming another replica".to_owned(),
             expected: "an error, or a response from a snapshot with its HW".to_owned(),
+        });
+    } else if event.is_ok() && options.requires_all_watermarks && watermarks().any(|offset| offset < 0) {
+        findings.report(Rule::WrongCode, &event.key, &[id], || Explanation {
+            what: "A fetch succeeded with a watermark of -1".to_owned(),
+            expected: "an error, or the HW, LSO and log start: some clients take -1 for the end of the log"
+                .to_owned(),
         });
     }
 }

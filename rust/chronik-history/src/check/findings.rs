@@ -5,7 +5,7 @@ use chronik_sorted::SortedMap;
 
 use super::describe::describe;
 use super::indexed_history::{EventId, IndexedHistory};
-use crate::limits::{ANOMALIES_KEPT_PER_RULE, EVENTS_PER_ANOMALY_MAX};
+use crate::limits::EVENTS_PER_ANOMALY_MAX;
 use crate::report::{Anomaly, CheckReport, Rule, Statistics};
 use crate::text::Text;
 
@@ -21,16 +21,17 @@ pub(super) struct Explanation {
 pub(super) struct Findings<'s, 'a> {
     history: &'s IndexedHistory<'a>,
     kept: SortedMap<Rule, Vec<Anomaly>>,
+    kept_per_rule: usize,
     counts: SortedMap<Rule, u64>,
 }
 
 impl<'s, 'a> Findings<'s, 'a> {
-    pub(super) fn new(history: &'s IndexedHistory<'a>) -> Self {
-        Self { history, kept: SortedMap::new(), counts: SortedMap::new() }
+    pub(super) fn new(history: &'s IndexedHistory<'a>, kept_per_rule: usize) -> Self {
+        Self { history, kept: SortedMap::new(), kept_per_rule, counts: SortedMap::new() }
     }
 
     /// Records a violation of `rule`, which `events` prove. Calls `explain` only if the anomaly is stored,
-    /// that is, for the first `ANOMALIES_KEPT_PER_RULE` violations of the rule.
+    /// that is, for the first `kept_per_rule` violations of the rule.
     pub(super) fn report(
         &mut self,
         rule: Rule,
@@ -40,7 +41,7 @@ impl<'s, 'a> Findings<'s, 'a> {
     ) {
         *self.counts.entry(rule).or_insert(0) += 1;
         let kept = self.kept.entry(rule).or_default();
-        if kept.len() >= ANOMALIES_KEPT_PER_RULE {
+        if kept.len() >= self.kept_per_rule {
             return;
         }
         let mut events = events.to_vec();

@@ -28,6 +28,7 @@ pub use describe::describe;
 pub(crate) use describe::{describe_request, describe_response};
 
 use crate::event::History;
+use crate::limits::ANOMALIES_KEPT_PER_RULE;
 use crate::operation::Operation;
 use crate::report::{CheckReport, Statistics};
 use bounds::OffsetBounds;
@@ -38,10 +39,32 @@ use indexed_history::{IndexedHistory, PartitionEvents};
 use transactions::Transactions;
 use values::{SendOutcome, Values, send_outcome};
 
-/// Checks a history against all rules.
+/// The options of [`check_with`].
+#[derive(Clone, Copy, Debug)]
+pub struct CheckOptions {
+    /// Whether a watermark of -1 is an anomaly in every successful fetch, including a redirect to another replica. Some
+    /// clients store the -1 and take it for the end of the log. By default, only a missing high watermark outside a
+    /// redirect is reported, because chronik's redirects have no watermarks yet.
+    pub requires_all_watermarks: bool,
+    /// Maximum number of anomalies of each rule that the report stores.
+    pub anomalies_kept_per_rule: usize,
+}
+
+impl Default for CheckOptions {
+    fn default() -> Self {
+        Self { requires_all_watermarks: false, anomalies_kept_per_rule: ANOMALIES_KEPT_PER_RULE }
+    }
+}
+
+/// Checks a history against all rules, with the default options.
 pub fn check(history: &History) -> CheckReport {
+    check_with(history, CheckOptions::default())
+}
+
+/// Checks a history against all rules.
+pub fn check_with(history: &History, options: CheckOptions) -> CheckReport {
     let indexed = IndexedHistory::new(history);
-    let mut findings = Findings::new(&indexed);
+    let mut findings = Findings::new(&indexed, options.anomalies_kept_per_rule);
     let mut transactions = Transactions::new(&indexed);
     let mut dependencies = Dependencies::new(&indexed, &transactions);
     // Index the values of all partitions first: if a reader saw a transaction's record in one partition, the
@@ -53,7 +76,7 @@ pub fn check(history: &History) -> CheckReport {
     for (partition, values) in indexed.partitions.iter().zip(&mut values) {
         check_partition(&mut findings, &indexed, &transactions, &mut dependencies, partition, values);
     }
-    codes::check_codes_and_latency(&mut findings, &indexed);
+    codes::check_codes_and_latency(&mut findings, &indexed, options);
     topics::check_metadata(&mut findings, &indexed);
     zombies::check_zombies(&mut findings, &indexed);
     dependencies.check_cycles(&mut findings, &indexed, &transactions);
