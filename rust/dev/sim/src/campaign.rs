@@ -53,11 +53,13 @@ pub struct Totals {
     pub failures: SortedMap<u64, Vec<Finding>>,
     /// How often each rule was broken, by name.
     pub rules: SortedMap<String, RuleTotals>,
+    /// How often each known fault showed, by name.
+    pub known_faults: SortedMap<&'static str, RuleTotals>,
     /// Real time that the campaign took.
     pub elapsed: Duration,
 }
 
-/// The schedules that have broken one rule.
+/// The schedules that have broken one rule, or shown one known fault.
 #[derive(Debug)]
 pub struct RuleTotals {
     /// Their number.
@@ -83,9 +85,14 @@ impl Totals {
             *self.faults.entry(name).or_default() += count;
         }
         let rules: SortedSet<_> = outcome.findings.iter().map(|finding| finding.rule.clone()).collect();
+        let first = || RuleTotals { schedules: 0, first_seed: outcome.plan.seed, first_after: elapsed };
         for rule in rules {
-            let first = RuleTotals { schedules: 0, first_seed: outcome.plan.seed, first_after: elapsed };
-            self.rules.entry(rule).or_insert(first).schedules += 1;
+            self.rules.entry(rule).or_insert_with(first).schedules += 1;
+        }
+        let faults: SortedSet<_> =
+            outcome.expected_failures.iter().filter_map(Finding::known_fault).collect();
+        for fault in faults {
+            self.known_faults.entry(fault).or_insert_with(first).schedules += 1;
         }
         if !outcome.findings.is_empty() {
             self.failures.insert(outcome.plan.seed, outcome.findings);

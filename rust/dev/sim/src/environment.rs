@@ -15,6 +15,7 @@ use chronik_replica::{ColdRead, LogTaskKind, SyncJob, SyncReport};
 use chronik_sorted::SortedMap;
 use chronik_wire::types::NodeId;
 
+use crate::calm_periods::CalmPeriods;
 use crate::coverage::CoverageCounters;
 use crate::engine::{EventQueue, TaskOwner, Tasks, Trace};
 use crate::finding::Findings;
@@ -134,6 +135,7 @@ pub(crate) enum PendingSync {
 pub(crate) struct Environment {
     pub(crate) coverage: CoverageCounters,
     pub(crate) findings: Findings,
+    pub(crate) calm_periods: RefCell<CalmPeriods>,
     /// Number of client requests that nodes are executing.
     pub(crate) running_requests: Cell<usize>,
     /// Updated only in plans with wide readers.
@@ -163,6 +165,7 @@ impl Environment {
             now_us: Cell::new(0),
             coverage: CoverageCounters::default(),
             findings: Findings::default(),
+            calm_periods: RefCell::default(),
             running_requests: Cell::new(0),
             replica_watch: RefCell::default(),
             event_queue: RefCell::default(),

@@ -1,24 +1,92 @@
 //! The violations that a schedule reports.
 
 use std::cell::RefCell;
+use std::fmt;
+
+use chronik_sorted::SortedMap;
+use chronik_wire::error_code::ErrorCode;
 
 /// Maximum number of findings that are kept for one rule. Later ones are usually consequences of the first.
 const FINDINGS_PER_RULE_MAX: usize = 5;
+/// Maximum number of findings of one rule or known fault in the outcome of a schedule.
+const REPORTED_PER_RULE_MAX: usize = 20;
 
 /// A violation of a rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
     /// The name of the rule: one of the history checker's, or "invariant", "complaint" (detected by a client),
-    /// "endless-request", "memory", "stale-table", "liveness", "convergence", "divergence" or "panic".
+    /// "endless-request", "memory", "stale-table", "liveness", "convergence", "divergence", "panic", or one that
+    /// protects applications: "out-of-sequence", "fatal-error", "slow-recovery", "lost-partitions", "stuck-consumer" or
+    /// "undelivered".
     pub rule: String,
     /// A description of what was observed and what was expected.
     pub text: String,
+    pub(crate) facts: Vec<Fact>,
+}
+
+/// A circumstance of a finding, by which `known_faults` distinguishes it from other violations of the same rule.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Fact {
+    /// The client used a pinned address.
+    Pinned,
+    /// The client used an ordinary address.
+    Ordinary,
+    /// The response had this error.
+    Error(ErrorCode),
+    /// The previous batch of the partition was in flight on the same connection, and got a retriable error.
+    BehindFailedBatch,
+    /// An earlier batch of the partition got an error so recently that a node may still expect its retry, which has succeeded.
+    AfterRecentRetry,
+    /// The log lacks the batch, although the leader has accepted a later one of the producer.
+    BatchSkipped,
+    /// The producer had stored nothing in the partition for `producer.id.expiration.ms`.
+    ProducerMayHaveExpired,
+    /// The producer began a new epoch after OUT_OF_ORDER_SEQUENCE_NUMBER, and sent the batch again.
+    ResentAfterSequenceError,
+    /// The request, or one ahead of it in a pipeline, was sent before the last fault ended.
+    SentDuringFault,
+    /// The request ended when it timed out, or when an earlier request of the client did.
+    EndedWithTimeout,
+    /// A ShareFetch request returned no records, long after its `max_wait_ms`.
+    ShareFetchStalled,
+    /// The response named a preferred read replica, and all its watermarks were -1.
+    RedirectWithoutWatermarks,
+    /// The fetch offset was below the high watermark of the response.
+    BelowReportedEnd,
+    /// The fetch took as long as a wait for memory does, and a node counted such a wait meanwhile.
+    WaitedForMemory,
+    /// The consumer fetched from the leader in its cached metadata.
+    AtFormerLeader,
+    /// The consumer fetched from the replica to which it was redirected.
+    AtPreferredReplica,
 }
 
 impl Finding {
     pub(crate) fn new(rule: &str, text: impl Into<String>) -> Finding {
-        Finding { rule: rule.to_owned(), text: text.into() }
+        Finding { rule: rule.to_owned(), text: text.into(), facts: Vec::new() }
     }
+
+    pub(crate) fn with_facts(self, facts: Vec<Fact>) -> Finding {
+        Finding { facts, ..self }
+    }
+}
+
+impl fmt::Display for Finding {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "{}: {}", self.rule, self.text)?;
+        if self.facts.is_empty() { Ok(()) } else { write!(out, " {:?}", self.facts) }
+    }
+}
+
+/// Separates the findings that fail a schedule from those of known faults, and keeps the first ones of each rule or fault.
+pub(crate) fn split_off_known(mut findings: Vec<Finding>) -> (Vec<Finding>, Vec<Finding>) {
+    let mut counts: SortedMap<_, usize> = SortedMap::new();
+    findings.retain(|finding| {
+        let count = counts.entry((finding.known_fault(), finding.rule.clone())).or_default();
+        *count += 1;
+        *count <= REPORTED_PER_RULE_MAX
+    });
+    findings.into_iter().partition(|finding| finding.known_fault().is_none())
 }
 
 /// The findings of the checks that run during a schedule.

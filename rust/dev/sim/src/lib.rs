@@ -13,6 +13,7 @@
 //! not read a real clock, use the system's random source, or involve another thread.
 
 mod auditor;
+mod calm_periods;
 mod campaign;
 mod client;
 mod coverage;
@@ -20,6 +21,7 @@ mod engine;
 mod environment;
 mod finding;
 mod journal;
+mod known_faults;
 mod minimise;
 mod network;
 mod node;
@@ -35,6 +37,7 @@ mod timeline;
 pub use campaign::{Campaign, RuleTotals, Totals};
 pub use coverage::{OBSERVED_RARE_PATHS, RARE_PATHS, RarePath, uncovered_paths};
 pub use finding::Finding;
+pub use known_faults::{KNOWN_FAULTS, KnownFault};
 pub use minimise::minimise;
 pub use plan::{
     Balancing, ClusterPlan, CutShape, DiskOperation, Fault, FaultKind, Mode, NetworkPlan, Noise, Plan,

@@ -11,21 +11,21 @@ use crate::schedule::{OutputMode, run};
 const SEEDS_MAX: u64 = 6;
 /// The time for which the clients run before the first fault of a shortened plan, in milliseconds.
 const WARM_UP_MS: u64 = 1_000;
-/// Real time after which no further candidate is tried.
-const TIME_MAX: Duration = Duration::from_secs(90);
 
 struct Minimiser {
     rule: String,
     best: Plan,
     /// The number of seeds per candidate in this pass. The first passes use one, because large plans are slow.
     seeds: u64,
-    started: Instant,
+    /// The time after which no further candidate is tried.
+    deadline: Instant,
 }
 
-/// Returns a smaller plan that violates `rule` as `plan` does, or `plan` itself if none is found.
-pub fn minimise(plan: &Plan, rule: &str) -> Plan {
+/// Returns a smaller plan that violates `rule` as `plan` does, or `plan` itself if none is found within `limit`.
+/// `rule` can also be the name of a known fault.
+pub fn minimise(plan: &Plan, rule: &str, limit: Duration) -> Plan {
     let mut minimiser =
-        Minimiser { rule: rule.to_owned(), best: plan.clone(), seeds: 1, started: Instant::now() };
+        Minimiser { rule: rule.to_owned(), best: plan.clone(), seeds: 1, deadline: Instant::now() + limit };
     for seeds in [1, SEEDS_MAX] {
         minimiser.seeds = seeds;
         while minimiser.run_pass() {}
@@ -52,10 +52,8 @@ impl Minimiser {
         if plan == self.best {
             return false;
         }
-        let seeds = (plan.seed..).take(self.seeds as usize).take_while(|_| self.started.elapsed() < TIME_MAX);
-        let fails = |plan: &Plan| {
-            run(plan, OutputMode::Quiet).findings.iter().any(|finding| finding.rule == self.rule)
-        };
+        let seeds = (plan.seed..).take(self.seeds as usize).take_while(|_| Instant::now() < self.deadline);
+        let fails = |plan: &Plan| run(plan, OutputMode::Quiet).find(&self.rule).is_some();
         let failing = seeds.map(|seed| Plan { seed, ..plan.clone() }).find(fails);
         failing.map(|plan| self.best = plan).is_some()
     }
@@ -117,6 +115,9 @@ impl Minimiser {
             |plan| (plan.workload.members, plan.workload.newer_members) = (0, 0),
             |plan| plan.workload.copiers = 0,
             |plan| plan.workload.committers = 0,
+            |plan| plan.workload.share_consumers = 0,
+            |plan| plan.workload.library_consumers = 0,
+            |plan| plan.workload.library_producers = 0,
             |plan| plan.workload.table_retention_ms = 0,
             |plan| plan.workload.writers = 0,
             |plan| plan.workload.end_readers = 0,

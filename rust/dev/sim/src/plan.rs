@@ -36,6 +36,7 @@
 //!   everything that was committed before it began, and exactly-once copies must stay exact across a restore.
 
 mod balancing;
+mod clients;
 mod clones;
 mod conditions;
 mod convergence;
@@ -328,6 +329,15 @@ pub struct WorkloadPlan {
     /// The largest header that some batches have in addition, in bytes.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub padding_bytes: u64,
+    /// Number of idempotent producers that react as librdkafka, kafka-python or aiokafka does.
+    #[serde(default, skip_serializing_if = "is_none")]
+    pub library_producers: usize,
+    /// Number of consumers that react as one of these libraries does.
+    #[serde(default, skip_serializing_if = "is_none")]
+    pub library_consumers: usize,
+    /// Number of members of a share group (KIP-932).
+    #[serde(default, skip_serializing_if = "is_none")]
+    pub share_consumers: usize,
     /// The progress that probes require during the faults. Set only in liveness mode.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub progress: Option<ProgressPlan>,

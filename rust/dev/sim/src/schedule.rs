@@ -20,14 +20,14 @@ use std::cell::RefCell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
 
-use chronik_history::{Call, FINAL_PHASE, History, Operation, PhaseArgs, check};
+use chronik_history::{Call, FINAL_PHASE, History, Operation, PhaseArgs};
 use chronik_sorted::SortedMap;
 
 use crate::client::{
     HistoryCheckpoint, Topic, Workload, check_copies, create_topics, create_users, read_all_replicas,
     read_from_every_rack,
 };
-use crate::finding::Finding;
+use crate::finding::{Finding, split_off_known};
 use crate::node::REQUEST_MS_MAX;
 use crate::plan::Plan;
 use crate::random::Random;
@@ -58,7 +58,8 @@ const FINAL_ROUND_TRIPS_PER_REPLICA: u64 = 20;
 /// Simulated time between two comparisons of the replicas, in microseconds.
 const COMPARE_US: u64 = 20_000;
 /// The rules that a cluster can break by being slow or unavailable.
-const PROGRESS_RULES: [&str; 4] = ["liveness", "convergence", "endless-request", "late-answer"];
+const PROGRESS_RULES: [&str; 6] =
+    ["liveness", "convergence", "endless-request", "late-answer", "slow-recovery", "stuck-consumer"];
 
 /// The result of running a schedule.
 #[derive(Debug)]
@@ -67,6 +68,8 @@ pub struct Outcome {
     pub plan: Plan,
     /// The rule violations; empty if the schedule passed.
     pub findings: Vec<Finding>,
+    /// The violations that a [known fault](crate::KNOWN_FAULTS) explains. They are not among the `findings`.
+    pub expected_failures: Vec<Finding>,
     /// The hash of all trace events.
     pub trace_hash: u64,
     /// Number of trace events.
@@ -89,6 +92,15 @@ pub struct Outcome {
     pub history: History,
     /// The HTML page for [`OutputMode::Timeline`]; `None` in other modes, or if the run panicked.
     pub timeline: Option<String>,
+}
+
+impl Outcome {
+    /// Returns the first violation of a rule that no known fault explains, or the first that the known fault of this name
+    /// explains.
+    pub fn find(&self, rule_or_fault: &str) -> Option<&Finding> {
+        let mut all = self.findings.iter().chain(&self.expected_failures);
+        all.find(|finding| finding.label() == rule_or_fault)
+    }
 }
 
 /// Selects what a run prints or records in addition to its findings.
@@ -117,6 +129,7 @@ pub fn run(plan: &Plan, output_mode: OutputMode) -> Outcome {
                     "panic",
                     text.unwrap_or_else(|| "panic without a message".to_owned()),
                 )],
+                expected_failures: Vec::new(),
                 trace_hash: 0,
                 trace_events: 0,
                 simulated_us: 0,
@@ -223,9 +236,7 @@ impl Schedule {
         if let Some(recording) = &self.simulation.env.recording {
             recording.add_history(history);
         }
-        for anomaly in &check(history).anomalies {
-            self.findings.push(Finding::new(anomaly.rule.name(), &*anomaly.explanation));
-        }
+        self.findings.extend(self.workload.observations.check_history(history));
     }
 
     /// Lets the faults continue without clients, and checks the nodes while the permanent faults remain.
@@ -289,7 +300,7 @@ impl Schedule {
         self.run_final_reads(topics);
         let repaired = topics.iter().flat_map(Topic::topic_partitions).next();
         if let Some(repaired) = repaired.filter(|_| self.simulation.plan.cluster.balancing.is_some())
-            && self.findings.is_empty()
+            && self.findings.iter().all(|finding| finding.known_fault().is_some())
             && let Err(text) = self.simulation.repair_during_throttled_moves(repaired.partition_key())
         {
             self.findings.push(Finding::new("liveness", text));
@@ -413,9 +424,7 @@ impl Schedule {
         for text in self.simulation.servers.auditor.violations().iter().chain(&false_alarms) {
             self.findings.push(Finding::new("invariant", text));
         }
-        for text in self.workload.observations.take_violations() {
-            self.findings.push(Finding::new("complaint", text));
-        }
+        self.findings.extend(self.workload.observations.take_findings());
         // Dropping the tasks checks the requests that are still running.
         drop(self.simulation.env.tasks.take());
         self.findings.extend(self.simulation.env.findings.take());
@@ -428,22 +437,27 @@ impl Schedule {
         }
         let mut history = self.workload.observations.take_history();
         // The checker expects every record to be read in the final phase.
-        history
-            .events
-            .retain(|event| self.has_read_all_replicas || !matches!(event.operation, Operation::Phase(_)));
+        if !self.has_read_all_replicas {
+            history.events.retain(|event| !matches!(event.operation, Operation::Phase(_)));
+            (0..).zip(&mut history.events).for_each(|(number, event)| event.number = number);
+        }
         if !self.simulation.are_guarantees_void() {
             self.check_guarantees(&history);
         }
         if !self.simulation.plan.cluster.allows_progress() {
             self.findings.retain(|finding| !PROGRESS_RULES.contains(&&*finding.rule));
         }
-        for finding in &self.findings {
-            self.simulation.env.print_event(|| format!("FOUND {}: {}", finding.rule, finding.text));
+        let (findings, expected_failures) = split_off_known(self.findings);
+        for finding in expected_failures.iter().chain(&findings) {
+            let label =
+                finding.known_fault().map_or("FOUND".to_owned(), |name| format!("KNOWN FAULT {name},"));
+            self.simulation.env.print_event(|| format!("{label} {finding}"));
         }
         let mut counters = self.simulation.counters();
         counters.extend(self.workload.observations.coverage_counts());
         let Simulation { env, plan, .. } = &self.simulation;
-        let failure = self.findings.first().map(|finding| (&*finding.rule, &*finding.text));
+        let failure =
+            findings.first().or(expected_failures.first()).map(|finding| (&*finding.rule, &*finding.text));
         let trace = env.trace.borrow();
         Outcome {
             timeline: env
@@ -451,7 +465,8 @@ impl Schedule {
                 .as_ref()
                 .map(|recording| recording.render_page(plan.seed, env.now_us(), failure)),
             plan: self.simulation.plan.clone(),
-            findings: self.findings,
+            findings,
+            expected_failures,
             trace_hash: trace.hash(),
             trace_events: trace.event_count(),
             simulated_us: self.simulation.env.now_us(),

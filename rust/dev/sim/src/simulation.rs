@@ -307,6 +307,7 @@ impl Simulation {
             TimerKind::Tick => node.tick(now_us),
             TimerKind::Heartbeat => {
                 node.on_heartbeat_timer(now_us);
+                self.update_calm_period();
                 if let Some(text) =
                     memory::describe_exceeded_share(&node.broker.node().config.memory, node.shards.len())
                 {

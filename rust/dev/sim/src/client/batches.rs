@@ -12,6 +12,7 @@ use chronik_wire::types::NodeId;
 use super::requests::{PRODUCE_VERSION, PRODUCE_VERSION_TRANSACTION_V1, build_produce_request};
 use super::{Client, TopicPartition};
 use crate::engine::Trace;
+use crate::finding::Fact;
 use crate::sockets::CallError;
 
 /// The usual `timeout_ms` of a Produce request. One request in five has a shorter one.
@@ -19,6 +20,11 @@ const PRODUCE_TIMEOUT_MS: u64 = 2_000;
 pub(super) const TIMESTAMP_MS: i64 = 1_700_000_000_000;
 /// In a plan with padding, one of this many batches has it.
 const PADDED_ONE_IN: u64 = 20;
+/// The time without any fault after which a send must have ended, whatever its size and timeout, in microseconds. It
+/// covers an internal call that times out, and an election.
+const RECOVERY_US: u64 = 8_000_000;
+/// The time within which pipelined requests, and their responses, follow the first one, in microseconds.
+const FOLLOW_UP_US: u64 = 1_000_000;
 
 /// A batch of records to produce.
 pub(super) struct Batch {
@@ -27,6 +33,18 @@ pub(super) struct Batch {
     pub(super) transaction: Option<BatchTransaction>,
     /// Whether each record has a key, which equals its value.
     pub(super) keyed: bool,
+}
+
+/// Where and how a batch is sent once.
+#[derive(Clone, Copy)]
+pub(super) struct Attempt {
+    pub(super) node: NodeId,
+    pub(super) pinned: bool,
+    pub(super) acks: i16,
+    /// The `timeout_ms` of the request.
+    pub(super) timeout_ms: u64,
+    /// The time after which the client closes the connection, in microseconds.
+    pub(super) client_timeout_us: u64,
 }
 
 /// The transaction that a batch belongs to.
@@ -71,13 +89,10 @@ impl Batch {
         node: NodeId,
         pinned: bool,
     ) -> Result<(), ErrorCode> {
-        let base_offset = self.send_with_acks(client, partition, node, pinned, ACKS_ALL).await?;
-        client.workload.observations.record_acknowledged_batch();
-        client.workload.observations.record_end_offset(partition, base_offset + self.values.len() as i64);
-        Ok(())
+        self.send_with_acks(client, partition, node, pinned, ACKS_ALL).await.map(drop)
     }
 
-    /// Sends the batch once, records the result in the history, and returns the base offset.
+    /// Sends the batch once with random timeouts, records the result in the history, and returns the base offset.
     pub(super) async fn send_with_acks(
         &self,
         client: &Client,
@@ -86,6 +101,27 @@ impl Batch {
         pinned: bool,
         acks: i16,
     ) -> Result<i64, ErrorCode> {
+        let timeout_ms =
+            if client.random.chance(200) { 30 + client.random.below(500) } else { PRODUCE_TIMEOUT_MS };
+        // Sometimes time out before the broker does, so that a retry arrives while the first attempt is still
+        // in flight.
+        let client_timeout_us = if client.random.chance(200) {
+            1_000 + client.random.below(200_000)
+        } else {
+            client.timeout_us()
+        };
+        let pinned = pinned || client.is_pinned;
+        self.send_once(client, partition, Attempt { node, pinned, acks, timeout_ms, client_timeout_us }).await
+    }
+
+    /// Sends the batch once, records the result in the history, and returns the base offset.
+    pub(super) async fn send_once(
+        &self,
+        client: &Client,
+        partition: &TopicPartition,
+        attempt: Attempt,
+    ) -> Result<i64, ErrorCode> {
+        let Attempt { node, pinned, acks, timeout_ms, client_timeout_us } = attempt;
         let transaction = self.transaction.as_ref();
         let args = SendArgs {
             values: self.values.clone(),
@@ -95,8 +131,6 @@ impl Batch {
             ..SendArgs::default()
         };
         let pending = client.record_invocation(node, &partition.key, Operation::Send(Call::new(args)));
-        let timeout_ms =
-            if client.random.chance(200) { 30 + client.random.below(500) } else { PRODUCE_TIMEOUT_MS };
         let padding_bytes = self.padding_bytes(client.workload.plan.padding_bytes);
         let mut request =
             build_produce_request(partition, self.to_batch_builder(padding_bytes), timeout_ms as i32);
@@ -104,24 +138,30 @@ impl Batch {
         request.transactional_id = transaction.map(|transaction| transaction.transactional_id.to_string());
         let keeps_epoch = transaction.is_some_and(|transaction| !transaction.uses_transaction_v2);
         let version = if keeps_epoch { PRODUCE_VERSION_TRANSACTION_V1 } else { PRODUCE_VERSION };
-        // Sometimes time out before the broker does, so that a retry arrives while the first attempt is still
-        // in flight.
-        let client_timeout_us = if client.random.chance(200) {
-            1_000 + client.random.below(200_000)
-        } else {
-            client.timeout_us()
-        };
-        let pinned = pinned || client.is_pinned;
         // A large request, and those behind it, can wait for memory before the node reads them and starts their timeouts.
+        // Only `check_recovery` bounds their time.
         let _padded_send = padding_bytes.map(|_| Rc::clone(&client.padded_sends));
         let may_wait_for_memory = Rc::strong_count(&client.padded_sends) > 1;
         let response = client.send_with_timeout(client_timeout_us, node, pinned, version, &request).await;
         // A response waits for those of the earlier batches on its connection.
-        let wait_ms = if self.producer.is_some() { PRODUCE_TIMEOUT_MS } else { timeout_ms };
+        let wait_ms = if self.producer.is_some() { timeout_ms.max(PRODUCE_TIMEOUT_MS) } else { timeout_ms };
         let bound_ms = (client.workload.observations.latency_bound_ms(&pending, wait_ms + 1_500))
             .filter(|_| !may_wait_for_memory);
-        let result = match response {
-            Ok(response) => response.responses.into_iter().flat_map(|topic| topic.partition_responses).next(),
+        let result = response.map(|response| {
+            response.responses.into_iter().flat_map(|topic| topic.partition_responses).next()
+        });
+        let has_timed_out = match &result {
+            Ok(result) => {
+                result.as_ref().is_some_and(|result| result.error_code == ErrorCode::REQUEST_TIMED_OUT)
+            }
+            Err(error) => *error == CallError::TimedOut,
+        };
+        // A node can stop without closing its connections, which leaves the client to its own timeout.
+        if result.is_ok() || !client.workload.env.was_impaired_since(node, pending.invoked_us) {
+            attempt.check_recovery(client, partition, pending.invoked_us, has_timed_out);
+        }
+        let result = match result {
+            Ok(result) => result,
             Err(error) => {
                 let status = if error == CallError::ConnectionRefused { Status::Fail } else { Status::Info };
                 client.record_completion(&pending, 0, status, |_| ());
@@ -138,7 +178,50 @@ impl Batch {
                 call.result = error_code.is_none().then_some(SendResult { offset: Some(base_offset) });
             }
         });
-        if error_code.is_error() { Err(error_code) } else { Ok(base_offset) }
+        if error_code.is_error() {
+            return Err(error_code);
+        }
+        let observations = &client.workload.observations;
+        if acks == ACKS_ALL {
+            observations.record_acknowledged_batch();
+            observations.record_end_offset(partition, base_offset + self.values.len() as i64);
+            if !pinned {
+                observations.record_leader(partition, node);
+            }
+        }
+        Ok(base_offset)
+    }
+}
+
+impl Attempt {
+    /// Reports a send that has just ended, if it was in flight for too long while the cluster had no fault.
+    fn check_recovery(self, client: &Client, partition: &TopicPartition, sent_us: u64, has_timed_out: bool) {
+        let (env, observations) = (&client.workload.env, &client.workload.observations);
+        let now_us = env.now_us();
+        if has_timed_out {
+            client.send_timed_out_us.set(Some(now_us));
+        }
+        let calm = env.calm_periods.borrow().longest_since(sent_us, now_us);
+        let Some((since_us, for_us)) =
+            calm.filter(|(_, for_us)| *for_us > observations.on_slowest_clock(RECOVERY_US))
+        else {
+            return;
+        };
+        let follows_timeout =
+            client.send_timed_out_us.get().is_some_and(|at_us| now_us - at_us < FOLLOW_UP_US);
+        let facts = [
+            self.pinned.then_some(Fact::Pinned),
+            (sent_us < since_us + FOLLOW_UP_US).then_some(Fact::SentDuringFault),
+            follows_timeout.then_some(Fact::EndedWithTimeout),
+        ];
+        let text = format!(
+            "a send to {} at node {} took {} ms, of which {} ms were without any fault",
+            partition.key,
+            self.node,
+            (now_us - sent_us) / 1_000,
+            for_us / 1_000
+        );
+        client.report("slow-recovery", facts.into_iter().flatten().collect(), &text);
     }
 }
 

@@ -1,4 +1,4 @@
-//! A consumer that behaves like those of the client libraries. It has a rack, follows preferred read replicas
+//! A consumer that tries any node, unlike those in `library_consumer`. It has a rack, follows preferred read replicas
 //! (KIP-392), backs off after errors, and resets its position after OFFSET_OUT_OF_RANGE.
 
 use std::rc::Rc;

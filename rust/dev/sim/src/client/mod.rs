@@ -5,16 +5,21 @@
 //! the broker.
 
 mod admin;
+mod anomalies;
 mod batches;
 mod committers;
 mod connection;
 mod consumer;
 mod copiers;
+mod deliveries;
 mod final_reads;
 mod group_consumers;
 mod group_requests;
 mod join_all;
 mod leader_cache;
+mod libraries;
+mod library_consumer;
+mod library_producer;
 mod members;
 mod observations;
 mod probe;
@@ -23,9 +28,11 @@ mod rack_reads;
 mod readers;
 mod reads;
 mod requests;
+mod route;
 mod schema_ledger;
 mod schemas;
 mod sessions;
+mod share_consumer;
 mod size_limits;
 mod table;
 mod transactions;
@@ -34,12 +41,14 @@ mod users;
 mod wide;
 mod workload;
 
+use std::cell::Cell;
 use std::rc::Rc;
 
 use chronik_history::{Consistency, Operation, Status, Text};
 use chronik_wire::api::Request;
 use chronik_wire::types::{NodeId, PartitionIndex, PartitionKey, TopicId};
 
+use crate::finding::{Fact, Finding};
 use crate::random::{Random, SharedRandom};
 use crate::sockets::{CallError, Listener};
 use connection::Connections;
@@ -114,6 +123,8 @@ pub(crate) struct Client {
     connections: Connections,
     /// Each padded batch in flight holds a clone.
     padded_sends: Rc<()>,
+    /// When a send last timed out, at the broker or at the client, in microseconds.
+    send_timed_out_us: Cell<Option<u64>>,
 }
 
 impl Client {
@@ -129,6 +140,7 @@ impl Client {
             random: SharedRandom::new(random),
             connections,
             padded_sends: Rc::default(),
+            send_timed_out_us: Cell::new(None),
         }
     }
 
@@ -155,7 +167,16 @@ impl Client {
     }
 
     fn report_violation(&self, text: &str) {
-        self.workload.observations.report_violation(&self.name, text);
+        self.report("complaint", Vec::new(), text);
+    }
+
+    fn address_fact(&self) -> Fact {
+        if self.is_pinned { Fact::Pinned } else { Fact::Ordinary }
+    }
+
+    fn report(&self, rule: &str, facts: Vec<Fact>, text: &str) {
+        let text = format!("{} at {} ms: {text}", self.name, self.workload.env.now_us() / 1_000);
+        self.workload.observations.report(Finding::new(rule, text).with_facts(facts));
     }
 
     async fn sleep(&self, for_us: u64) {

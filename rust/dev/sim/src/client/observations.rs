@@ -4,14 +4,21 @@
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
-use chronik_history::{Call, Event, History, Operation, Status, Text};
-use chronik_sorted::SortedMap;
+use chronik_broker::limits::FORWARDED_FETCH_MEMORY_WAIT_MS;
+use chronik_history::{Event, History, Operation, Status, Text};
+use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::types::NodeId;
 
+use super::deliveries::Deliveries;
 use super::schema_ledger::SchemaLedger;
 use super::{TopicPartition, admin};
 use crate::coverage::CoverageCounters;
 use crate::environment::Environment;
+use crate::finding::Finding;
+use crate::plan::ClusterPlan;
+
+/// The default of `group.share.delivery.count.limit`.
+const SHARE_DELIVERY_LIMIT: usize = 5;
 
 /// Everything that the clients have observed so far.
 pub(crate) struct Observations {
@@ -19,23 +26,41 @@ pub(crate) struct Observations {
     /// The rate of the slowest node clock, where 1,000 is simulated time. Timeouts on that node take
     /// correspondingly longer.
     slowest_clock_per_mille: u64,
+    /// The rate of the fastest node clock.
+    fastest_clock_per_mille: u64,
+    /// The plan's `producer.id.expiration.ms`.
+    producer_expiry_ms: Option<u64>,
+    pub(super) share_delivery_limit: usize,
     history: RefCell<History>,
+    pub(super) deliveries: RefCell<Deliveries>,
+    /// The invocation times of the fetches that may have waited in vain for memory.
+    pub(super) fetches_without_memory: RefCell<SortedSet<u64>>,
+    /// The node that has acknowledged the latest writes at an ordinary address, by partition key.
+    leaders: RefCell<SortedMap<Text, ObservedLeader>>,
     /// The highest end offset that any response has shown, by partition key.
     observed_end_offsets: RefCell<SortedMap<Text, i64>>,
     acknowledged: Cell<u64>,
     /// Number of fetches that have moved their client's position.
     pub(crate) advancing_fetches: Cell<u64>,
     pub(super) schemas: RefCell<SchemaLedger>,
-    violations: RefCell<Vec<String>>,
+    findings: RefCell<Vec<Finding>>,
     /// The rare paths that clients have encountered.
     coverage: CoverageCounters,
+}
+
+/// A node that has acknowledged all writes to a partition between two times, in microseconds.
+#[derive(Clone, Copy)]
+pub(super) struct ObservedLeader {
+    pub(super) node: NodeId,
+    pub(super) since_us: u64,
+    pub(super) until_us: u64,
 }
 
 /// An operation in flight.
 pub(super) struct PendingOperation {
     event_index: usize,
     node: NodeId,
-    invoked_us: u64,
+    pub(super) invoked_us: u64,
     earlier_memory_waits: u64,
 }
 
@@ -48,16 +73,24 @@ pub(crate) struct HistoryCheckpoint {
 }
 
 impl Observations {
-    pub(super) fn new(env: &Rc<Environment>, slowest_clock_per_mille: u64) -> Observations {
+    pub(super) fn new(env: &Rc<Environment>, plan: &ClusterPlan) -> Observations {
         Observations {
             env: Rc::clone(env),
-            slowest_clock_per_mille,
+            slowest_clock_per_mille: plan.slowest_clock_per_mille(),
+            fastest_clock_per_mille: plan.clock_per_mille.iter().copied().fold(1_000, u64::max),
+            producer_expiry_ms: plan.setting("producer.id.expiration.ms"),
+            share_delivery_limit: plan
+                .setting("group.share.delivery.count.limit")
+                .unwrap_or(SHARE_DELIVERY_LIMIT),
+            deliveries: RefCell::default(),
+            fetches_without_memory: RefCell::default(),
+            leaders: RefCell::default(),
             history: RefCell::default(),
             observed_end_offsets: RefCell::default(),
             acknowledged: Cell::new(0),
             advancing_fetches: Cell::new(0),
             schemas: RefCell::default(),
-            violations: RefCell::default(),
+            findings: RefCell::default(),
             coverage: CoverageCounters::default(),
         }
     }
@@ -96,11 +129,12 @@ impl Observations {
         event.error = error;
         event.status = status;
         set_result(&mut event.operation);
-        // A fetch that waits in vain for memory returns no records. It may have been forwarded, so every node counts.
-        if let Operation::Fetch(Call { result: Some(result), .. }) = &mut event.operation
-            && result.records.is_empty()
+        let node_ms = (self.env.now_us() - pending.invoked_us) * self.fastest_clock_per_mille / 1_000_000;
+        // The fetch may have been forwarded, so the waits at every node count.
+        if node_ms + 1 >= FORWARDED_FETCH_MEMORY_WAIT_MS
+            && self.env.fetch_memory_waits() > pending.earlier_memory_waits
         {
-            result.size_limited |= self.env.fetch_memory_waits() > pending.earlier_memory_waits;
+            self.fetches_without_memory.borrow_mut().insert(event.invoked_ns);
         }
         self.env.print_operation(|| chronik_history::describe(event));
     }
@@ -118,7 +152,29 @@ impl Observations {
     /// frozen, slowed or down during the operation.
     pub(super) fn latency_bound_ms(&self, pending: &PendingOperation, wait_ms: u64) -> Option<u64> {
         let was_impaired = self.env.was_impaired_since(pending.node, pending.invoked_us);
-        (!was_impaired).then(|| wait_ms * 1_000 / self.slowest_clock_per_mille.max(1))
+        (!was_impaired).then(|| self.on_slowest_clock(wait_ms))
+    }
+
+    /// Returns the simulated time in which the slowest clock advances by `duration`, in the same unit.
+    pub(super) fn on_slowest_clock(&self, duration: u64) -> u64 {
+        duration * 1_000 / self.slowest_clock_per_mille.max(1)
+    }
+
+    /// Whether a partition may forget a producer that has been idle for this long.
+    pub(super) fn may_expire_within(&self, idle_ms: u64) -> bool {
+        self.producer_expiry_ms.is_some_and(|expiry_ms| idle_ms >= expiry_ms)
+    }
+
+    /// Records that a node has acknowledged a write at its ordinary address.
+    pub(super) fn record_leader(&self, partition: &TopicPartition, node: NodeId) {
+        let until_us = self.env.now_us();
+        let earlier = self.latest_leader(partition).filter(|earlier| earlier.node == node);
+        let since_us = earlier.map_or(until_us, |earlier| earlier.since_us);
+        self.leaders.borrow_mut().insert(partition.key.clone(), ObservedLeader { node, since_us, until_us });
+    }
+
+    pub(super) fn latest_leader(&self, partition: &TopicPartition) -> Option<ObservedLeader> {
+        self.leaders.borrow().get(&partition.key).copied()
     }
 
     /// Returns the highest end offset of a partition that any response has shown, or 0 if none has.
@@ -144,13 +200,13 @@ impl Observations {
     }
 
     /// Records that a client observed something that a correct broker never does.
-    pub(super) fn report_violation(&self, client: &Text, text: &str) {
-        self.violations.borrow_mut().push(format!("{client}: {text}"));
+    pub(super) fn report(&self, finding: Finding) {
+        self.findings.borrow_mut().push(finding);
     }
 
     /// Removes and returns the violations that clients have reported.
-    pub(crate) fn take_violations(&self) -> Vec<String> {
-        self.violations.take()
+    pub(crate) fn take_findings(&self) -> Vec<Finding> {
+        self.findings.take()
     }
 
     /// Counts one occurrence of a rare path.
@@ -194,6 +250,7 @@ impl Observations {
         // The clients that start after the rewind do not read the restored records of the topic that is
         // repeatedly recreated. The checker could not validate that topic's events, so drop them.
         kept.retain(|event| !admin::is_about_churned_topic(event));
+        (0..).zip(&mut kept).for_each(|(number, event)| event.number = number);
         self.history.replace(History { events: kept });
         full_history
     }

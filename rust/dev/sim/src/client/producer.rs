@@ -7,11 +7,13 @@ use std::rc::Rc;
 use chronik_history::{ACKS_LEADER, LATEST, Producer};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::init_producer_id::InitProducerIdRequest;
+use chronik_wire::types::NodeId;
 
 use super::batches::{Batch, ValueGenerator};
 use super::join_all::join_all;
 use super::leader_cache::LeaderCache;
 use super::{Client, TopicPartition};
+use crate::finding::Fact;
 
 const INIT_VERSION: i16 = 4;
 /// Maximum pause of a producer that writes rarely, in microseconds.
@@ -87,7 +89,7 @@ pub(super) async fn produce_idempotently(client: Client, partition: TopicPartiti
     let mut values = ValueGenerator::default();
     let mut leader = LeaderCache::default();
     'identity: while !client.is_closing() {
-        let Some((id, epoch)) = init_producer(&client).await else { continue };
+        let Some((id, epoch)) = init_producer(&client, client.random_node()).await else { continue };
         let mut sequence = 0;
         while !client.is_closing() {
             let mut batches: VecDeque<Batch> = VecDeque::new();
@@ -110,10 +112,11 @@ pub(super) async fn produce_idempotently(client: Client, partition: TopicPartiti
     }
 }
 
-async fn init_producer(client: &Client) -> Option<(i64, i16)> {
+/// Requests a producer ID and its epoch. Backs off and returns `None` if that fails.
+pub(super) async fn init_producer(client: &Client, node: NodeId) -> Option<(i64, i16)> {
     let request =
         InitProducerIdRequest { transaction_timeout_ms: 60_000, ..InitProducerIdRequest::default() };
-    let response = client.send_request(client.random_node(), false, INIT_VERSION, &request).await.ok();
+    let response = client.send_request(node, false, INIT_VERSION, &request).await.ok();
     match response {
         Some(response) if response.error_code == ErrorCode::NONE => {
             Some((response.producer_id, response.producer_epoch))
@@ -123,6 +126,14 @@ async fn init_producer(client: &Client) -> Option<(i64, i16)> {
             None
         }
     }
+}
+
+/// Reports OUT_OF_ORDER_SEQUENCE_NUMBER for a batch that was sent in sequence. The error stops a producer or, behind a
+/// failed batch, makes librdkafka begin a new epoch, in which the broker cannot recognize a retry (P6).
+pub(super) fn report_out_of_sequence(client: &Client, partition: &TopicPartition, mut facts: Vec<Fact>) {
+    facts.push(client.address_fact());
+    let text = format!("a batch in sequence got OUT_OF_ORDER_SEQUENCE_NUMBER on {}", partition.key);
+    client.report("out-of-sequence", facts, &text);
 }
 
 /// Sends pipelined batches of one producer ID until all are acknowledged. Returns false if the producer needs
@@ -144,8 +155,9 @@ async fn send_until_acknowledged(
         for (batch, result) in batches.into_iter().zip(results) {
             match result {
                 Ok(()) => {}
-                // A batch that follows a failed one is out of order. Retrying both restores the order.
+                // The Java client retries both batches in the same epoch, which restores the order.
                 Err(code) if code == ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER && !to_retry.is_empty() => {
+                    report_out_of_sequence(client, partition, vec![Fact::BehindFailedBatch]);
                     to_retry.push_back(batch);
                 }
                 Err(code)

@@ -38,6 +38,15 @@ pub(super) struct FetchOutcome {
     pub(super) preferred: Option<NodeId>,
 }
 
+/// The parameters of a fetch.
+#[derive(Clone, Copy)]
+pub(super) struct FetchOptions<'a> {
+    pub(super) wait_ms: u64,
+    pub(super) rack: &'a str,
+    pub(super) isolation: Isolation,
+    pub(super) version: i16,
+}
+
 impl Client {
     /// Fetches once with a random isolation level, and records the result.
     pub(super) async fn fetch(
@@ -63,15 +72,27 @@ impl Client {
         rack: &str,
         isolation: Isolation,
     ) -> Result<FetchOutcome, ErrorCode> {
+        let version = *self.random.pick(FETCH_VERSIONS).unwrap_or(&16);
+        // This topic is recreated under the same name, so only its topic ID identifies it.
+        let version = if &*partition.topic == CHURNED_TOPIC { 16 } else { version };
+        self.fetch_with_options(partition, node, offset, FetchOptions { wait_ms, rack, isolation, version })
+            .await
+    }
+
+    /// Fetches once, and records the result.
+    pub(super) async fn fetch_with_options(
+        &self,
+        partition: &TopicPartition,
+        node: NodeId,
+        offset: i64,
+        FetchOptions { wait_ms, rack, isolation, version }: FetchOptions<'_>,
+    ) -> Result<FetchOutcome, ErrorCode> {
         let consistency = partition.consistency;
         let known_end = self.workload.observations.observed_end_offset(partition);
         let args = FetchArgs { offset, max_wait_ms: wait_ms, isolation, consistency, ..FetchArgs::default() };
         let pending = self.record_invocation(node, &partition.key, Operation::Fetch(Call::new(args)));
         let mut request = build_fetch_request(partition, offset, wait_ms as i32, rack);
         request.isolation_level = i8::from(isolation == Isolation::ReadCommitted);
-        let version = *self.random.pick(FETCH_VERSIONS).unwrap_or(&16);
-        // This topic is recreated under the same name, so only its topic ID identifies it.
-        let version = if &*partition.topic == CHURNED_TOPIC { 16 } else { version };
         let response = self.send_request(node, false, version, &request).await;
         let bound_ms = self.workload.observations.latency_bound_ms(&pending, fetch_bound_ms(wait_ms));
         let data = response.ok().and_then(|response| {

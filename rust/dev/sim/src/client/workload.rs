@@ -18,8 +18,8 @@ use super::table::{self, Table};
 use super::transactions::{self, TransactionalProducer};
 use super::users::{self, User, UserWrites};
 use super::{
-    Client, Topic, TopicPartition, admin, committers, consumer, producer, readers, schemas, sessions,
-    unclean_elections, wide,
+    Client, Topic, TopicPartition, admin, committers, consumer, library_consumer, library_producer, producer,
+    readers, schemas, sessions, share_consumer, unclean_elections, wide,
 };
 use crate::environment::Environment;
 use crate::plan::{Plan, WorkloadPlan};
@@ -53,7 +53,7 @@ impl Workload {
             env: Rc::clone(env),
             plan: plan.workload.clone(),
             size_limits: SizeLimits::of(plan),
-            observations: Observations::new(env, plan.cluster.slowest_clock_per_mille()),
+            observations: Observations::new(env, &plan.cluster),
             known_nodes: RefCell::new(bootstrap_nodes.clone()),
             bootstrap_nodes,
             closing: Cell::new(false),
@@ -220,6 +220,23 @@ impl Workload {
             }
             self.spawn_client(table::write_table(client("table-writer", None), table));
         }
+        self.start_library_clients(&partitions, |name| client(name, None).with_one_pinned_address());
+    }
+
+    fn start_library_clients(
+        self: &Rc<Self>,
+        partitions: &Rc<[TopicPartition]>,
+        mut client: impl FnMut(&str) -> Client,
+    ) {
+        for _ in 0..self.plan.library_producers {
+            self.spawn_client(library_producer::produce(client("library-producer"), Rc::clone(partitions)));
+        }
+        for _ in 0..self.plan.library_consumers {
+            self.spawn_client(library_consumer::consume(client("library-consumer"), Rc::clone(partitions)));
+        }
+        for _ in 0..self.plan.share_consumers {
+            self.spawn_client(share_consumer::consume(client("share-consumer"), Rc::clone(partitions)));
+        }
     }
 
     /// Starts the wide readers and the writers of the idle topic.
@@ -296,6 +313,7 @@ impl Workload {
         self.env.stop_clients();
         self.active_clients.set(0);
         self.restore_count.set(self.restore_count.get() + 1);
+        self.observations.deliveries.borrow_mut().rewind(self.env.now_us(), self.plan.share_consumers);
         self.observations.rewind_to(checkpoint)
     }
 }

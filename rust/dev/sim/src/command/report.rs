@@ -10,10 +10,19 @@ use chronik_sorted::SortedSet;
 pub(super) fn print_findings(outcome: &Outcome) {
     let mut rules = SortedSet::new();
     for finding in outcome.findings.iter().filter(|finding| rules.insert(&finding.rule)) {
-        println!("  {}: {}", finding.rule, finding.text.replace('\n', "\n    "));
+        println!("  {}", finding.to_string().replace('\n', "\n    "));
     }
     if outcome.findings.len() > rules.len() {
         println!("  and {} more", outcome.findings.len() - rules.len());
+    }
+}
+
+/// Prints the first finding of each known fault that the earlier schedules of a campaign have not shown.
+pub(super) fn print_new_known_faults(outcome: &Outcome, earlier: &Totals) {
+    let mut names: SortedSet<&str> = earlier.known_faults.keys().copied().collect();
+    for finding in outcome.expected_failures.iter().filter(|finding| names.insert(finding.label())) {
+        println!("seed {} shows the known fault {}:", outcome.plan.seed, finding.label());
+        println!("  {}", finding.to_string().replace('\n', "\n    "));
     }
 }
 
@@ -25,7 +34,7 @@ pub(super) fn print_rules(totals: &Totals) {
     }
 }
 
-/// Prints a one-line summary of a campaign.
+/// Prints a one-line summary of a campaign, and the number of schedules that showed each known fault.
 pub(super) fn print_totals(totals: &Totals) {
     let seconds = totals.elapsed.as_secs_f64();
     let simulated = totals.simulated_us as f64 / 1e6;
@@ -40,6 +49,10 @@ pub(super) fn print_totals(totals: &Totals) {
         totals.without_final_reads,
         totals.failures.len(),
     );
+    for (fault, found) in &totals.known_faults {
+        let (count, seconds, seed) = (found.schedules, found.first_after.as_secs(), found.first_seed);
+        println!("  {count:>9}  known fault {fault}, first after {seconds} s with seed {seed}");
+    }
 }
 
 /// Prints how often each fault took effect.

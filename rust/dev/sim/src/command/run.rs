@@ -5,9 +5,10 @@ use std::time::{Duration, Instant};
 
 use chronik_sim::{Campaign, Mode, OutputMode};
 
-use super::minimise::minimise_and_save;
+use super::minimise::{LIMIT_SECONDS, minimise_and_save};
 use super::report::{
-    print_and_check_coverage, print_faults, print_findings, print_rules, print_totals, read_plan,
+    print_and_check_coverage, print_faults, print_findings, print_new_known_faults, print_rules,
+    print_totals, read_plan,
 };
 use super::source::Generator;
 use super::{available_cores, silence_panics};
@@ -86,6 +87,7 @@ impl Run {
                 println!("seed {} FAILED after {} s:", outcome.plan.seed, started.elapsed().as_secs());
                 print_findings(outcome);
             }
+            print_new_known_faults(outcome, totals);
             if completed.is_multiple_of(PROGRESS_EVERY) {
                 println!("{completed} schedules");
             }
@@ -103,7 +105,7 @@ impl Run {
         let mut rules: Vec<_> = totals.rules.iter().collect();
         rules.sort_by_key(|(_, found)| found.schedules);
         for (rule, found) in rules.into_iter().take(self.minimise) {
-            minimise_and_save(&self.generator.draw(found.first_seed), rule, &self.keep)?;
+            minimise_and_save(&self.generator.draw(found.first_seed), rule, LIMIT_SECONDS, &self.keep)?;
         }
         Ok(passed && totals.failures.is_empty())
     }

@@ -315,7 +315,7 @@ pub(super) fn draw_unsynced_policy(random: &mut Random, cluster: &ClusterPlan) -
     *random.pick(&[Unsynced::Drop, Unsynced::Torn, Unsynced::Keep]).unwrap_or(&Unsynced::Drop)
 }
 
-fn draw_crash(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
+pub(super) fn draw_crash(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
     let notify_peers = random.chance(400);
     let unsynced = draw_unsynced_policy(random, cluster);
     // A process crash loses no writes. Only a power failure can interrupt a write.
@@ -332,17 +332,17 @@ fn draw_power_cut(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKin
     Some(FaultKind::PowerCut { unsynced: draw_unsynced_policy(random, cluster) })
 }
 
-fn draw_pause(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
+pub(super) fn draw_pause(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
     Some(FaultKind::Pause { target: draw_target(random, cluster) })
 }
 
-fn draw_isolation(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
+pub(super) fn draw_isolation(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
     let target = draw_target(random, cluster);
     let shape = *random.pick(&[CutShape::Isolate(target), CutShape::Deaf(target), CutShape::Mute(target)])?;
     (cluster.nodes > 1).then_some(FaultKind::Cut { shape })
 }
 
-fn draw_network_cut(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
+pub(super) fn draw_network_cut(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
     let first = draw_node_id(random, cluster);
     let second = first % cluster.nodes + 1;
     let shape = match random.below(4) {
@@ -354,7 +354,7 @@ fn draw_network_cut(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultK
     (cluster.nodes > 1).then_some(FaultKind::Cut { shape })
 }
 
-fn draw_noise_fault(random: &mut Random, _: &ClusterPlan) -> Option<FaultKind> {
+pub(super) fn draw_noise_fault(random: &mut Random, _: &ClusterPlan) -> Option<FaultKind> {
     Some(FaultKind::Noise(draw_noise(random, 300)))
 }
 

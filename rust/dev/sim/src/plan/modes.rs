@@ -12,6 +12,8 @@ pub enum Mode {
     Standard,
     /// A random subset of all features and faults, with settings from their whole range.
     Swarm,
+    /// Clients that react as real libraries do, under a random subset of the faults that delay or redirect requests.
+    Clients,
     /// Permanent faults, during which the cluster must make progress.
     Liveness,
     /// One crash in a test cluster, which may delay a write only briefly.
@@ -27,6 +29,7 @@ impl Mode {
             Mode::Mixed => Plan::draw_mixed,
             Mode::Standard => Plan::draw,
             Mode::Swarm => Plan::draw_swarm,
+            Mode::Clients => Plan::draw_clients,
             Mode::Liveness => Plan::draw_liveness,
             Mode::Failover => Plan::draw_failover,
             Mode::Convergence => Plan::draw_convergence,
@@ -37,7 +40,8 @@ impl Mode {
 impl Plan {
     pub(super) fn draw_mixed(seed: u64, duration_ms: u64) -> Plan {
         let mode = match Random::new(seed ^ 0x006d_6978_6564).below(100) {
-            0..70 => Mode::Swarm,
+            0..55 => Mode::Swarm,
+            55..70 => Mode::Clients,
             70..85 => Mode::Standard,
             85..90 => Mode::Liveness,
             90..95 => Mode::Failover,

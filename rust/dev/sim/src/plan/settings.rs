@@ -21,6 +21,9 @@ const EXCLUDED: &[&str] = &[
     "log.retention.hours",
     "log.retention.minutes",
     "log.retention.ms",
+    // A plan with share consumers sets those that it needs.
+    "group.share.",
+    "share.",
     // No simulated client or listener uses these.
     "broker.id",
     "chronik.delegation.",
@@ -30,12 +33,10 @@ const EXCLUDED: &[&str] = &[
     "chronik.sasl.",
     "delegation.",
     "errors.",
-    "group.share.",
     "group.streams.",
     "max.connections",
     "node.id",
     "sasl.",
-    "share.",
     "ssl.",
 ];
 
@@ -48,6 +49,7 @@ const HARMLESS: &[&str] = &[
     "default.replication.factor",
     "fetch.max.bytes",
     "group.consumer.migration.policy",
+    "group.share.delivery.count.limit",
     "log.cleaner.backoff.ms",
     "log.index.interval.bytes",
     "log.message.timestamp.type",
@@ -58,6 +60,7 @@ const HARMLESS: &[&str] = &[
     "offsets.topic.num.partitions",
     "producer.id.expiration.ms",
     "quota.",
+    "share.coordinator.state.topic.",
     "transaction.state.log.num.partitions",
     "transactional.id.expiration.ms",
 ];
@@ -74,8 +77,8 @@ const TIMERS: [&str; 4] = [
 const SETTINGS_MAX: u64 = 6;
 /// Maximum number of partitions of an internal topic, which bounds the cost of a schedule.
 const PARTITIONS_MAX: i64 = 12;
-/// The shortest time after which offsets and producer ids expire, in minutes. Their guarantees end then, so it is longer
-/// than any schedule.
+/// The shortest expiry of offsets and ids that is drawn here, in minutes. It is longer than any schedule. `plan::clients`
+/// draws short expiries of producer ids, together with the clocks that their checks need.
 const EXPIRY_MINUTES_MIN: i64 = 30;
 /// The number of bits of a value that is not an extreme.
 const ORDINARY_BITS_MAX: u64 = 22;

@@ -16,15 +16,15 @@ const SHARDS_MAX: u64 = 4;
 /// The lowest and the highest memory limit, in MiB. A server rejects a lower one.
 const MEMORY_MIB: (u64, u64) = (32, 1 << 20);
 /// The largest padding of a batch, in bytes. The batch still fits in the default `max.message.bytes`.
-const PADDING_BYTES_MAX: u64 = 1_000_000;
+pub(super) const PADDING_BYTES_MAX: u64 = 1_000_000;
 /// The factor by which some plans stretch their time, so that faults and delays last for minutes.
 const STRETCH: u64 = 4;
 
-type DrawFault = fn(&mut Random, &Plan) -> Option<FaultKind>;
+pub(super) type DrawFault = fn(&mut Random, &Plan) -> Option<FaultKind>;
 
 /// The fault kinds that only swarm plans draw, or draw with such a wide range of durations. Strays are listed
 /// twice, because they have by far the most variants.
-const KINDS: [DrawFault; 6] =
+pub(super) const KINDS: [DrawFault; 6] =
     [draw_strays, draw_strays, draw_bottleneck, draw_stall, draw_slow_disk, draw_leader_transfer];
 
 impl Plan {
@@ -39,9 +39,9 @@ impl Plan {
         );
         plan.vary_clients(&mut random.fork(2));
         plan.cluster.vary(&mut random.fork(3));
-        plan.maybe_lower_replication_factor(&mut random.fork(4));
+        plan.maybe_lower_replication_factor(250, &mut random.fork(4));
         plan.maybe_add_table(&mut random.fork(5));
-        plan.maybe_add_large_batches(&mut random.fork(6));
+        plan.maybe_add_large_batches(60, &mut random.fork(6));
         if random.chance(150) {
             plan.stretch();
         }
@@ -53,6 +53,9 @@ impl Plan {
             plan.add_faults(draw, 1_000, &mut random);
         } else {
             KINDS.into_iter().for_each(|draw| plan.add_faults(draw, 400, &mut random));
+        }
+        if random.chance(300) {
+            plan.add_library_clients(&mut random);
         }
         plan
     }
@@ -96,9 +99,9 @@ impl Plan {
         workload.rivals &= !workload.steady;
     }
 
-    fn maybe_lower_replication_factor(&mut self, random: &mut Random) {
+    pub(super) fn maybe_lower_replication_factor(&mut self, per_mille: u64, random: &mut Random) {
         let cluster = &mut self.cluster;
-        if cluster.nodes > 1 && cluster.balancing.is_none() && random.chance(250) {
+        if cluster.nodes > 1 && cluster.balancing.is_none() && random.chance(per_mille) {
             let factor = random.between(1, cluster.nodes as u64 - 1) as i32;
             cluster.replication_factor = Some(factor);
             cluster.min_insync = cluster.min_insync.min(factor / 2 + 1);
@@ -118,9 +121,9 @@ impl Plan {
         }
     }
 
-    fn maybe_add_large_batches(&mut self, random: &mut Random) {
+    pub(super) fn maybe_add_large_batches(&mut self, per_mille: u64, random: &mut Random) {
         // The simulator compacts in steps and sends in chunks that are scaled to small records.
-        if !self.cluster.compacted && random.chance(60) {
+        if !self.cluster.compacted && random.chance(per_mille) {
             self.workload.padding_bytes = random.log_uniform(20_000, PADDING_BYTES_MAX);
             self.cluster.memory_limit_mib = Some(MEMORY_MIB.0);
         }
@@ -136,7 +139,7 @@ impl Plan {
     }
 
     /// With a probability of `per_mille`, adds faults of one kind throughout the plan.
-    fn add_faults(&mut self, draw: DrawFault, per_mille: u64, random: &mut Random) {
+    pub(super) fn add_faults(&mut self, draw: DrawFault, per_mille: u64, random: &mut Random) {
         let mean_ms = self.duration_ms / random.between(2, 12) + 1;
         for at_ms in draw_start_times(random, per_mille, mean_ms, self.duration_ms) {
             let max_ms = (2 * mean_ms).max(100);
@@ -205,7 +208,7 @@ fn draw_slow_disk(random: &mut Random, plan: &Plan) -> Option<FaultKind> {
 }
 
 /// Unlike in a standard plan, the partition can be any, such as that of a coordinator.
-fn draw_leader_transfer(random: &mut Random, plan: &Plan) -> Option<FaultKind> {
+pub(super) fn draw_leader_transfer(random: &mut Random, plan: &Plan) -> Option<FaultKind> {
     Some(FaultKind::Transfer {
         partition: random.below(64) as usize,
         to: draw_node_id(random, &plan.cluster),

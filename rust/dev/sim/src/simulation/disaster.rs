@@ -87,7 +87,9 @@ pub fn run_disaster(disaster: Disaster, seed: u64) -> Result<(), Box<dyn Error>>
         let replicas =
             topics.iter().flat_map(Topic::topic_partitions).map(|partition| (partition, vec![survivor]));
         new.complete(check_copies(Rc::clone(&workload), replicas.collect(), random.fork(2)))?;
-        violations.extend(workload.observations.take_violations());
+        let findings = workload.observations.take_findings().into_iter();
+        violations
+            .extend(findings.filter(|finding| finding.known_fault().is_none()).map(|finding| finding.text));
     }
     if workload.observations.acknowledged_batches() == 0 {
         violations.push("the new cluster acknowledged no batch".to_owned());

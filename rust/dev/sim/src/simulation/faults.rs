@@ -19,7 +19,7 @@ use super::expectations::{CHECK_INTERVAL_US, Expectation};
 use super::node_disk::Integrity;
 use super::snapshots::RewindStep;
 use crate::environment::Event;
-use crate::plan::{CutShape, Fault, FaultKind, SyncPlan};
+use crate::plan::{CutShape, Fault, FaultKind, Noise, SyncPlan};
 
 pub(super) use disks::restart_if_replica_stopped;
 pub(super) use releases::check_release_compatibility;
@@ -84,6 +84,7 @@ impl Simulation {
             return;
         }
         let env = &self.env;
+        env.calm_periods.borrow_mut().end(env.now_us());
         if victims.iter().any(|id| env.replica_watch.borrow().leads_hibernating_group_under_readers(*id)) {
             self.coverage.record_rare_path("hibernating_leaders_hit");
         }
@@ -231,6 +232,22 @@ impl Simulation {
             FaultKind::Throttle { bytes_per_second } => {
                 changes.throttle(*bytes_per_second, env.now_us() + fault.for_ms * 1_000)
             }
+        }
+    }
+
+    /// Begins a calm period if no fault and no consequence of one is left: all nodes run on intact disks, no
+    /// message is late, and no operator's change is in progress.
+    pub(super) fn update_calm_period(&self) {
+        let mut periods = self.env.calm_periods.borrow_mut();
+        if !periods.is_calm()
+            && self.faults.victims.is_empty()
+            && (self.faults.is_healed || self.plan.network.noise == Noise::default())
+            && !self.links.has_strays_in_flight()
+            && self.changes.is_idle()
+            && !self.servers.is_any_disk_corrupt()
+            && self.servers.down_nodes().is_empty()
+        {
+            periods.begin(self.env.now_us());
         }
     }
 

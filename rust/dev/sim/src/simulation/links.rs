@@ -24,6 +24,8 @@ pub(super) struct Links {
     held: SortedMap<usize, Vec<Event>>,
     /// Time of the last restore of a cluster snapshot. Messages sent before it are dropped.
     restored_us: u64,
+    /// The latest arrival time of a stray message, which can be long after its fault has ended.
+    last_stray_us: u64,
 }
 
 impl Links {
@@ -34,6 +36,7 @@ impl Links {
             coverage: coverage.clone(),
             held: SortedMap::new(),
             restored_us: 0,
+            last_stray_us: 0,
         }
     }
 
@@ -47,6 +50,7 @@ impl Links {
         let frame = Bytes::from(message.encode().concat());
         if self.network.apply_strays(frame[0], &mut arrivals) {
             self.coverage.record_rare_path("stray_messages");
+            self.last_stray_us = arrivals.iter().copied().fold(self.last_stray_us, u64::max);
         }
         for at_us in arrivals {
             let event = Event::Deliver { link, sent_us, receiver, frame: frame.clone() };
@@ -109,6 +113,10 @@ impl Links {
     /// Adds noise to all links until `fault` is healed.
     pub(super) fn add_noise(&mut self, fault: usize, noise: Noise) {
         self.network.add_noise(fault, noise);
+    }
+
+    pub(super) fn has_strays_in_flight(&self) -> bool {
+        self.env.now_us() < self.last_stray_us
     }
 
     pub(super) fn add_strays(&mut self, fault: usize, strays: Strays) {

@@ -1,21 +1,29 @@
 //! Expected failures: the plans of faults that the simulator has found, and that are not fixed yet.
 
-use chronik_sim::{OutputMode, Plan, run};
+use chronik_sim::{KNOWN_FAULTS, OutputMode, Plan, run};
+use chronik_sorted::SortedSet;
 
 /// The number of seeds with which a plan is tried. Any change to the message flow changes which of them fail.
-const SEEDS_MAX: u64 = 40;
+const SEEDS_MAX: u64 = 200;
 
 #[test]
+fn every_known_fault_has_one_plan() {
+    let files: SortedSet<_> = crate::read_plans("known_faults").into_iter().map(|(name, _)| name).collect();
+    assert_eq!(files, KNOWN_FAULTS.iter().map(|fault| format!("{}.toml", fault.name)).collect());
+}
+
+#[test]
+#[ignore = "long; `make test-rust-long` runs it"]
 fn known_faults_are_still_found() {
-    for (name, plan) in crate::read_plans("known_faults") {
-        let rule = plan.expected_rule.clone().unwrap_or_else(|| panic!("{name} lacks expected_rule"));
-        let fails = |seed| {
-            let findings = run(&Plan { seed, ..plan.clone() }, OutputMode::Quiet).findings;
-            findings.iter().any(|finding| finding.rule == rule)
+    for (file, plan) in crate::read_plans("known_faults") {
+        let name = file.trim_end_matches(".toml");
+        let find = |seed| run(&Plan { seed, ..plan.clone() }, OutputMode::Quiet).find(name).cloned();
+        let Some(finding) = (plan.seed..plan.seed + SEEDS_MAX).find_map(find) else {
+            panic!(
+                "{file} no longer shows its fault; if that is fixed, remove its entry from src/known_faults.rs and \
+                 move the plan to the regressions"
+            );
         };
-        assert!(
-            (plan.seed..plan.seed + SEEDS_MAX).any(fails),
-            "{name} no longer violates {rule}; if the fault is fixed, move the plan to the regressions"
-        );
+        assert_eq!(Some(finding.rule), plan.expected_rule, "{file}");
     }
 }
