@@ -39,6 +39,8 @@ pub(crate) enum Fact {
     AfterRecentRetry,
     /// The log lacks the batch, although the leader has accepted a later one of the producer.
     BatchSkipped,
+    /// No batch of the producer had succeeded in the partition yet.
+    BeforeFirstSuccess,
     /// The producer had stored nothing in the partition for `producer.id.expiration.ms`.
     ProducerMayHaveExpired,
     /// The producer began a new epoch after OUT_OF_ORDER_SEQUENCE_NUMBER, and sent the batch again.

@@ -27,6 +27,11 @@ pub const KNOWN_FAULTS: &[KnownFault] = &[
         facts: &[Fact::Pinned, Fact::BatchSkipped, Fact::ProducerMayHaveExpired],
     },
     KnownFault {
+        name: "new-producer-skips-its-first-batch",
+        rules: &["lost-write", "out-of-sequence"],
+        facts: &[Fact::Pinned, Fact::BatchSkipped, Fact::BeforeFirstSuccess],
+    },
+    KnownFault {
         name: "forwarded-batch-overtakes-a-failed-one",
         rules: &["out-of-sequence"],
         facts: &[Fact::Pinned, Fact::BehindFailedBatch],

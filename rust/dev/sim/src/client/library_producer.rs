@@ -42,7 +42,7 @@ struct Queue {
     route: Route,
     pending: Vec<PendingBatch>,
     next_sequence: i32,
-    /// When the last batch that is known to be stored was first sent, in microseconds.
+    /// When the last batch that is known to be stored was first sent, in microseconds; 0 if there is none.
     stored_since_us: u64,
     /// When the oldest pending batch was created, in microseconds.
     pending_since_us: u64,
@@ -251,7 +251,7 @@ impl LibraryProducer<'_> {
         ];
         let facts: Vec<Fact> = facts.into_iter().flatten().collect();
         if pending.is_retry && facts == [Fact::ProducerMayHaveExpired] {
-            let (offset_min, facts) = (pending.offset_min, self.facts_of_skipped_batch(true));
+            let (offset_min, facts) = (pending.offset_min, self.facts_of_skipped_batch(queue));
             let claim = Claim::RejectedAsDuplicate { offset_min, facts };
             workload.observations.deliveries.borrow_mut().claim(partition, &pending.batch, claim);
         } else {
@@ -259,9 +259,13 @@ impl LibraryProducer<'_> {
         }
     }
 
-    fn facts_of_skipped_batch(&self, may_have_expired: bool) -> Vec<Fact> {
+    fn facts_of_skipped_batch(&self, queue: &Queue) -> Vec<Fact> {
         let mut facts = vec![Fact::BatchSkipped, self.client.address_fact()];
-        facts.extend(may_have_expired.then_some(Fact::ProducerMayHaveExpired));
+        if queue.stored_since_us == 0 {
+            facts.push(Fact::BeforeFirstSuccess);
+        } else if self.may_have_expired(queue) {
+            facts.push(Fact::ProducerMayHaveExpired);
+        }
         facts
     }
 
@@ -273,7 +277,7 @@ impl LibraryProducer<'_> {
 
     /// Handles a success, which may also count for the failed batches before it.
     fn deliver(&self, queue: &mut Queue) {
-        let (workload, may_have_expired) = (&self.client.workload, self.may_have_expired(queue));
+        let (workload, facts) = (&self.client.workload, self.facts_of_skipped_batch(queue));
         queue.stored_since_us = queue.pending_since_us;
         queue.retried_us = queue.failed_us;
         if !self.library.infers_success {
@@ -281,7 +285,7 @@ impl LibraryProducer<'_> {
         }
         for PendingBatch { batch, offset_min, .. } in queue.pending.drain(..) {
             workload.observations.record_rare_path("successes_inferred");
-            let claim = Claim::Stored { offset_min, facts: self.facts_of_skipped_batch(may_have_expired) };
+            let claim = Claim::Stored { offset_min, facts: facts.clone() };
             workload.observations.deliveries.borrow_mut().claim(&queue.route.partition, &batch, claim);
         }
     }
