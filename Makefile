@@ -140,7 +140,7 @@ fuzz: check-tools ## run each fuzz target for FUZZ_SECONDS (default 25); FUZZ_AR
 	@bash .ci/fuzz
 
 .PHONY: chaos
-chaos: install ## inject faults into server processes, in six runs of up to two minutes; CHAOS_ARGS="--mode pinned --runs 1 --seconds 30 --seed 7"
+chaos: install ## inject faults into clusters with real clients, for about 20 minutes; CHAOS_ARGS="--mode pinned --runs 1 --seconds 30 --seed 7"
 	$(BIN)/python -m tests.tools.chaos $(CHAOS_ARGS)
 
 .PHONY: soak

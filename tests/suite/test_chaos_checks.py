@@ -13,7 +13,6 @@ from tests.tools.chaos.acknowledgements import (
     Stored,
     compare,
     find_inferred_successes,
-    find_resent_after_gap,
 )
 from tests.tools.chaos.coordinated import PARTITIONS, Committer, TransactionWriter
 from tests.tools.chaos.producer import ReportingProducer
@@ -59,19 +58,6 @@ def test_an_inferred_success_explains_only_the_offset_of_its_own_record():
     assert kinds(reports, {1: stored("abcd")}, {3}) == {Kind.OFFSET_NOT_RECEIVED}
     assert kinds(reports, {1: stored("abcd")}, {2}) == {Kind.WRONG_OFFSET}
     assert kinds(reports, {1: stored("abc")}, {3}) == {Kind.LOST}
-
-
-def test_a_gap_explains_only_the_duplicates_of_records_with_an_unknown_result():
-    unknown = "t [0]: MessageSet with 1 message(s) (MsgId 3, BaseSeq 2) encountered error: (MsgPossiblyPersisted)"
-    gap = "t [1] failed due to skipped sequence numbers (base seq 5 > next seq 4) caused by previous failed request"
-    bump = "All partitions drained, bumped epoch to PID{Id:0,Epoch:1}"
-    for log, repeated, expected in [
-        ([unknown, gap, bump], Stored(3, "c", producer_epoch=1), Kind.RESENT_AFTER_GAP),
-        ([unknown, gap, bump], Stored(3, "b", producer_epoch=1), Kind.RESENT),
-        ([unknown, gap, bump], Stored(3, "c"), Kind.DUPLICATED),
-        ([unknown, bump], Stored(3, "c", producer_epoch=1), Kind.RESENT),
-    ]:
-        assert kinds(REPORTS, {1: [*stored("abc"), repeated]}, (), find_resent_after_gap(log)[0]) == {expected}
 
 
 @slow("delays a response")

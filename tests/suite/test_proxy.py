@@ -9,6 +9,7 @@ from functools import partial
 import pytest
 
 from tests.support.listeners import HOST
+from tests.support.ports import free_ports
 from tests.tools.chaos.network import Network
 from tests.tools.chaos.proxy import FrameCounter
 
@@ -66,3 +67,26 @@ def test_the_connections_of_a_limited_link_share_its_rate():
         assert len(list(sends)) == connections
         # A busy machine can only lengthen this time.
         assert time.monotonic() - began > 0.9 * connections * len(FRAMES) / bytes_per_second
+
+
+@pytest.mark.extended(reason="runs the proxy process of the chaos tool")
+def test_an_overtaken_request_arrives_after_its_client_has_lost_the_connection():
+    other, late = (b"\0\0\0\2" + api.to_bytes(2) for api in (3, 26))
+    with ExitStack() as stack:
+        listener = stack.enter_context(socket.create_server((HOST, 0)))
+        listener.settimeout(60)
+        port = listener.getsockname()[1]
+        network = Network({1: {"kafka": port, "pinned": free_ports(1)[0]}}, in_process=True)
+        stack.callback(network.stop)
+        network.overtake(1, 26, 0.1)
+        client = stack.enter_context(socket.create_connection((HOST, network.kafka_port(1)), timeout=60))
+        node = stack.enter_context(listener.accept()[0])
+        node.settimeout(60)
+        client.sendall(other)
+        assert node.recv(100) == other
+        node.sendall(HOST.encode() + port.to_bytes(4))
+        assert client.recv(100) == HOST.encode() + network.kafka_port(1).to_bytes(4), "the proxy advertises itself"
+        client.sendall(late)
+        with pytest.raises(ConnectionResetError):
+            client.recv(100)
+        assert b"".join(iter(lambda: node.recv(100), b"")) == late

@@ -36,7 +36,8 @@ class Actor:
             while True:
                 self.commands.get()()
         except Exception as error:
-            self.report("died", error=repr(error))
+            # confluent-kafka runs a callback while a fatal error is pending, which Python reports as a SystemError.
+            self.report("died", error=repr(error.__cause__ if isinstance(error, SystemError) else error))
         with suppress(Exception):
             self.close()
 

@@ -124,7 +124,8 @@ class AiokafkaActor(Actor):
                     records += [(record.offset, label(record.value)) for record in polled]
             finally:
                 await consumer.stop()
-        except Exception as error:
+        # `stop` can pass on the cancellation of one of the library's own tasks.
+        except (Exception, asyncio.CancelledError) as error:
             self.report("scan_failed", error=repr(error))
         else:
             self.report("scanned", records=records)

@@ -149,11 +149,14 @@ class ConfluentActor(Actor):
         settings, records = {"group.id": self.id, "enable.partition.eof": True}, []
         try:
             with closing(self._consumer(bootstrap, rack, settings)) as consumer:
-                consumer.assign([TopicPartition(topic, int(partition), int(start))])
+                consumer.assign([assigned := TopicPartition(topic, int(partition), int(start))])
                 while (message := consumer.poll(POLL_SECONDS)) is None or message.error() is None:
                     if message is not None:
                         records.append((message.offset(), label(message.value())))
-                if message.error().code() != KafkaError._PARTITION_EOF:
+                        # The event needs an empty fetch, which a busy partition may never return.
+                        if message.offset() + 1 >= consumer.get_watermark_offsets(assigned, cached=True)[1]:
+                            break
+                if message.error() and message.error().code() != KafkaError._PARTITION_EOF:
                     raise KafkaException(message.error())
         except KafkaException as error:
             self.report("scan_failed", error=repr(error))

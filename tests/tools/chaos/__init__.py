@@ -20,4 +20,6 @@ A reassignment run has four servers, no proxy and no history. Its modules are:
 - `reassignments`: the run, with its faults and its evidence;
 - `producer`: the confluent-kafka producer and its delivery reports;
 - `acknowledgements`: the comparison of the replicas with those reports.
+
+The package `applications` has the runs in which five client libraries judge the cluster.
 """

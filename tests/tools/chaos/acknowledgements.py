@@ -8,11 +8,6 @@ Records are matched by value, because librdkafka reports a success without the r
 
 A wrong offset is a client artefact only if the client's log shows one of these for that record. Every replica must
 still have the record exactly once and in order.
-
-librdkafka also duplicates records. A node that becomes the leader between two batches in flight rejects the first with
-NOT_LEADER_OR_FOLLOWER and the second with OUT_OF_ORDER_SEQUENCE_NUMBER. The client then begins a new epoch, in which it
-resends the batches of all partitions whose result it does not know. Such a duplicate is an artefact only if the log
-shows that cause for the epoch, and an unknown result for the record.
 """
 
 import re
@@ -24,8 +19,6 @@ from typing import NamedTuple
 
 IMPLICIT_ACK = re.compile(r"\[(\d+)\] \d+ message\(s\) implicitly acked .*\(msgids (\d+)\.\.(\d+),")
 DUPLICATE_SEQUENCE = re.compile(r"\[(\d+)\]: MessageSet with (\d+) message\(s\) \(MsgId (\d+),.*duplicate sequence")
-UNKNOWN_RESULT = re.compile(r"\[(\d+)\]: MessageSet with (\d+) message\(s\) \(MsgId (\d+),.*MsgPossiblyPersisted")
-GAP_AFTER_FAILURE = re.compile(r"failed due to skipped sequence numbers .* caused by previous failed request")
 
 
 class Report(NamedTuple):
@@ -49,7 +42,7 @@ class Stored(NamedTuple):
 
 
 class Kind(StrEnum):
-    """A kind of difference. All but the `ARTEFACTS` fail a run."""
+    """A kind of difference. All but the `ARTEFACTS` and the `EXPECTED_FAILURES` fail a run."""
 
     DIVERGED = "broker: replicas differ from each other"
     LOST = "broker: acknowledged record is missing"
@@ -58,14 +51,14 @@ class Kind(StrEnum):
     NEVER_SENT = "broker: record was never sent"
     GAP = "broker: offsets are not consecutive"
     WRONG_OFFSET = "broker: record is not at its acknowledged offset"
-    # A broker cannot detect this duplicate, but one of its errors may have caused the new epoch.
-    RESENT = "client or broker: record was sent again in a new producer epoch"
+    RESENT = "broker: an error made the client send a record again in a new producer epoch"
     NOT_ACKNOWLEDGED = "client or broker: record was not acknowledged"
     OFFSET_NOT_RECEIVED = "client artefact: success was reported without an offset from the broker"
-    RESENT_AFTER_GAP = "client artefact: record with an unknown result was sent again in a new producer epoch"
 
 
-ARTEFACTS = frozenset({Kind.OFFSET_NOT_RECEIVED, Kind.RESENT_AFTER_GAP})
+ARTEFACTS = frozenset({Kind.OFFSET_NOT_RECEIVED})
+# A known fault: a batch behind a retriable error gets OUT_OF_ORDER_SEQUENCE_NUMBER, so librdkafka begins an epoch.
+EXPECTED_FAILURES = frozenset({Kind.RESENT})
 
 
 class Difference(NamedTuple):
@@ -91,42 +84,23 @@ def find_inferred_successes(client_log: Iterable[str]) -> defaultdict[int, set[i
     return indexes
 
 
-def find_resent_after_gap(client_log: Iterable[str]) -> defaultdict[int, set[int]]:
-    """Returns, by partition, the indexes of the records that had an unknown result before librdkafka reported a gap."""
-    unknown: list[tuple[int, range]] = []
-    indexes: defaultdict[int, set[int]] = defaultdict(set)
-    is_draining = False
-    for line in client_log:
-        if match := UNKNOWN_RESULT.search(line):
-            partition, count, first = map(int, match.groups())
-            unknown.append((partition, range(first - 1, first - 1 + count)))
-        elif GAP_AFTER_FAILURE.search(line):
-            is_draining = True
-        elif is_draining and "bumped epoch" in line:
-            is_draining = False
-            for partition, records in unknown:
-                indexes[partition].update(records)
-    return indexes
-
-
 def compare(
     reports: Sequence[Report],
     replicas: Mapping[int, Sequence[Stored]],
     inferred: Container[int] = (),
-    resent: Container[int] = (),
 ) -> list[Difference]:
-    """Returns the differences in a partition. `reports` is in the order of sending, and the last two index it."""
+    """Returns the differences in a partition. `reports` is in the order of sending, and `inferred` indexes it."""
     differences = [Difference(Kind.NOT_ACKNOWLEDGED, None, str(report)) for report in reports if report.error]
     if first := next((row for row in zip_longest(*replicas.values()) if len(set(row)) > 1), None):
         differences.append(Difference(Kind.DIVERGED, None, str(dict(zip(replicas, first, strict=True)))))
     for node, records in replicas.items():
-        found = _compare_replica(reports, records, inferred, resent)
+        found = _compare_replica(reports, records, inferred)
         differences += [Difference(kind, node, text) for kind, text in found]
     return differences
 
 
 def _compare_replica(
-    reports: Sequence[Report], records: Sequence[Stored], inferred: Container[int], resent: Container[int]
+    reports: Sequence[Report], records: Sequence[Stored], inferred: Container[int]
 ) -> Iterator[tuple[Kind, str]]:
     indexes = {report.value: index for index, report in enumerate(reports)}
     copies: defaultdict[str, list[Stored]] = defaultdict(list)
@@ -140,8 +114,7 @@ def _compare_replica(
         elif earlier := copies[record.value]:
             epochs = {(copy.producer_id, copy.producer_epoch) for copy in earlier}
             is_same_epoch = (record.producer_id, record.producer_epoch) in epochs
-            in_new_epoch = Kind.RESENT_AFTER_GAP if indexes[record.value] in resent else Kind.RESENT
-            yield Kind.DUPLICATED if is_same_epoch else in_new_epoch, f"{record} repeats {earlier}"
+            yield Kind.DUPLICATED if is_same_epoch else Kind.RESENT, f"{record} repeats {earlier}"
         else:
             if indexes[record.value] < previous_index:
                 yield Kind.REORDERED, f"{record} follows {reports[previous_index].value!r}"

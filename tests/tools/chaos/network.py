@@ -28,17 +28,21 @@ class Traffic(NamedTuple):
 class Network:
     """Controls the proxy process that carries all links. Traffic flows normally until a fault is injected."""
 
-    def __init__(self, nodes: Mapping[int, Mapping[str, int]]) -> None:
-        """`nodes` has the `kafka`, `pinned` and `raft` ports on which each node listens, behind the proxies."""
+    def __init__(self, nodes: Mapping[int, Mapping[str, int]], *, in_process: bool = False) -> None:
+        """`nodes` has the `kafka`, `pinned` and `raft` ports on which each node listens, behind the proxies.
+
+        The nodes of an `in_process` cluster have no `raft` port, and cannot advertise the proxies themselves.
+        """
         self._nodes = tuple(nodes)
         (self._unreachable_port,) = free_ports(1)
         links = [(f"client>{id}", f"{HOST}:{ports['kafka']}") for id, ports in nodes.items()]
         links += [(f"client>{id}-pinned", f"{HOST}:{ports['pinned']}") for id, ports in nodes.items()]
-        links += [(f"{a}>{b}", f"{HOST}:{nodes[b]['raft']}") for a in nodes for b in nodes if a != b]
+        self._peer_links = [] if in_process else list(permutations(nodes, 2))
+        links += [(f"{a}>{b}", f"{HOST}:{nodes[b]['raft']}") for a, b in self._peer_links]
         self._names = [name for name, _ in links]
         self._lock = threading.Lock()
         self._process = subprocess.Popen(
-            [sys.executable, str(PROXY), json.dumps(links)],
+            [sys.executable, str(PROXY), json.dumps(links), *(["advertise"] if in_process else [])],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             text=True,
@@ -100,12 +104,25 @@ class Network:
 
     def limit_all(self, bytes_per_second: float | None) -> None:
         """Limits each direction of each link between two nodes, as `limit` does."""
-        for a, b in permutations(self._nodes, 2):
+        for a, b in self._peer_links:
             self.limit(a, b, bytes_per_second)
 
     def reset(self, name: str) -> None:
         """Resets all connections of a link, such as "1>2", "client>1" or "client>1-pinned"."""
         self._send_command({"reset": name})
+
+    def reset_clients(self, node: int) -> None:
+        self.reset(f"client>{node}")
+        self.reset(f"client>{node}-pinned")
+
+    def overtake(self, node: int, api: int | None, seconds: float = 0.0) -> None:
+        """Delivers the next request with this API key late, after its client has seen the connection fail."""
+        for name in (f"client>{node}", f"client>{node}-pinned"):
+            self._send_command({"overtake": name, "api": api, "seconds": seconds})
+
+    def restore(self, a: int, b: int) -> None:
+        """Ends the cut or the delay from a to b."""
+        self._set_link_state(f"{a}>{b}", "forward")
 
     def recover(self) -> None:
         """Removes all cuts, delays and limits. The held bytes are then delivered."""
@@ -120,7 +137,7 @@ class Network:
 
     def peer_traffic(self) -> Traffic:
         """Returns what the nodes have sent to each other. Messages are counted correctly only without TLS."""
-        links = [self._send_command({"count": f"{a}>{b}"}) for a, b in permutations(self._nodes, 2)]
+        links = [self._send_command({"count": f"{a}>{b}"}) for a, b in self._peer_links]
         return Traffic(sum(link["frames"] for link in links), sum(link["bytes"] for link in links))
 
     def stop(self) -> None:

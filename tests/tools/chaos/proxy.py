@@ -1,7 +1,8 @@
 """The TCP proxy that forwards all traffic between nodes, and between clients and nodes.
 
 It is a separate process so that it does not compete with the Python clients for the interpreter lock. Its argument
-is a JSON list of links, each `[name, "host:port"]`. It first prints a JSON object with the listening port of each
+is a JSON list of links, each `[name, "host:port"]`. With the second argument `advertise`, it replaces the addresses
+of the destinations in responses with its own. It first prints a JSON object with the listening port of each
 link. It then reads one command per line and confirms each with one line:
 
 - `{"shape": name, "direction": "forward" | "backward", "held": bool, "delay_ms": number}` sets the state of one
@@ -10,6 +11,8 @@ link. It then reads one command per line and confirms each with one line:
 - `{"limit": name, "bytes_per_second": number | null}` limits the forward direction. All connections of the link share
   that rate, and take turns.
 - `{"reset": name}` resets every connection of the link. Bytes in transit are lost.
+- `{"overtake": name, "api": key | null, "seconds": number}` takes the link's next request with this API key, and resets
+  the client's side of its connection. The node receives the request after `seconds`, and only then sees the close.
 - `{"count": name}` returns `{"frames": number, "bytes": number}`, the totals of the link's forward direction.
 
 A held link still accepts connections, so a connect succeeds but no response arrives.
@@ -32,6 +35,15 @@ RECEIVE_BUFFER_BYTES = 1 << 16
 TURN_SECONDS = 0.01
 RESET_ON_CLOSE = struct.pack("ii", 1, 0)
 FRAME_LENGTH = struct.Struct(">I")
+# How long the connection of a late request stays open, so that the node reads the request before the close.
+LINGER_SECONDS = 0.5
+
+
+class OvertakenError(Exception):
+    """Ends the relay of a connection whose `request` must arrive after `seconds`."""
+
+    def __init__(self, request: bytes, seconds: float) -> None:
+        self.request, self.seconds = request, seconds
 
 
 class FrameCounter:
@@ -40,6 +52,10 @@ class FrameCounter:
     def __init__(self) -> None:
         self._partial_length = b""
         self._remaining_bytes = 0
+
+    def starts_request(self, chunk: bytes, api: int) -> bool:
+        """Whether the next chunk begins with a request that has this API key."""
+        return not (self._partial_length or self._remaining_bytes) and chunk[4:6] == api.to_bytes(2)
 
     def count(self, chunk: bytes) -> int:
         """Returns the number of frames whose length prefix ends in this chunk."""
@@ -61,6 +77,9 @@ class Direction:
         self.delay_seconds = 0.0
         self.bytes_per_second: float | None = None
         self.frames = self.bytes = 0
+        self.overtaken_api: int | None = None
+        self.overtaken_seconds = 0.0
+        self.replacements: dict[bytes, bytes] = {}
         self._busy_until = 0.0
         self._is_open = asyncio.Event()
         self._is_open.set()
@@ -77,6 +96,12 @@ class Direction:
         delivery, counter = asyncio.create_task(self._deliver(in_transit, writer)), FrameCounter()
         try:
             while data := await reader.read(self._chunk_bytes()):
+                if self.overtaken_api is not None and counter.starts_request(data, self.overtaken_api):
+                    self.overtaken_api = None
+                    await in_transit.join()
+                    raise OvertakenError(data, self.overtaken_seconds)
+                for old, new in self.replacements.items():
+                    data = data.replace(old, new)
                 await self._wait_for_capacity(len(data))
                 in_transit.put_nowait((time.monotonic() + self.delay_seconds, data))
                 self.frames += counter.count(data)
@@ -116,7 +141,7 @@ class Link:
 
     def __init__(self, destination: str) -> None:
         host, _, port = destination.rpartition(":")
-        self._destination = (host, int(port))
+        self.destination = (host, int(port))
         self.forward, self.backward = Direction(), Direction()
         self._connections: set[asyncio.Task[None]] = set()
 
@@ -143,7 +168,7 @@ class Link:
             self._connections.discard(task)
 
     async def _relay_connection(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        upstream_reader, upstream_writer = await asyncio.open_connection(*self._destination, limit=CHUNK_BYTES)
+        upstream_reader, upstream_writer = await asyncio.open_connection(*self.destination, limit=CHUNK_BYTES)
         for end in (writer, upstream_writer):
             end.get_extra_info("socket").setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         relays = [
@@ -152,6 +177,12 @@ class Link:
         ]
         try:
             await asyncio.wait(relays, return_when=asyncio.FIRST_COMPLETED)
+            if relays[0].done() and isinstance(late := relays[0].exception(), OvertakenError):
+                relays[1].cancel()
+                reset_connection(writer)
+                await asyncio.sleep(late.seconds)
+                upstream_writer.write(late.request)
+                await asyncio.sleep(LINGER_SECONDS)
             upstream_writer.close()
             writer.close()
         except asyncio.CancelledError:
@@ -176,6 +207,9 @@ def execute_command(links: dict[str, Link], command: dict[str, Any]) -> dict[str
         return {"frames": forward.frames, "bytes": forward.bytes}
     if "reset" in command:
         links[command["reset"]].reset()
+    elif "overtake" in command:
+        forward = links[command["overtake"]].forward
+        forward.overtaken_api, forward.overtaken_seconds = command["api"], command["seconds"]
     elif "limit" in command:
         links[command["limit"]].forward.bytes_per_second = command["bytes_per_second"]
     else:
@@ -187,12 +221,23 @@ def execute_command(links: dict[str, Link], command: dict[str, Any]) -> dict[str
 async def main() -> None:
     links = {name: Link(destination) for name, destination in json.loads(sys.argv[1])}
     ports = {name: await link.listen() for name, link in links.items()}
+    if sys.argv[2:] == ["advertise"]:
+        own = {
+            encode_address(*link.destination): encode_address("127.0.0.1", ports[name]) for name, link in links.items()
+        }
+        for link in links.values():
+            link.backward.replacements = own
     print_json(ports)
     commands = asyncio.StreamReader()
     loop = asyncio.get_running_loop()
     await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(commands), sys.stdin)
     while line := await commands.readline():
         print_json(execute_command(links, json.loads(line)))
+
+
+def encode_address(host: str, port: int) -> bytes:
+    """Returns an address as it appears in Kafka's responses, after the length of the host."""
+    return host.encode() + port.to_bytes(4)
 
 
 def print_json(value: object) -> None:

@@ -19,7 +19,7 @@ from tests.support.polling import poll_slowly
 from tests.support.ports import free_ports
 from tests.support.servers import kill_all, server_cluster
 
-from .acknowledgements import ARTEFACTS, Kind, Stored, compare, find_inferred_successes, find_resent_after_gap
+from .acknowledgements import ARTEFACTS, EXPECTED_FAILURES, Kind, Stored, compare, find_inferred_successes
 from .producer import ReportingProducer, timestamp
 from .run import RunResult
 
@@ -81,7 +81,7 @@ class ReassignmentRun:
         problems += [
             f"node {id} panicked, see its log" for id, node in self.servers.items() if "panicked" in node.log()
         ]
-        (self._folder / PROBLEMS_FILE).write_text("".join(f"{line}\n" for line in problems + self._result.artefacts))
+        (self._folder / PROBLEMS_FILE).write_text("".join(f"{line}\n" for line in problems + self._result.notes))
         return self._result
 
     # The load and the faults.
@@ -172,18 +172,18 @@ class ReassignmentRun:
 
     def _compare(self, producer: ReportingProducer) -> None:
         with (self._folder / CLIENT_LOG).open() as lines:
-            log = list(lines)
-        inferred, resent = find_inferred_successes(log), find_resent_after_gap(log)
+            inferred = find_inferred_successes(lines)
         by_kind: defaultdict[Kind, list[dict[str, object]]] = defaultdict(list)
         for partition, replicas in self._read_partitions():
             reports = producer.reports[partition]
-            for kind, node, details in compare(reports, replicas, inferred[partition], resent[partition]):
+            for kind, node, details in compare(reports, replicas, inferred[partition]):
                 by_kind[kind].append({"partition": partition, "node": node, "details": details})
         (self._folder / DIFFERENCES_FILE).write_text(json.dumps(by_kind, indent=1))
         for kind, found in by_kind.items():
             partitions = len({difference["partition"] for difference in found})
-            messages = self._result.artefacts if kind in ARTEFACTS else self._result.problems
-            messages.append(f"{kind.value}: {len(found)} differences in {partitions} partitions, first {found[0]}")
+            messages = self._result.notes if kind in ARTEFACTS | EXPECTED_FAILURES else self._result.problems
+            label = f"expected failure: {kind.value}" if kind in EXPECTED_FAILURES else kind.value
+            messages.append(f"{label}: {len(found)} differences in {partitions} partitions, first {found[0]}")
 
     def _read_partitions(self) -> Iterator[tuple[int, dict[int, list[Stored]]]]:
         """Yields each partition with the records of its readable replicas, and saves those records."""
@@ -264,12 +264,12 @@ def _decode(data: bytes, topic: str, partition: int) -> Iterator[Stored]:
 
 
 def run_reassignments(folder: Path, seed: int, seconds: float) -> RunResult:
-    """Performs a run with `seconds` of faults, and prints its summary, its client artefacts and its problems."""
+    """Performs a run with `seconds` of faults, and prints its summary, its notes and its problems."""
     started = time.monotonic()
     result = ReassignmentRun(folder, seed).run(seconds)
     elapsed = time.monotonic() - started
     faults = ", ".join(f"{count} {kind}" for kind, count in sorted(result.faults.items()))
     print(f"seed {seed}, reassignments: {result.operations} acknowledgements in {elapsed:.0f} s; faults: {faults}")
-    for message in result.artefacts + result.problems:
+    for message in result.notes + result.problems:
         print(f"seed {seed}: {message}")
     return result

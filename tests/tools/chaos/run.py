@@ -36,8 +36,8 @@ class RunResult:
     failovers_seconds: list[float] = field(default_factory=list)
     problems: list[str] = field(default_factory=list)
     """The checker's anomalies and all other failures, such as crashed servers and failed sends."""
-    artefacts: list[str] = field(default_factory=list)
-    """The differences that a client library caused. They do not fail the run."""
+    notes: list[str] = field(default_factory=list)
+    """The artefacts of a client library, and the expected failures. They do not fail the run."""
     commits: dict[str, int] = field(default_factory=dict)
     """The successful rounds of each committer, and the committed transactions of each transaction writer."""
 

@@ -6,7 +6,7 @@ The nodes reach each other, and the clients under test reach the nodes, only thr
 import shutil
 import signal
 import threading
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from tests.support.disks import SYNC, WRITE, Disk, can_delay_disks
@@ -37,8 +37,13 @@ class ProxiedServers:
         shards: Mapping[int, int] = DEFAULT_SHARDS,
         *,
         pinned: bool = False,
+        options: Callable[[int], Mapping[str, object]] = lambda _: {},
     ) -> None:
-        """Set `pinned` if client libraries use the pinned addresses. The nodes then advertise those proxies too."""
+        """Set `pinned` if client libraries use the pinned addresses. The nodes then advertise those proxies too.
+
+        `options` returns further keys for the configuration file of a node.
+        """
+        self._options = options
         self._advertises_pinned = pinned
         self.timeline = Timeline()
         self._shards = shards
@@ -146,6 +151,7 @@ class ProxiedServers:
                 "shards": self._shards[id],
                 "peers": self.network.peers(id, self.addresses),
                 **self._listener_config(id, settings),
+                **self._options(id),
             }
 
         nodes = server_cluster(folder, config, ports=self._ports)
