@@ -202,6 +202,15 @@ def test_new_server_creates_no_directory_next_to_a_peer_at_a_lower_level(joins, 
         assert not servers[1].data.exists()
 
 
+@pytest.mark.parametrize("command", [["level"], ["cluster", "describe"]])
+def test_commands_name_the_remedy_for_a_cluster_at_a_lower_level(command, tmp_path):
+    with closing(server_cluster(tmp_path)) as servers, old_peer(servers[2], 2, level_fields(7, 7)):
+        argv, environment = [*servers[1].command, *command], servers[1].environment
+        done = subprocess.run(argv, env=environment, capture_output=True, text=True, timeout=60, check=False)
+    assert done.returncode == 1
+    assert REMEDY in done.stderr
+
+
 def test_server_starts_next_to_a_new_disk_of_release_0_8(tmp_path):
     """Such a disk is at level 1 until it has learned the level of its cluster."""
     with (

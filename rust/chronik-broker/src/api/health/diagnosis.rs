@@ -54,8 +54,10 @@ pub(crate) fn findings(node: &NodeState, is_disk_full: bool, may_see_settings: b
     }
     if let Some(delay_ms) = node.config.level_rise_delay_ms().filter(|_| node.membership.holds_level()) {
         let level = node.membership.active_level();
+        let end =
+            if delay_ms < 0 { "" } else { ", and allows the rise that long after all nodes are upgraded" };
         let cause =
-            format!("node {id} holds the cluster at level {level} with {LEVEL_RISE_DELAY}={delay_ms}");
+            format!("node {id} holds the cluster at level {level} with {LEVEL_RISE_DELAY}={delay_ms}{end}");
         add(Finding::LEVEL_HELD, id, cause);
     }
     // Such a node may receive no metadata, and then cannot report this itself.

@@ -166,6 +166,7 @@ pub(crate) async fn send_request(
     request: &AdminRequest,
 ) -> Result<(NodeId, AdminResponse), HandshakeError> {
     let (mut stream, theirs) = dial::dial(address, &own, security).await?;
+    theirs.check_not_at_lower_level()?;
     let exchange = async {
         request.send(&mut stream).await?;
         AdminResponse::receive(&mut stream).await

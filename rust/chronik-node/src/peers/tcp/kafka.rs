@@ -67,6 +67,7 @@ pub(crate) async fn call(
     if theirs.from != node {
         return Err(AdminCallError::Unavailable(format!("node {} is at this address", theirs.from)));
     }
+    theirs.check_not_at_lower_level().map_err(|error| AdminCallError::Unsupported(error.to_string()))?;
     let exchange = async {
         AdminRequest::Kafka.send(&mut stream).await.map_err(HandshakeError::from)?;
         if let AdminResponse::Rejected(reason) = AdminResponse::receive(&mut stream).await? {
