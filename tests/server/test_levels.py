@@ -28,7 +28,7 @@ from tests.support.servers import server_cluster, single_server
 from tests.support.tiers import slow
 from tests.tools.stored_data import DATA_DIR, OPEN_CONFIG, produce_at_leader, unpack
 
-REMEDY = "otherwise stop all nodes, and then start them with this release. The data directory is unchanged"
+REMEDY = "otherwise stop all nodes, and then start them with this release"
 
 
 def stored_servers(release, folder, *flags):
@@ -187,7 +187,7 @@ def test_server_changes_nothing_next_to_a_peer_at_a_lower_level_and_starts_when_
         with old_peer(servers[2], 2, fields):
             error = failed_start(servers[1])
         assert f"at {HOST}:{servers[2].ports['raft']}, {reason}" in error
-        assert REMEDY in error
+        assert f"{REMEDY}. The data directory is unchanged" in error
         assert tree(servers[1].data) == before
         servers.start()
         assert levels(servers.values()) == {OLDEST_LEVEL}
@@ -198,7 +198,7 @@ def test_new_server_creates_no_directory_next_to_a_peer_at_a_lower_level(joins, 
     with closing(server_cluster(tmp_path)) as servers, old_peer(servers[2], 2, level_fields(7, 7)):
         if joins:
             servers[1].command.append(f"--join={HOST}:{servers[2].ports['raft']}")
-        assert REMEDY in failed_start(servers[1])
+        assert f"{REMEDY}. The data directory is unchanged" in failed_start(servers[1])
         assert not servers[1].data.exists()
 
 

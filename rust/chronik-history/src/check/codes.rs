@@ -2,7 +2,6 @@
 
 use chronik_sorted::SortedMap;
 
-use super::CheckOptions;
 use super::bounds::OffsetBounds;
 use super::findings::{Explanation, Findings};
 use super::indexed_history::{EventId, IndexedHistory, PartitionEvents};
@@ -52,17 +51,22 @@ fn allowed_error_codes(operation: &Operation) -> &'static [i16] {
 pub(super) fn check_codes_and_latency(
     findings: &mut Findings<'_, '_>,
     history: &IndexedHistory<'_>,
-    options: CheckOptions,
+    requires_all_watermarks: bool,
 ) {
     let pauses = collect_pauses(history);
     for &id in &history.in_order {
         let event = history.event(id);
-        check_error_code(findings, id, event, options);
+        check_error_code(findings, id, event, requires_all_watermarks);
         check_latency(findings, id, event, &pauses);
     }
 }
 
-fn check_error_code(findings: &mut Findings<'_, '_>, id: EventId, event: &Event, options: CheckOptions) {
+fn check_error_code(
+    findings: &mut Findings<'_, '_>,
+    id: EventId,
+    event: &Event,
+    requires_all_watermarks: bool,
+) {
     if event.error != 0 && !allowed_error_codes(&event.operation).contains(&event.error) {
         findings.report(Rule::WrongCode, &event.key, &[id], || Explanation {
             what: format!("A {} request returned error {}", event.operation.name(), event.error),
@@ -72,7 +76,7 @@ fn check_error_code(findings: &mut Findings<'_, '_>, id: EventId, event: &Event,
     }
     match &event.operation {
         Operation::Fetch(Call { result: Some(result), .. }) => {
-            check_watermarks(findings, id, event, result, options)
+            check_watermarks(findings, id, event, result, requires_all_watermarks)
         }
         Operation::List(Call { args, result: Some(result) })
             if event.is_ok() && [LATEST, EARLIEST].contains(&args.timestamp) && result.offset < 0 =>
@@ -91,7 +95,7 @@ fn check_watermarks(
     id: EventId,
     event: &Event,
     result: &FetchResult,
-    options: CheckOptions,
+    requires_all_watermarks: bool,
 ) {
     let watermarks = || [result.hw, result.lso, result.log_start].into_iter().flatten();
     let has_watermarks = watermarks().any(|offset| offset != -1);
@@ -108,7 +112,7 @@ fn check_watermarks(
             what: "A fetch succeeded without a HW and without naming another replica".to_owned(),
             expected: "an error, or a response from a snapshot with its HW".to_owned(),
         });
-    } else if event.is_ok() && options.requires_all_watermarks && watermarks().any(|offset| offset < 0) {
+    } else if event.is_ok() && requires_all_watermarks && watermarks().any(|offset| offset < 0) {
         findings.report(Rule::WrongCode, &event.key, &[id], || Explanation {
             what: "A fetch succeeded with a watermark of -1".to_owned(),
             expected: "an error, or the HW, LSO and log start: some clients take -1 for the end of the log"

@@ -76,7 +76,7 @@ pub fn check_with(history: &History, options: CheckOptions) -> CheckReport {
     for (partition, values) in indexed.partitions.iter().zip(&mut values) {
         check_partition(&mut findings, &indexed, &transactions, &mut dependencies, partition, values);
     }
-    codes::check_codes_and_latency(&mut findings, &indexed, options);
+    codes::check_codes_and_latency(&mut findings, &indexed, options.requires_all_watermarks);
     topics::check_metadata(&mut findings, &indexed);
     zombies::check_zombies(&mut findings, &indexed);
     dependencies.check_cycles(&mut findings, &indexed, &transactions);

@@ -33,7 +33,10 @@ impl Observations {
         let Some(Event { operation: Operation::Send(first), invoked_ns, .. }) = events.first() else {
             return false;
         };
-        let is_attempt = |event: &&Event| matches!(&event.operation, Operation::Send(call) if call.args.values == first.args.values);
+        let is_attempt = |event: &&Event| match &event.operation {
+            Operation::Send(call) => call.args.values == first.args.values,
+            _ => false,
+        };
         let reported_ns = events.iter().filter_map(|event| event.returned_ns).max().unwrap_or(*invoked_ns);
         self.may_expire_within((reported_ns - invoked_ns) / 1_000_000)
             && history.events.iter().filter(is_attempt).count() > 1

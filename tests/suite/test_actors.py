@@ -6,9 +6,8 @@ import pytest
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, ResourceType
 
 import chronik
-
-from .builds import ACTOR_RECIPES, ToolMissingError
-from .program import JOB_SECONDS, Event, Program
+from tests.clients.builds import ACTOR_RECIPES, ToolMissingError
+from tests.clients.program import JOB_SECONDS, Event, Program
 
 pytestmark = [
     pytest.mark.extended(reason="needs a JDK, Maven and Go"),
