@@ -342,7 +342,11 @@ def firewall(port, target_port):
                 while chunk := (source := select.select(list(peers), [], [])[0][0]).recv(1 << 16):
                     peers[source].sendall(chunk)
 
-    with socketserver.ThreadingTCPServer((HOST, port), Forward) as server:
+    class Listener(socketserver.ThreadingTCPServer):
+        # A free port can still have connections of an earlier process in TIME_WAIT.
+        allow_reuse_address = True
+
+    with Listener((HOST, port), Forward) as server:
         Thread(target=server.serve_forever).start()
         try:
             yield is_blocking
