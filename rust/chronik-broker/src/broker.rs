@@ -30,6 +30,7 @@ use crate::shard::cluster::removal::RemovalError;
 use crate::shard::cluster::{rollback, unclean_stop};
 use crate::shard::context::ShardContext;
 use crate::shard::internal_rpc::controller::ControllerError;
+use crate::shard::internal_rpc::peer_calls::Callee;
 use crate::shard::internal_rpc::peer_requests::LocalRequestHandler;
 use crate::shard::partitions::metadata_replica;
 use crate::shard::response_memory;
@@ -39,6 +40,7 @@ use crate::shard::{data_directory, upgrade};
 use crate::state::connection::{Connection, RequestClass};
 use crate::state::fences::requester::Requester;
 use crate::state::hosts::Hosts;
+use crate::state::internal_rpc::calls::CallResponse;
 use crate::state::internal_rpc::message::{ForwardedClient, NodeMessage};
 use crate::state::node_state::NodeState;
 use crate::state::runtime::{Runtime, random_u128};
@@ -180,10 +182,11 @@ impl Broker {
         frame: Bytes,
         wait_ms: u64,
     ) -> Option<Bytes> {
-        self.parts
-            .peers
-            .call_node_with_frame(node, client, frame, self.parts.runtime.now_ms() + wait_ms)
-            .await
+        let deadline_ms = self.parts.runtime.now_ms() + wait_ms;
+        match self.parts.peers.call_with_frame(Callee::Node(node), client, frame, deadline_ms).await? {
+            CallResponse::Bytes(frame) => Some(frame),
+            _ => None,
+        }
     }
 
     /// Returns why stopping this node now would cost a partition or the metadata quorum its majority, or `None`

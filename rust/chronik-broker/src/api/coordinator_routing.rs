@@ -23,7 +23,7 @@ use crate::limits;
 use crate::shard::coordinators::finder::NoCoordinator;
 use crate::shard::coordinators::kinds::CoordinatorKind;
 use crate::shard::coordinators::topics;
-use crate::shard::internal_rpc::leader_calls::Leader;
+use crate::shard::internal_rpc::peer_calls::{Callee, Leader};
 use crate::shard::internal_rpc::peer_requests::RequestOrigin;
 use crate::shard::metadata::lookup::PartitionLookupError;
 use crate::shard::metadata::topics::find_topic;
@@ -53,11 +53,7 @@ impl Context {
             principal: self.connection.auth.principal().to_owned(),
             address: self.connection.peer.ip(),
         });
-        RequestOrigin {
-            client_id: self.client_id.clone(),
-            client,
-            requester: self.connection.requester.clone(),
-        }
+        RequestOrigin { client_id: self.client_id.clone(), client }
     }
 
     /// Returns the coordinator partition for `name` if its coordinator is active on this node. Waits for a
@@ -302,8 +298,8 @@ impl Context {
         request: &Q,
     ) -> Option<Q::Response> {
         let (origin, deadline_ms) = (self.forwarding_origin(), self.coordinator_deadline_ms());
-        let response =
-            self.broker.peers.call_leader(coordinator, origin, (self.version, request), deadline_ms);
+        let coordinator = Callee::Leader(coordinator, self.connection.requester.clone());
+        let response = self.broker.peers.call(coordinator, origin, (self.version, request), deadline_ms);
         // The fence keeps the order, so the next commit need not wait for this response.
         self.release_write_order();
         response.await.inspect(|_| increment(&self.broker.node.counters.coordinator_forwards))

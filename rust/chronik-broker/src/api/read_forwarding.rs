@@ -9,7 +9,6 @@
 //! `fetch/request/forwarding`.
 
 use std::future::Future;
-use std::rc::Rc;
 
 use chronik_metadata::MetaImage;
 use chronik_sorted::SortedMap;
@@ -21,7 +20,7 @@ use chronik_wire::types::{NodeId, PartitionKey};
 use futures_util::future::join_all;
 
 use crate::api::request::{Context, HandlerResult};
-use crate::shard::internal_rpc::peer_requests::decode_call_response;
+use crate::shard::internal_rpc::peer_calls::Callee;
 use crate::shard::metadata::lookup::find_partition;
 use crate::state::runtime::LocalFuture;
 
@@ -120,13 +119,8 @@ impl Context {
         request: &Q,
         deadline_ms: u64,
     ) -> LocalFuture<Option<Q::Response>> {
-        let peers = Rc::clone(&self.broker.peers);
-        let sent = peers.send_on_behalf_of(self.forwarding_origin(), to, version, request);
-        Box::pin(async move {
-            let response =
-                peers.await_response_unless(&mut sent?, deadline_ms, &|view| !view.is_reachable(to)).await;
-            decode_call_response::<Q>(response?, version)
-        })
+        let (callee, origin) = (Callee::WhileReachable(to), self.forwarding_origin());
+        Box::pin(self.broker.peers.call(callee, origin, (version, request), deadline_ms))
     }
 
     /// Forwards the partitions that have a [`Context::forwarding_node`], and serves the others with `serve`.

@@ -9,6 +9,7 @@ use chronik_wire::types::{NodeId, PartitionKey};
 
 use crate::api::request::Context;
 use crate::limits;
+use crate::shard::internal_rpc::peer_calls::Callee;
 
 impl Context {
     /// Returns the controller's response if this node's disk has stalled. Returns `None` if this node must respond
@@ -22,8 +23,10 @@ impl Context {
         if controller == node.config.node {
             return None;
         }
-        let sent = peers.send_on_behalf_of(self.forwarding_origin(), controller, self.version, request)?;
-        peers.await_response(sent, self.arrived_ms + limits::INTERNAL_CALL_TIMEOUT_MS).await
+        let deadline_ms = self.arrived_ms + limits::INTERNAL_CALL_TIMEOUT_MS;
+        peers
+            .call(Callee::Node(controller), self.forwarding_origin(), (self.version, request), deadline_ms)
+            .await
     }
 
     /// Replaces a node's default address with that on the listener which this client uses.

@@ -10,6 +10,7 @@ use futures_util::stream::FuturesUnordered;
 use crate::limits;
 use crate::shard::context::ShardContext;
 use crate::shard::internal_rpc::controller::ControllerClient;
+use crate::shard::internal_rpc::peer_calls::Callee;
 use crate::state::cluster_clock::agreed_time;
 use crate::state::internal_rpc::calls::CallResponse;
 use crate::state::internal_rpc::message::NodeMessage;
@@ -96,9 +97,9 @@ impl ExpiryEvidence {
                 runtime.wall_ms()
             } else {
                 let until_ms = runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS;
-                let response =
-                    controller.call_node(of, until_ms, |call_id| NodeMessage::ClockRequest { call_id }).await;
-                let Ok(Some(CallResponse::Bytes(bytes))) = response else { return None };
+                let request = |call_id, _| NodeMessage::ClockRequest { call_id };
+                let response = controller.calls.call(Callee::Node(of), until_ms, request).await;
+                let Some(CallResponse::Bytes(bytes)) = response else { return None };
                 i64::from_be_bytes(bytes[..].try_into().ok()?)
             };
             // The process may have been paused meanwhile, or a test may have advanced the clock.

@@ -33,7 +33,7 @@ use tokio::sync::oneshot;
 
 use super::{Context, HandlerResult};
 use crate::limits;
-use crate::shard::internal_rpc::leader_calls::Leader;
+use crate::shard::internal_rpc::peer_calls::{Callee, Leader};
 use crate::shard::internal_rpc::peer_requests::RequestOrigin;
 use crate::shard::metadata::lookup::{PartitionLookupError, ResolvedPartition};
 use crate::state::connection::CloseReason;
@@ -155,9 +155,8 @@ fn start_deletion(
     {
         let remaining_ms = deadline_ms.saturating_sub(broker.runtime.now_ms());
         let request = (FORWARD_VERSION, &single_partition_request(target, offset, remaining_ms));
-        let origin =
-            RequestOrigin { requester: context.connection.requester.clone(), ..RequestOrigin::default() };
-        let response = broker.peers.call_leader(Leader::of(key, leader), origin, request, deadline_ms);
+        let leader = Callee::Leader(Leader::of(key, leader), context.connection.requester.clone());
+        let response = broker.peers.call(leader, RequestOrigin::default(), request, deadline_ms);
         return StartedDeletion::Forwarded(Box::pin(response));
     }
     let gate_ms = deadline_ms.min(context.gate_deadline_ms());

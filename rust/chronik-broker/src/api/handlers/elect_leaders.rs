@@ -38,7 +38,6 @@ use super::{Context, HandlerResult};
 use crate::api::admin::repair;
 use crate::api::admin::unclean_elections::{self, Consent};
 use crate::limits;
-use crate::shard::internal_rpc::peer_requests::PeerRequest;
 use crate::state::connection::CloseReason;
 use crate::state::runtime::timeout_at;
 
@@ -262,8 +261,7 @@ async fn run_elections(context: &Context, elections: &mut [PartitionElection], d
     };
     let indexes: SortedMap<(String, i32), usize> = elections.iter().enumerate().map(index).collect();
     for forwarded in forwarded {
-        let response = broker.peers.await_response(forwarded, deadline_ms).await;
-        record_remote_errors(elections, &indexes, response);
+        record_remote_errors(elections, &indexes, forwarded.await);
     }
     for election in elections.iter_mut().filter(|election| election.outcome.is_none()) {
         let Some(transfer) = election.transfer else { continue };
@@ -276,7 +274,7 @@ fn forward_to_leaders(
     context: &Context,
     elections: &[PartitionElection],
     deadline_ms: u64,
-) -> Vec<PeerRequest<ElectLeadersRequest>> {
+) -> Vec<impl Future<Output = Option<ElectLeadersResponse>> + use<>> {
     let broker = &context.broker;
     let mut by_leader: SortedMap<NodeId, SortedMap<String, Vec<i32>>> = SortedMap::new();
     for election in elections.iter().filter(|election| election.outcome.is_none()) {
@@ -295,9 +293,9 @@ fn forward_to_leaders(
             timeout_ms: i32::try_from(remaining_ms).unwrap_or(i32::MAX),
             ..Default::default()
         };
-        broker.peers.send(leader, FORWARD_VERSION, &request)
+        broker.peers.call_node(leader, FORWARD_VERSION, &request, deadline_ms)
     };
-    by_leader.into_iter().filter_map(forward).collect()
+    by_leader.into_iter().map(forward).collect()
 }
 
 /// Records the errors in another leader's response as results. Elections that succeeded there stay in

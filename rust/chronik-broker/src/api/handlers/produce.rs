@@ -473,7 +473,7 @@ async fn finish_append(
         }
         PendingBatch::Forwarded(target, forwarded, first_batch) => {
             increment(&counters.produces_forwarded);
-            let result = forwarded.wait_for_result(&context.broker.peers, target.key).await;
+            let result = forwarded.wait_for_result(target.key).await;
             if let Some(position) = first_batch {
                 let now_ms = context.broker.runtime.now_ms();
                 context.broker.node.rejected_batches.remember(position, result.error_code, now_ms);

@@ -32,12 +32,11 @@ impl ReplicaReports {
             .collect();
         let sent: Vec<_> = queried
             .iter()
-            .filter_map(|&peer| Some((peer, broker.peers.send(peer, HealthCheck::VERSION, &request)?)))
+            .map(|&peer| (peer, broker.peers.call_node(peer, HealthCheck::VERSION, &request, deadline_ms)))
             .collect();
         let mut reports = ReplicaReports { queried, responses: SortedMap::new() };
-        for (peer, request) in sent {
-            let response = broker.peers.await_response(request, deadline_ms).await;
-            if let Some(response) = response.filter(|response| !response.error_code.is_error()) {
+        for (peer, response) in sent {
+            if let Some(response) = response.await.filter(|response| !response.error_code.is_error()) {
                 reports.insert(peer, &response.out_of_sync_replicas);
             }
         }

@@ -35,7 +35,6 @@ use tokio::sync::oneshot;
 
 use crate::api::request::Context;
 use crate::limits;
-use crate::shard::internal_rpc::peer_requests::RequestOrigin;
 use crate::shard::share_groups::acknowledgements::PartitionAcknowledgements;
 use crate::shard::share_groups::rules::ShareRules;
 use crate::state::runtime::timeout_at;
@@ -213,10 +212,7 @@ impl RemoteLeader<'_> {
             let _ = dropped.await;
             for _ in 0..limits::FORWARDED_SHARE_CLOSE_ATTEMPTS_MAX {
                 let deadline_ms = runtime.now_ms() + limits::SHARE_CALL_MS;
-                if let Some(sent) =
-                    peers.send_on_behalf_of(RequestOrigin::default(), to, FORWARD_VERSION, &request)
-                    && peers.await_response(sent, deadline_ms).await.is_some()
-                {
+                if peers.call_node(to, FORWARD_VERSION, &request, deadline_ms).await.is_some() {
                     return;
                 }
                 runtime.sleep_until(deadline_ms).await;

@@ -19,20 +19,12 @@ pub(super) async fn collect(
     deadline_ms: u64,
 ) -> DiskUsage {
     let request = DescribeLogDirsRequest { topics: None, ..Default::default() };
-    let others = nodes.iter().filter(|node| **node != own);
-    let sent: Vec<_> =
-        others.map(|&node| (node, peers.send(node, DESCRIBE_LOG_DIRS_VERSION, &request))).collect();
-    let mut responses =
-        vec![(own, peers.call_node(own, DESCRIBE_LOG_DIRS_VERSION, &request, deadline_ms).await)];
-    for (node, request) in sent {
-        responses.push(match request {
-            Some(request) => (node, peers.await_response(request, deadline_ms).await),
-            None => (node, None),
-        });
-    }
+    let asked = [own].into_iter().chain(nodes.iter().copied().filter(|node| *node != own));
+    let call = |node| (node, peers.call_node(node, DESCRIBE_LOG_DIRS_VERSION, &request, deadline_ms));
+    let responses: Vec<_> = asked.map(call).collect();
     let mut usage = DiskUsage::default();
     for (node, response) in responses {
-        match response.and_then(|mut response| response.results.pop()) {
+        match response.await.and_then(|mut response| response.results.pop()) {
             Some(disk) => add_disk(&mut usage, node, &disk, image),
             None => drop(usage.unresponsive.insert(node)),
         }

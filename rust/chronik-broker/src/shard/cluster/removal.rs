@@ -22,6 +22,7 @@ use super::disk_usage;
 use crate::limits;
 use crate::shard::context::ShardContext;
 use crate::shard::internal_rpc::controller::{ControllerClient, ControllerError};
+use crate::shard::internal_rpc::peer_calls::Callee;
 use crate::shard::internal_rpc::peer_requests::PeerRequests;
 use crate::state::cluster::shared_view::SharedView;
 use crate::state::config::BrokerConfig;
@@ -318,8 +319,13 @@ impl Removal {
                 Some(leader) if leader == self.config.node => self.has_metadata_group_reached_target(applied),
                 Some(leader) => {
                     let resend_ms = deadline_ms.min(self.runtime.now_ms() + limits::CALL_RESEND_MS);
-                    let request = |call_id| NodeMessage::QuorumStatusRequest { call_id, applied };
-                    self.controller.call_node(leader, resend_ms, request).await? == Some(CallResponse::Done)
+                    let request = move |call_id, _| NodeMessage::QuorumStatusRequest { call_id, applied };
+                    match self.controller.calls.call(Callee::Node(leader), resend_ms, request).await {
+                        Some(CallResponse::Unsent) => {
+                            return Err(ControllerError::Overloaded(limits::PENDING_CALLS_MAX));
+                        }
+                        response => response == Some(CallResponse::Done),
+                    }
                 }
                 None => false,
             };

@@ -13,7 +13,7 @@ use super::topics::{self, InternalTopic, InternalTopics};
 use crate::shard::admin::topics::TopicAdmin;
 use crate::shard::context::ShardContext;
 use crate::shard::internal_rpc::controller::ControllerClient;
-use crate::shard::internal_rpc::leader_calls::Leader;
+use crate::shard::internal_rpc::peer_calls::Leader;
 use crate::state::cluster::node_membership::NodeMembership;
 use crate::state::cluster::shared_view::SharedView;
 use crate::state::config::BrokerConfig;

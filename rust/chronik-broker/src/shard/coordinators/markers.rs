@@ -19,10 +19,11 @@ use tokio::sync::{mpsc, oneshot, watch};
 use super::Coordinators;
 use super::kinds::CoordinatorKind;
 use crate::limits;
-use crate::shard::internal_rpc::leader_calls::Leader;
+use crate::shard::internal_rpc::peer_calls::{Callee, Leader};
 use crate::shard::internal_rpc::peer_requests::RequestOrigin;
 use crate::state::coordinators::QueuedRequest;
 use crate::state::counters::increment;
+use crate::state::fences::requester::Requester;
 
 /// The WriteTxnMarkers version used between nodes. Version 2 carries the transaction version.
 const WRITE_TXN_MARKERS_VERSION: i16 = 2;
@@ -62,7 +63,7 @@ async fn write_markers<K: CoordinatorKind>(
 ) {
     let mut missing: Vec<TopicPartition> =
         marker_request.partitions.iter().map(|(topic, partition)| (topic.to_string(), *partition)).collect();
-    let mut attempts = shard.peers.leaders.attempts(limits::MARKER_RETRY_MS, u64::MAX);
+    let mut attempts = shard.peers.calls.attempts(limits::MARKER_RETRY_MS, u64::MAX);
     while attempts.next().await {
         let written = try_write_markers(&shard, epoch, &marker_request, &missing).await;
         missing.retain(|topic_partition| !written.contains(topic_partition));
@@ -124,7 +125,8 @@ async fn try_write_markers(
         let (logs, partitions): (Vec<_>, Vec<_>) = partitions.into_iter().unzip();
         let request = build_write_txn_markers_request(epoch, marker_request, &partitions);
         let request = (WRITE_TXN_MARKERS_VERSION, &request);
-        shard.peers.call_leader(Leader { node, logs }, RequestOrigin::default(), request, deadline_ms)
+        let leader = Callee::Leader(Leader { node, logs }, Requester::ThisNode);
+        shard.peers.call(leader, RequestOrigin::default(), request, deadline_ms)
     });
     for response in futures_util::future::join_all(calls).await.into_iter().flatten() {
         let results = response.markers.into_iter().flat_map(|marker| marker.topics);

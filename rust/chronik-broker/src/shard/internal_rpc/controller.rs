@@ -16,7 +16,7 @@ use chronik_wire::codec::EncodeError;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{NodeId, PartitionKey};
 
-use super::leader_calls::{Leader, LeaderCalls};
+use super::peer_calls::{Callee, Leader, PeerCalls};
 use crate::limits;
 use crate::shard::context::ShardContext;
 use crate::state::cluster::node_membership::NodeMembership;
@@ -28,7 +28,7 @@ use crate::state::fences::subject::Subjects;
 use crate::state::hosts::Hosts;
 use crate::state::internal_rpc::calls::CallResponse;
 use crate::state::internal_rpc::message::NodeMessage;
-use crate::state::internal_rpc::node_rpc::{NodeRpc, TooManyCalls};
+use crate::state::internal_rpc::node_rpc::NodeRpc;
 use crate::state::local_replicas::LocalReplicas;
 use crate::state::metadata::MetadataState;
 use crate::state::runtime::Runtime;
@@ -56,12 +56,6 @@ pub enum ControllerError {
     Rejected(ItemError),
 }
 
-impl From<TooManyCalls> for ControllerError {
-    fn from(_: TooManyCalls) -> ControllerError {
-        ControllerError::Overloaded(limits::PENDING_CALLS_MAX)
-    }
-}
-
 impl ControllerError {
     /// Converts a reply that is not of the expected type into an error, using the rejection in it if there is
     /// one.
@@ -81,7 +75,7 @@ pub(crate) struct ControllerClient {
     pub(super) view: Arc<SharedView>,
     membership: Arc<NodeMembership>,
     pub(super) rpc: Arc<NodeRpc>,
-    leaders: LeaderCalls,
+    pub(crate) calls: PeerCalls,
     pub(super) replicas: Arc<LocalReplicas>,
     pub(super) disk: Arc<DiskMonitor>,
     pub(super) hosts: Hosts,
@@ -90,7 +84,7 @@ pub(crate) struct ControllerClient {
 
 impl ControllerClient {
     pub(crate) fn new(context: ShardContext) -> Rc<ControllerClient> {
-        let leaders = LeaderCalls::new(&context);
+        let calls = PeerCalls::new(&context);
         let ShardContext { node, hosts, runtime } = context;
         Rc::new(ControllerClient {
             config: Arc::clone(&node.config),
@@ -101,7 +95,7 @@ impl ControllerClient {
             rpc: Arc::clone(&node.rpc),
             replicas: Arc::clone(&node.replicas),
             disk: Arc::clone(&node.disk),
-            leaders,
+            calls,
             hosts,
             runtime,
         })
@@ -131,7 +125,7 @@ impl ControllerClient {
         let started_ms = self.runtime.now_ms();
         let command = Command { id: self.rpc.next_command_id(), action };
         let bytes = command.encode().map_err(|error| ControllerError::TooLarge(error.to_string()))?;
-        let (mut attempts, mut attempt) = (self.leaders.attempts(limits::CALL_RESEND_MS, deadline_ms), 0);
+        let (mut attempts, mut attempt) = (self.calls.attempts(limits::CALL_RESEND_MS, deadline_ms), 0);
         while attempts.next().await {
             let target = self.controller_node().await.or_else(|| self.choose_relay_node(attempt));
             match target {
@@ -216,7 +210,7 @@ impl ControllerClient {
         let batch = build_command_batch(bytes, self.runtime.wall_ms())?;
         let (log, subjects) = (PartitionKey::META, Subjects::of_controller_command(command));
         let append = move |host: &mut Host| host.append(log, batch, Acks::All, deadline_ms);
-        let queued = self.leaders.fences.run_on_replica((&self.hosts, log), requester, subjects, append);
+        let queued = self.calls.fences.run_on_replica((&self.hosts, log), requester, subjects, append);
         match queued.await?.await.ok()? {
             Ok(_) => self.metadata.cached_reply(id),
             Err(AppendError::TimedOut | AppendError::NotEnoughReplicasAfterAppend) => {
@@ -247,21 +241,12 @@ impl ControllerClient {
         let resend_ms = deadline_ms.min(self.runtime.now_ms() + limits::CALL_RESEND_MS);
         let message =
             move |call_id, fence| NodeMessage::ControllerCall { call_id, fence, command: command.clone() };
-        let controller = Leader::of(PartitionKey::META, node);
-        Ok(match self.leaders.call(controller, requester, resend_ms, Box::new(message))?.await {
-            Some(CallResponse::Bytes(reply)) => CommandReply::decode(&reply).ok(),
-            _ => None,
-        })
-    }
-
-    /// Calls any node; see [`NodeRpc::call`].
-    pub(crate) async fn call_node(
-        &self,
-        node: NodeId,
-        until_ms: u64,
-        message: impl FnOnce(u64) -> NodeMessage,
-    ) -> Result<Option<CallResponse>, ControllerError> {
-        Ok(self.rpc.call(&*self.runtime, node, until_ms, message).await?)
+        let controller = Callee::Leader(Leader::of(PartitionKey::META, node), requester.clone());
+        match self.calls.call(controller, resend_ms, message).await {
+            Some(CallResponse::Bytes(reply)) => Ok(CommandReply::decode(&reply).ok()),
+            Some(CallResponse::Unsent) => Err(ControllerError::Overloaded(limits::PENDING_CALLS_MAX)),
+            _ => Ok(None),
+        }
     }
 
     /// Handles a command that another node sent, and sends the reply. If this node cannot apply the command
@@ -299,7 +284,7 @@ impl ControllerClient {
             );
         };
         let reply = reply.and_then(|reply| reply.encode().inspect_err(log_too_large).ok());
-        self.leaders.reply(from, call_id, &requester, NodeMessage::ControllerReply { call_id, reply });
+        self.calls.reply(from, call_id, &requester, NodeMessage::ControllerReply { call_id, reply });
     }
 
     /// Relays the command of an unregistered node to the controller.

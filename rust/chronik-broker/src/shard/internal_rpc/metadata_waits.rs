@@ -52,7 +52,7 @@ impl ControllerClient {
         let request = |call_id| NodeMessage::AwaitTopics { call_id, applied, topics: topics.to_vec() };
         let is_awaited = |node| self.view.with(|view| view.is_following_metadata(node));
         for node in self.view.with(|view| view.live_peers()).into_iter().filter(|node| is_awaited(*node)) {
-            let Ok(call) = self.rpc.start_call(node, request) else { return false };
+            let Some(call) = self.rpc.start_call(node, request) else { return false };
             pending.push((node, call));
         }
         let mut resend_ms = self.runtime.now_ms() + limits::CALL_RESEND_MS;

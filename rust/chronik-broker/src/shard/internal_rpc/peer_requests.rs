@@ -6,7 +6,6 @@
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
-use std::marker::PhantomData;
 use std::rc::Rc;
 use std::sync::{Arc, Weak};
 
@@ -20,15 +19,12 @@ use chronik_wire::messages::describe_producers::{DescribeProducersRequest, Topic
 use chronik_wire::types::{NodeId, PartitionKey};
 use tokio::sync::Mutex;
 
-use super::leader_calls::{BuildMessage, Leader, LeaderCalls, Route};
+use super::peer_calls::{Callee, PeerCalls};
 use crate::limits;
 use crate::shard::context::ShardContext;
-use crate::state::cluster::view::ClusterView;
 use crate::state::connection::Connection;
-use crate::state::fences::requester::Requester;
-use crate::state::internal_rpc::calls::{Call, CallResponse};
+use crate::state::internal_rpc::calls::CallResponse;
 use crate::state::internal_rpc::message::{ForwardedClient, NodeMessage, PeerMessage, RequestFence};
-use crate::state::internal_rpc::node_rpc::NodeRpc;
 use crate::state::runtime::{LocalFuture, Runtime, timeout_at};
 
 /// How long to wait for a response after the request's own deadline has passed.
@@ -47,22 +43,12 @@ pub(crate) struct RequestOrigin {
     pub(crate) client_id: Option<String>,
     /// The client whose ACLs apply, or `None` if it has all permissions.
     pub(crate) client: Option<ForwardedClient>,
-    /// The source of the fence, if the request gets one.
-    pub(crate) requester: Requester,
-}
-
-/// A request in flight to another node.
-pub(crate) struct PeerRequest<Q> {
-    call: Call,
-    version: i16,
-    request: PhantomData<Q>,
 }
 
 /// Sends Kafka requests to other nodes, and serves those received from them.
 pub(crate) struct PeerRequests {
     node_id: NodeId,
-    pub(crate) leaders: LeaderCalls,
-    rpc: Arc<NodeRpc>,
+    pub(crate) calls: PeerCalls,
     runtime: Rc<dyn Runtime>,
     local_handler: LocalRequestHandler,
     seen: RefCell<SeenRequests>,
@@ -74,8 +60,7 @@ impl PeerRequests {
     pub(crate) fn new(context: &ShardContext, local_handler: LocalRequestHandler) -> PeerRequests {
         PeerRequests {
             node_id: context.node.config.node,
-            leaders: LeaderCalls::new(context),
-            rpc: Arc::clone(&context.node.rpc),
+            calls: PeerCalls::new(context),
             runtime: Rc::clone(&context.runtime),
             local_handler,
             seen: RefCell::default(),
@@ -83,126 +68,53 @@ impl PeerRequests {
         }
     }
 
-    /// Sends a request that changes no log, on behalf of this node. Returns `None` if the request cannot be encoded or
-    /// too many calls are in flight.
-    pub(crate) fn send<Q: Request>(&self, to: NodeId, version: i16, request: &Q) -> Option<PeerRequest<Q>> {
-        self.send_on_behalf_of(RequestOrigin::default(), to, version, request)
-    }
-
-    /// Sends a request like [`PeerRequests::send`], but on behalf of a client.
-    pub(crate) fn send_on_behalf_of<Q: Request>(
+    /// Sends a request immediately, to another node or to this one. The future yields `None` if the node rejects the
+    /// request, or has not responded [`GRACE_MS`] after `deadline_ms`.
+    pub(crate) fn call<Q: Request>(
         &self,
-        RequestOrigin { client_id, client, .. }: RequestOrigin,
-        to: NodeId,
-        version: i16,
-        request: &Q,
-    ) -> Option<PeerRequest<Q>> {
-        let frame = encode_request_frame(version, client_id, request)?;
-        let message = |call_id| NodeMessage::ForwardRequest { call_id, fence: None, client, frame };
-        Some(PeerRequest { call: self.rpc.start_call(to, message).ok()?, version, request: PhantomData })
-    }
-
-    /// Sends a request with a fence that is not renewed, because a repeated request would lose its position.
-    pub(crate) fn send_in_order<Q: Request>(
-        &self,
-        requester: &Requester,
-        to: NodeId,
-        version: i16,
-        request: &Q,
-    ) -> Option<PeerRequest<Q>> {
-        let message = forward_request(None, encode_request_frame(version, None, request)?);
-        let call = self.leaders.send(to, requester, &message).ok()?;
-        Some(PeerRequest { call, version, request: PhantomData })
-    }
-
-    /// Sends a request with a fence to a leader, which may be this node; see [`LeaderCalls::call`]. The future yields
-    /// `None` if there is no response.
-    pub(crate) fn call_leader<Q: Request>(
-        &self,
-        leader: Leader,
-        mut origin: RequestOrigin,
+        callee: Callee,
+        origin: RequestOrigin,
         (version, request): (i16, &Q),
         deadline_ms: u64,
     ) -> impl Future<Output = Option<Q::Response>> + use<Q> {
-        let response = encode_request_frame(version, origin.client_id.take(), request)
-            .and_then(|frame| self.call_leader_with_frame(leader, origin, frame, deadline_ms));
+        let response = encode_request_frame(version, origin.client_id, request)
+            .map(|frame| self.call_with_frame(callee, origin.client, frame, deadline_ms));
         async move { decode_call_response::<Q>(response?.await?, version) }
     }
 
-    fn call_leader_with_frame(
-        &self,
-        leader: Leader,
-        RequestOrigin { client, requester, .. }: RequestOrigin,
-        frame: Bytes,
-        deadline_ms: u64,
-    ) -> Option<LocalFuture<Option<CallResponse>>> {
-        if leader.node != self.node_id {
-            return self
-                .leaders
-                .call(leader, &requester, deadline_ms + GRACE_MS, forward_request(client, frame))
-                .ok();
-        }
-        let served = (self.local_handler)(Connection::for_forwarded_request(client), frame);
-        let runtime = Rc::clone(&self.runtime);
-        Some(Box::pin(
-            async move { timeout_at(&*runtime, deadline_ms, served).await?.map(CallResponse::Bytes) },
-        ))
-    }
-
-    /// Waits for the response and decodes it. Returns `None` if the other node rejected the request, or has
-    /// not responded `GRACE_MS` after `deadline_ms`.
-    pub(crate) async fn await_response<Q: Request>(
-        &self,
-        mut sent: PeerRequest<Q>,
-        deadline_ms: u64,
-    ) -> Option<Q::Response> {
-        decode_call_response::<Q>(
-            sent.call.response(&*self.runtime, deadline_ms + GRACE_MS).await?,
-            sent.version,
-        )
-    }
-
-    /// Like [`PeerRequests::await_response_unless`], but waits only for [`limits::INTERNAL_CALL_TIMEOUT_MS`] after the
-    /// request's route has failed. A link that has become slow looks the same at first, and still delivers the response.
-    pub(crate) async fn await_response_on<Q>(
-        &self,
-        route: Route,
-        mut sent: PeerRequest<Q>,
-        deadline_ms: u64,
-        is_lost: &dyn Fn(&ClusterView) -> bool,
-    ) -> Option<CallResponse> {
-        let is_in_doubt = |view: &ClusterView| route.has_failed(view) || is_lost(view);
-        if let Some(response) = self.await_response_unless(&mut sent, deadline_ms, &is_in_doubt).await {
-            return Some(response);
-        }
-        let deadline_ms = deadline_ms.min(self.runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS);
-        self.await_response_unless(&mut sent, deadline_ms, is_lost).await
-    }
-
-    /// Like [`PeerRequests::await_response`], but does not decode the response, and also gives up as soon as `is_lost` is
-    /// true of the cluster view.
-    pub(crate) async fn await_response_unless<Q>(
-        &self,
-        sent: &mut PeerRequest<Q>,
-        deadline_ms: u64,
-        is_lost: &dyn Fn(&ClusterView) -> bool,
-    ) -> Option<CallResponse> {
-        self.leaders.await_unless(&mut sent.call, deadline_ms + GRACE_MS, is_lost).await
-    }
-
-    /// Sends a request that changes no log to `node`, which may be this node, and returns the response. Returns `None` if
-    /// the node rejected the request or did not respond in time.
-    pub(crate) async fn call_node<Q: Request>(
+    /// Like [`PeerRequests::call`], for a request of this node that changes no log.
+    pub(crate) fn call_node<Q: Request>(
         &self,
         node: NodeId,
         version: i16,
         request: &Q,
         deadline_ms: u64,
-    ) -> Option<Q::Response> {
-        let response = self
-            .call_node_with_frame(node, None, encode_request_frame(version, None, request)?, deadline_ms)
-            .await?;
-        decode_call_response::<Q>(CallResponse::Bytes(response), version)
+    ) -> impl Future<Output = Option<Q::Response>> + use<Q> {
+        self.call(Callee::Node(node), RequestOrigin::default(), (version, request), deadline_ms)
+    }
+
+    /// Like [`PeerRequests::call`], without the encoding and decoding.
+    pub(crate) fn call_with_frame(
+        &self,
+        callee: Callee,
+        client: Option<ForwardedClient>,
+        frame: Bytes,
+        deadline_ms: u64,
+    ) -> LocalFuture<Option<CallResponse>> {
+        if callee.node() == self.node_id {
+            let served = (self.local_handler)(Connection::for_forwarded_request(client), frame);
+            let runtime = Rc::clone(&self.runtime);
+            return Box::pin(async move {
+                timeout_at(&*runtime, deadline_ms, served).await?.map(CallResponse::Bytes)
+            });
+        }
+        let is_fenced = callee.requester().is_some();
+        self.calls.call(callee, deadline_ms + GRACE_MS, move |call_id, fence| NodeMessage::ForwardRequest {
+            call_id,
+            fence: is_fenced.then_some(fence),
+            client: client.clone(),
+            frame: frame.clone(),
+        })
     }
 
     /// Whether the replica on `node` is running and up to date, and its leader has a majority. The ISR does not show
@@ -220,26 +132,6 @@ impl PeerRequests {
         let response = self.call_node(node, 0, &DescribeProducersRequest { topics }, deadline_ms).await;
         response.and_then(|response| Some(response.topics.first()?.partitions.first()?.error_code))
             == Some(ErrorCode::NONE)
-    }
-
-    /// Works like [`PeerRequests::call_node`] for a request that is already encoded. The ACLs of `client`
-    /// apply if it is given.
-    pub(crate) async fn call_node_with_frame(
-        &self,
-        node: NodeId,
-        client: Option<ForwardedClient>,
-        frame: Bytes,
-        deadline_ms: u64,
-    ) -> Option<Bytes> {
-        if node == self.node_id {
-            let connection = Connection::for_forwarded_request(client);
-            return timeout_at(&*self.runtime, deadline_ms, (self.local_handler)(connection, frame)).await?;
-        }
-        let message = |call_id| NodeMessage::ForwardRequest { call_id, fence: None, client, frame };
-        match self.rpc.call(&*self.runtime, node, deadline_ms + GRACE_MS, message).await {
-            Ok(Some(CallResponse::Bytes(frame))) => Some(frame),
-            _ => None,
-        }
     }
 
     /// Records the arrival of a call from another node. Returns false for a duplicate, which must get no reply: its fence
@@ -272,7 +164,7 @@ impl PeerRequests {
         if !self.is_first_delivery(from, call_id) {
             return;
         }
-        let requester = self.leaders.fences.on_call(from, call_id, fence);
+        let requester = self.calls.fences.on_call(from, call_id, fence);
         let mut connection = Connection::for_forwarded_request(client);
         connection.requester = requester.clone();
         let remote = fence.and_then(|fence| Some((from, fence.connection?)));
@@ -284,7 +176,7 @@ impl PeerRequests {
         let (this, served) = (Rc::clone(self), (self.local_handler)(connection, frame));
         self.runtime.spawn(Box::pin(async move {
             let frame = served.await;
-            this.leaders.reply(from, call_id, &requester, NodeMessage::ForwardReply { call_id, frame });
+            this.calls.reply(from, call_id, &requester, NodeMessage::ForwardReply { call_id, frame });
             let mut orders = this.write_orders.borrow_mut();
             if let Some(remote) = remote
                 && orders.get(&remote).is_some_and(|order| order.strong_count() == 0)
@@ -293,15 +185,6 @@ impl PeerRequests {
             }
         }));
     }
-}
-
-fn forward_request(client: Option<ForwardedClient>, frame: Bytes) -> Box<BuildMessage> {
-    Box::new(move |call_id, fence| NodeMessage::ForwardRequest {
-        call_id,
-        fence: Some(fence),
-        client: client.clone(),
-        frame: frame.clone(),
-    })
 }
 
 /// The most recent forwarded requests, identified by sender and call id.
@@ -328,7 +211,11 @@ impl SeenRequests {
 }
 
 /// Encodes a request with its header, without a length prefix.
-fn encode_request_frame<Q: Request>(version: i16, client_id: Option<String>, request: &Q) -> Option<Bytes> {
+pub(crate) fn encode_request_frame<Q: Request>(
+    version: i16,
+    client_id: Option<String>,
+    request: &Q,
+) -> Option<Bytes> {
     let header = RequestHeader { api: Q::KEY, version, correlation_id: 0, client_id };
     let mut writer = Writer::new();
     header.write(&mut writer).ok()?;

@@ -11,6 +11,7 @@ use chronik_wire::codec::Reader;
 use chronik_wire::coded::Coded;
 use chronik_wire::types::{NodeId, PartitionKey};
 
+use super::peer_calls::{Callee, PeerCalls};
 use crate::limits;
 use crate::shard::context::ShardContext;
 use crate::state::cluster::node_membership::NodeMembership;
@@ -35,6 +36,7 @@ pub(crate) struct ReplicaQueries {
     pub(super) view: Arc<SharedView>,
     pub(super) membership: Arc<NodeMembership>,
     pub(super) rpc: Arc<NodeRpc>,
+    calls: PeerCalls,
     pub(super) replicas: Arc<LocalReplicas>,
     scrub: Arc<SharedScrubStatus>,
     pub(super) set_aside: Arc<SetAsideData>,
@@ -44,6 +46,7 @@ pub(crate) struct ReplicaQueries {
 
 impl ReplicaQueries {
     pub(crate) fn new(context: ShardContext) -> Rc<ReplicaQueries> {
+        let calls = PeerCalls::new(&context);
         let ShardContext { node, hosts, runtime } = context;
         Rc::new(ReplicaQueries {
             config: Arc::clone(&node.config),
@@ -53,6 +56,7 @@ impl ReplicaQueries {
             replicas: Arc::clone(&node.replicas),
             scrub: Arc::clone(&node.scrub),
             set_aside: Arc::clone(&node.set_aside),
+            calls,
             hosts,
             runtime,
         })
@@ -68,7 +72,7 @@ impl ReplicaQueries {
             return self.own_standing(partition).await;
         }
         let deadline_ms = self.runtime.now_ms() + limits::CALL_RESEND_MS;
-        let request = |call_id| NodeMessage::StandingRequest { call_id, partition };
+        let request = move |call_id| NodeMessage::StandingRequest { call_id, partition };
         let reply = self.query(node, deadline_ms, request).await.ok_or(NoResponse)?;
         Coded::get(&mut Reader::new(reply)).map_err(|_| NoResponse)
     }
@@ -107,7 +111,7 @@ impl ReplicaQueries {
     pub(crate) async fn commit_empty_entry(&self, leader: NodeId, partition: PartitionKey) -> bool {
         let deadline_ms = self.runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS;
         if leader != self.config.node {
-            let request = |call_id| NodeMessage::EmptyEntryRequest { call_id, partition };
+            let request = move |call_id| NodeMessage::EmptyEntryRequest { call_id, partition };
             return self.query(leader, deadline_ms, request).await.is_some();
         }
         let queued =
@@ -134,8 +138,12 @@ impl ReplicaQueries {
         address: EntryAddress,
     ) -> Option<Bytes> {
         let deadline_ms = self.runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS;
-        self.query(node, deadline_ms, |call_id| NodeMessage::EntryRequest { call_id, partition, address })
-            .await
+        self.query(node, deadline_ms, move |call_id| NodeMessage::EntryRequest {
+            call_id,
+            partition,
+            address,
+        })
+        .await
     }
 
     /// Reads the entry on its shard, which blocks on the disk. Repairs are rare, and request one entry at a time.
@@ -155,10 +163,10 @@ impl ReplicaQueries {
         &self,
         node: NodeId,
         until_ms: u64,
-        request: impl FnOnce(u64) -> NodeMessage,
+        request: impl Fn(u64) -> NodeMessage + 'static,
     ) -> Option<Bytes> {
-        match self.rpc.call(&*self.runtime, node, until_ms, request).await {
-            Ok(Some(CallResponse::Bytes(bytes))) => Some(bytes),
+        match self.calls.call(Callee::Node(node), until_ms, move |call_id, _| request(call_id)).await {
+            Some(CallResponse::Bytes(bytes)) => Some(bytes),
             _ => None,
         }
     }

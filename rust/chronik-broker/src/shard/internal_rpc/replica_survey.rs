@@ -99,10 +99,17 @@ impl ReplicaQueries {
         let mut survey = None;
         while self.runtime.now_ms() < until_ms && self.view.with(|view| view.is_alive(node)) {
             let resend_ms = until_ms.min(self.runtime.now_ms() + limits::CALL_RESEND_MS);
-            let partitions = keys.to_vec();
-            let request = |call_id| match subject {
-                SurveySubject::AssignedReplica => NodeMessage::SurveyRequest { call_id, applied, partitions },
-                SurveySubject::SetAsideCopy => NodeMessage::SetAsideRequest { call_id, applied, partitions },
+            let keys_to_send = keys.to_vec();
+            let request = move |call_id| {
+                let partitions = keys_to_send.clone();
+                match subject {
+                    SurveySubject::AssignedReplica => {
+                        NodeMessage::SurveyRequest { call_id, applied, partitions }
+                    }
+                    SurveySubject::SetAsideCopy => {
+                        NodeMessage::SetAsideRequest { call_id, applied, partitions }
+                    }
+                }
             };
             if node == self.config.node {
                 survey = Some(self.survey_locally(subject, applied, keys).await);

@@ -13,12 +13,12 @@ use chronik_wire::messages::produce::{
 };
 use chronik_wire::types::{NodeId, PartitionKey};
 
-use crate::shard::internal_rpc::leader_calls::{Leader, Route};
-use crate::shard::internal_rpc::peer_requests::{self, PeerRequest, PeerRequests};
+use crate::shard::internal_rpc::peer_calls::{Callee, Leader};
+use crate::shard::internal_rpc::peer_requests::{self, PeerRequests};
 use crate::shard::produce::verification::ProduceTransaction;
-use crate::state::cluster::view::ClusterView;
 use crate::state::fences::requester::Requester;
 use crate::state::internal_rpc::calls::CallResponse;
+use crate::state::runtime::LocalFuture;
 
 /// The Produce version that is used for forwarding. It identifies topics by id.
 const FORWARD_VERSION: i16 = 13;
@@ -41,11 +41,9 @@ pub(crate) struct BatchToForward {
 
 /// A forwarded Produce request that is in flight to the leader.
 pub(crate) struct ForwardedProduce {
-    route: Route,
     version: i16,
-    sent: PeerRequest<ProduceRequest>,
+    response: LocalFuture<Option<CallResponse>>,
     expects_response: bool,
-    deadline_ms: u64,
 }
 
 impl BatchToForward {
@@ -79,9 +77,14 @@ impl BatchToForward {
                 partition_data: vec![PartitionProduceData { index: key.partition.0, records: Some(batch) }],
             }],
         };
-        let sent = peers.send_in_order(&requester, leader, version, &request)?;
-        let route = peers.leaders.route_to(leader);
-        Some(ForwardedProduce { route, version, sent, expects_response: acks != Acks::None, deadline_ms })
+        let frame = peer_requests::encode_request_frame(version, None, &request)?;
+        let response = peers.call_with_frame(
+            Callee::LeaderOnce(Leader::of(key, leader), requester),
+            None,
+            frame,
+            deadline_ms,
+        );
+        Some(ForwardedProduce { version, response, expects_response: acks != Acks::None })
     }
 }
 
@@ -89,21 +92,15 @@ impl ForwardedProduce {
     /// Waits for the leader's result. If none arrives in time, the error is REQUEST_TIMED_OUT, because the
     /// batch may or may not have been appended. With `acks=0`, the leader replies without a response frame,
     /// which counts as success.
-    pub(crate) async fn wait_for_result(
-        self,
-        peers: &PeerRequests,
-        key: PartitionKey,
-    ) -> PartitionProduceResponse {
-        let ForwardedProduce { route, version, sent, expects_response, deadline_ms } = self;
-        let leader = route.to;
-        // A former leader that is alive still reports the result.
-        let is_lost =
-            |view: &ClusterView| !view.is_alive(leader) && Leader::of(key, leader).is_replaced(view);
+    pub(crate) async fn wait_for_result(self, key: PartitionKey) -> PartitionProduceResponse {
+        let ForwardedProduce { version, response, expects_response } = self;
         let failure =
             |error_code| PartitionProduceResponse { error_code, base_offset: -1, ..Default::default() };
-        let result = match peers.await_response_on(route, sent, deadline_ms, &is_lost).await {
+        let result = match response.await {
             Some(CallResponse::Rejected) if !expects_response => Some(PartitionProduceResponse::default()),
-            Some(CallResponse::StaleFence) => Some(failure(ErrorCode::NOT_LEADER_OR_FOLLOWER)),
+            Some(CallResponse::StaleFence | CallResponse::Unsent) => {
+                Some(failure(ErrorCode::NOT_LEADER_OR_FOLLOWER))
+            }
             Some(reply) => first_partition_result(reply, version),
             None => None,
         };

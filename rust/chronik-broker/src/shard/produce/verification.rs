@@ -27,8 +27,10 @@ use chronik_wire::types::PartitionKey;
 use crate::limits;
 use crate::shard::coordinators::finder::CoordinatorFinder;
 use crate::shard::errors::PRODUCE_ADDS_PARTITIONS;
+use crate::shard::internal_rpc::peer_calls::Callee;
 use crate::shard::internal_rpc::peer_requests::{PeerRequests, RequestOrigin};
 use crate::state::config::BrokerConfig;
+use crate::state::fences::requester::Requester;
 use crate::state::metadata::MetadataState;
 use crate::state::runtime::Runtime;
 
@@ -107,7 +109,12 @@ impl TransactionVerifier {
         };
         let response = self
             .peers
-            .call_leader(coordinator, RequestOrigin::default(), (VERIFY_VERSION, &request), until_ms)
+            .call(
+                Callee::Leader(coordinator, Requester::ThisNode),
+                RequestOrigin::default(),
+                (VERIFY_VERSION, &request),
+                until_ms,
+            )
             .await;
         let Some(result) = response.and_then(|response| response.results_by_transaction.into_iter().next())
         else {

@@ -16,8 +16,8 @@ use crate::shard::context::ShardContext;
 use crate::shard::coordinators::finder::CoordinatorFinder;
 use crate::shard::coordinators::topics::InternalTopic;
 use crate::shard::internal_rpc::controller::ControllerClient;
-use crate::shard::internal_rpc::leader_calls::{BuildMessage, Leader, LeaderCalls};
 use crate::shard::internal_rpc::metadata_waits::MetadataGateError;
+use crate::shard::internal_rpc::peer_calls::{Callee, Leader, PeerCalls};
 use crate::state::config::BrokerConfig;
 use crate::state::fences::requester::Requester;
 use crate::state::hosts::Hosts;
@@ -44,7 +44,7 @@ enum Delivery {
 pub struct RegistryClient {
     config: Arc<BrokerConfig>,
     metadata: Arc<MetadataState>,
-    leaders: LeaderCalls,
+    calls: PeerCalls,
     rpc: Arc<NodeRpc>,
     schemas: Arc<NodeSchemas>,
     hosts: Hosts,
@@ -59,12 +59,12 @@ impl RegistryClient {
         controller: Rc<ControllerClient>,
         coordinators: Rc<CoordinatorFinder>,
     ) -> Rc<RegistryClient> {
-        let leaders = LeaderCalls::new(&context);
+        let calls = PeerCalls::new(&context);
         let ShardContext { node, hosts, runtime } = context;
         Rc::new(RegistryClient {
             config: Arc::clone(&node.config),
             metadata: Arc::clone(&node.metadata),
-            leaders,
+            calls,
             rpc: Arc::clone(&node.rpc),
             schemas: Arc::clone(&node.schemas),
             hosts,
@@ -87,7 +87,7 @@ impl RegistryClient {
         if !self.has_topic(deadline_ms).await? {
             return Ok(RegistryView(SharedState::default()));
         }
-        let mut attempts = self.leaders.attempts(limits::COORDINATOR_RETRY_MS, deadline_ms);
+        let mut attempts = self.calls.attempts(limits::COORDINATOR_RETRY_MS, deadline_ms);
         while attempts.next().await {
             if let Some(state) = self.read_replica(deadline_ms).await? {
                 return Ok(RegistryView(state));
@@ -122,7 +122,7 @@ impl RegistryClient {
             self.create_topic(deadline_ms).await?;
         }
         let is_registration = matches!(command, Command::Register(_));
-        let mut attempts = self.leaders.attempts(limits::COORDINATOR_RETRY_MS, deadline_ms);
+        let mut attempts = self.calls.attempts(limits::COORDINATOR_RETRY_MS, deadline_ms);
         while attempts.next().await {
             let until_ms = if is_registration { self.resend_deadline_ms(deadline_ms) } else { deadline_ms };
             let delivery = match self.coordinators.leader_of(KEY) {
@@ -172,7 +172,7 @@ impl RegistryClient {
             Delivery::Accepted(reply) => Some(serde_json::to_vec(&reply).unwrap_or_default().into()),
             Delivery::Declined => None,
         };
-        self.leaders.reply(node, call_id, &requester, NodeMessage::RegistryReply { call_id, reply });
+        self.calls.reply(node, call_id, &requester, NodeMessage::RegistryReply { call_id, reply });
     }
 
     /// Whether the topic exists. It cannot be deleted, so only its absence has to be confirmed.
@@ -228,10 +228,10 @@ impl RegistryClient {
 
     async fn fetch_changes(&self, from: Offset, deadline_ms: u64) -> Option<Bytes> {
         let leader = self.coordinators.leader_of(KEY).filter(|node| *node != self.config.node)?;
-        let request = Box::new(move |call_id, _| NodeMessage::RegistryRead { call_id, from });
-        match self.call(leader, self.resend_deadline_ms(deadline_ms), request).await? {
+        let request = move |call_id, _| NodeMessage::RegistryRead { call_id, from };
+        match self.calls.call(leader_on(leader), self.resend_deadline_ms(deadline_ms), request).await? {
             CallResponse::Bytes(changes) => Some(changes),
-            CallResponse::Done | CallResponse::Rejected | CallResponse::StaleFence => None,
+            _ => None,
         }
     }
 
@@ -253,21 +253,12 @@ impl RegistryClient {
             serde_json::to_vec(command).expect("every map in a command has string keys").into();
         let message =
             move |call_id, fence| NodeMessage::RegistryWrite { call_id, fence, command: command.clone() };
-        match self.call(node, until_ms, Box::new(message)).await {
+        match self.calls.call(leader_on(node), until_ms, message).await {
             Some(CallResponse::Bytes(reply)) => {
                 Delivery::Accepted(serde_json::from_slice(&reply).unwrap_or(None))
             }
-            Some(CallResponse::Done | CallResponse::Rejected | CallResponse::StaleFence) => {
-                Delivery::Declined
-            }
+            Some(_) => Delivery::Declined,
             None => Delivery::Accepted(None),
-        }
-    }
-
-    async fn call(&self, node: NodeId, until_ms: u64, message: Box<BuildMessage>) -> Option<CallResponse> {
-        match self.leaders.call(Leader::of(KEY, node), &Requester::ThisNode, until_ms, message) {
-            Ok(response) => response.await,
-            Err(_unsent) => Some(CallResponse::Rejected),
         }
     }
 
@@ -316,4 +307,8 @@ impl RegistryClient {
 fn write_timeout_error() -> RegistryError {
     RegistryError::new(code::TIMED_OUT, "Operation timed out")
         .with_advice("The change was not confirmed, but may still take effect. Check it, then retry.")
+}
+
+fn leader_on(node: NodeId) -> Callee {
+    Callee::Leader(Leader::of(KEY, node), Requester::ThisNode)
 }

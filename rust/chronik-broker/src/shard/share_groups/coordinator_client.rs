@@ -24,8 +24,9 @@ use super::state_requests::StateRequest;
 use crate::limits;
 use crate::shard::coordinators::finder::{CoordinatorFinder, NoCoordinator};
 use crate::shard::coordinators::topics::InternalTopic;
-use crate::shard::internal_rpc::leader_calls::Leader;
+use crate::shard::internal_rpc::peer_calls::{Callee, Leader};
 use crate::shard::internal_rpc::peer_requests::{PeerRequests, RequestOrigin};
+use crate::state::fences::requester::Requester;
 use crate::state::runtime::Runtime;
 
 const SUMMARY_VERSION: i16 = 1;
@@ -54,7 +55,7 @@ impl ShareCoordinatorClient {
     /// The coordinator's error, or COORDINATOR_NOT_AVAILABLE if there is no reply by `deadline_ms`.
     pub(crate) async fn call(&self, key: &ShareKey, call: &ShareCall, deadline_ms: u64) -> ShareReply {
         let name = key.to_coordinator_key();
-        let mut attempts = self.peers.leaders.attempts(limits::COORDINATOR_RETRY_MS, deadline_ms);
+        let mut attempts = self.peers.calls.attempts(limits::COORDINATOR_RETRY_MS, deadline_ms);
         while attempts.next().await {
             if let Some(reply) = self.try_call(&name, key, call, deadline_ms).await {
                 return reply;
@@ -183,7 +184,12 @@ impl ShareCoordinatorClient {
         let request = Q::for_partition(key.group.to_string(), key.topic, partition_data);
         let response = self
             .peers
-            .call_leader(leader, RequestOrigin::default(), (version, &request), deadline_ms)
+            .call(
+                Callee::Leader(leader, Requester::ThisNode),
+                RequestOrigin::default(),
+                (version, &request),
+                deadline_ms,
+            )
             .await?;
         Q::partition_results(response).into_iter().next().map(Q::to_reply)
     }

@@ -21,7 +21,7 @@ use crate::shard::admin::topics::{TopicAdmin, check_new_topic, topic_with_defaul
 use crate::shard::cold_reads::LogReader;
 use crate::shard::context::ShardContext;
 use crate::shard::internal_rpc::controller::ControllerClient;
-use crate::shard::internal_rpc::leader_calls::Leader;
+use crate::shard::internal_rpc::peer_calls::{Callee, Leader};
 use crate::shard::internal_rpc::peer_requests::{PeerRequests, RequestOrigin};
 use crate::shard::{blocking, response_memory};
 use crate::state::fences::requester::Requester;
@@ -177,9 +177,13 @@ impl DeadLetterWriter {
             timeout_ms: limits::SHARE_WRITE_MS as i32,
             topic_data: vec![TopicProduceData { name: String::new(), topic_id: key.topic, partition_data }],
         };
-        let (leader, origin) = (Leader::of(key, leader), RequestOrigin::default());
-        let response =
-            self.peers.call_leader(leader, origin, (PRODUCE_VERSION, &request), self.deadline_ms());
+        let leader = Callee::Leader(Leader::of(key, leader), Requester::ThisNode);
+        let response = self.peers.call(
+            leader,
+            RequestOrigin::default(),
+            (PRODUCE_VERSION, &request),
+            self.deadline_ms(),
+        );
         // The frame has its own copy of the batch.
         drop(request);
         match response.await.and_then(|mut response| response.responses.pop()?.partition_responses.pop()) {

@@ -44,7 +44,7 @@
 //! sequence number. A partition that a leader adds to a transaction has that transaction's epoch (KIP-890). A forwarded share
 //! fetch or acknowledgement has a member id and a session epoch (`api/share_groups/forwarding`).
 //!
-//! `shard/internal_rpc/leader_calls` sends and retries these requests.
+//! `shard/internal_rpc/peer_calls` sends and retries these requests.
 
 pub(crate) mod requester;
 pub(crate) mod subject;

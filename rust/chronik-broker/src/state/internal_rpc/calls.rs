@@ -24,6 +24,8 @@ pub(crate) enum CallResponse {
     Rejected,
     /// The node did not execute the call, because the time in its fence is too old.
     StaleFence,
+    /// The call was not sent, because `PENDING_CALLS_MAX` calls are in flight.
+    Unsent,
 }
 
 /// A call in flight. Its response can only be awaited with a deadline. Dropping the call abandons it.

@@ -10,14 +10,10 @@ use chronik_sorted::SortedMap;
 use chronik_wire::types::NodeId;
 use parking_lot::Mutex;
 
-use super::calls::{Call, CallResponse, PendingCalls};
+use super::calls::{Call, PendingCalls};
 use super::message::{NodeMessage, PeerMessage};
 use crate::limits;
 use crate::state::config::BrokerConfig;
-use crate::state::runtime::Runtime;
-
-/// The call was not sent, because `PENDING_CALLS_MAX` calls are in flight.
-pub(crate) struct TooManyCalls;
 
 /// Queues messages for other nodes until the I/O layer takes them, and matches responses to calls.
 pub struct NodeRpc {
@@ -61,27 +57,12 @@ impl NodeRpc {
         }
     }
 
-    /// Sends the message that `message` builds from a new call id.
-    pub(crate) fn start_call(
-        &self,
-        node: NodeId,
-        message: impl FnOnce(u64) -> NodeMessage,
-    ) -> Result<Call, TooManyCalls> {
+    /// Sends the message that `message` builds from a new call id. Returns `None` if too many calls are in flight.
+    pub(crate) fn start_call(&self, node: NodeId, message: impl FnOnce(u64) -> NodeMessage) -> Option<Call> {
         let _in_order = self.call_order.lock();
-        let call = self.calls.register().ok_or(TooManyCalls)?;
+        let call = self.calls.register()?;
         self.send(node, message(call.id()));
-        Ok(call)
-    }
-
-    /// Starts a call and waits for the response. Returns `None` if there is none by `until_ms`.
-    pub(crate) async fn call(
-        &self,
-        runtime: &dyn Runtime,
-        node: NodeId,
-        until_ms: u64,
-        message: impl FnOnce(u64) -> NodeMessage,
-    ) -> Result<Option<CallResponse>, TooManyCalls> {
-        Ok(self.start_call(node, message)?.response(runtime, until_ms).await)
+        Some(call)
     }
 
     /// Queues a message that node `via` passes on to node `to`.
