@@ -183,7 +183,7 @@ impl Broker {
         wait_ms: u64,
     ) -> Option<Bytes> {
         let deadline_ms = self.parts.runtime.now_ms() + wait_ms;
-        match self.parts.peers.call_with_frame(Callee::Node(node), client, frame, deadline_ms).await? {
+        match self.parts.peers.call_with_frame(Callee::Node(node), client, None, frame, deadline_ms).await? {
             CallResponse::Bytes(frame) => Some(frame),
             _ => None,
         }

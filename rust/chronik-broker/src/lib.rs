@@ -66,7 +66,7 @@ pub use state::interception::rule::{Chance, InterceptionAction, InterceptionErro
 pub use state::interception::schema_registry::RegistryFaults;
 pub use state::internal_rpc::level_report::LevelReport;
 pub use state::internal_rpc::message::{
-    ForwardedClient, LogicalTime, NodeCondition, NodeMessage, PeerMessage, RequestFence,
+    ForwardedClient, ForwardedOrder, LogicalTime, NodeCondition, NodeMessage, PeerMessage, RequestFence,
 };
 pub use state::internal_rpc::node_rpc::NodeRpc;
 pub use state::metadata::MetadataState;

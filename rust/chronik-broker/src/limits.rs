@@ -342,13 +342,17 @@ pub const BALANCE_PARTITIONS_PER_COMMAND_MAX: usize = 500;
 pub const BALANCE_FREE_BYTES_MIN: u64 = chronik_metadata::limits::RECEIVER_FREE_BYTES_MIN;
 /// Minimum interval at which a node recomputes its shares of the other nodes' follower throttles.
 pub const THROTTLE_SHARE_INTERVAL_MS: u64 = 100;
-/// Maximum pairs of producer and partition per node for which the retry of a rejected batch is awaited (see
-/// `state/rejected_batches`). Further ones are not tracked.
-pub const REJECTED_BATCHES_MAX: usize = chronik_metadata::limits::PARTITIONS_MAX;
-/// Number of those pairs from which the expired ones are removed.
-pub const REJECTED_BATCHES_BEFORE_SWEEP: usize = 4_096;
-/// Minimum interval between those removals, each of which visits all pairs.
-pub const REJECTED_BATCHES_SWEEP_MS: u64 = 1_000;
+/// Maximum pairs of producer and partition per connection whose failed batch awaits its retry (see `state/batch_streams`).
+/// Above it, the next Produce request closes the connection, and the client continues in order on a new one.
+pub const FAILED_STREAMS_MAX: usize = REQUEST_PARTITIONS_MAX;
+/// The number of such pairs for which a connection without any keeps its memory.
+pub const IDLE_CONNECTION_STREAMS: usize = 16;
+/// The most bytes that a client is assumed to have sent and the node has not handled yet, in the queue of its connection and
+/// in the socket buffers of both ends.
+pub const CONNECTION_BACKLOG_BYTES_MAX: u64 = 32 << 20;
+/// Number of forwarded batches whose result a leader remembers at least, and half of the most. A batch whose predecessor is
+/// older than all of these gets a retriable error, unless its producer is idempotent.
+pub const FORWARDED_BATCHES_MAX: usize = PENDING_CALLS_MAX;
 /// Maximum interception rules that are active at the same time.
 pub const INTERCEPTIONS_MAX: usize = 1_024;
 /// Maximum holders of requests that are active at the same time.

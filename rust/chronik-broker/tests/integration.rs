@@ -11,6 +11,7 @@ mod authentication;
 mod authorization;
 mod backups;
 mod balancing;
+mod batch_order;
 mod configs;
 mod convergence;
 mod costs;

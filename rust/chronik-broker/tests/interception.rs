@@ -9,7 +9,6 @@ use crate::harness::each_request;
 use crate::harness::{Options, TestCluster, new_connection};
 use chronik_broker::InterceptionAction::{DropResponse, FailAfterServing, Reject};
 use chronik_broker::{CloseReason, Connection, Interception, InterceptionRule};
-use chronik_replica::limits::EXPECTED_RETRY_TIMEOUT_MS;
 use chronik_wire::api::{ApiKey, Request};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::*;
@@ -176,17 +175,20 @@ fn batches_in_flight_do_not_overtake_the_retry_after_any_retriable_error() {
     let leader = leader(&cluster, "orders");
     let follower = *cluster.nodes.keys().find(|node| **node != leader).expect("a follower");
     // The pinned address of a follower forwards to the leader.
-    let routes = [
-        (leader, false, ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER),
-        (follower, true, ErrorCode::NOT_LEADER_OR_FOLLOWER),
-    ];
+    let routes = [(leader, false), (follower, true)];
     let mut producer = 0;
-    for (node, pinned, later_error) in routes {
+    for (node, pinned) in routes {
         for code in ErrorCode::ALL.iter().copied().filter(|code| code.is_retriable()) {
             producer += 1;
             add_interception(&options, reject_once(code));
             let connection = new_connection(pinned);
             let first_attempt = pipeline(&mut cluster, &connection, node, ("orders", producer), 0..3);
+            // These batches were not appended.
+            let later_error = if code == ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND {
+                ErrorCode::NOT_ENOUGH_REPLICAS
+            } else {
+                code
+            };
             assert_eq!(first_attempt, [code, later_error, later_error]);
             let retry = pipeline(&mut cluster, &connection, node, ("orders", producer), 0..3);
             assert_eq!(retry, [ErrorCode::NONE; 3], "{code}");
@@ -202,11 +204,13 @@ fn transactional_batch_does_not_overtake_the_retry() {
     let mut cluster = TestCluster::start(1, &options);
     cluster.create_topic("orders", 1, &[]);
     add_interception(&options, reject_once(ErrorCode::CONCURRENT_TRANSACTIONS));
+    let connection = new_connection(false);
     let offsets = [0, 1, 0, 1].map(|sequence| {
         let batch = single_record("v").producer(1, 0, sequence).transactional();
         let mut request = produce_request("orders", 0, batch, -1, 1_000);
         request.transactional_id = Some("payments".to_owned());
-        cluster.call(NODE, 9, &request).responses[0].partition_responses[0].base_offset
+        let pending = cluster.start_request_on(&connection, NODE, 9, &request);
+        cluster.run(pending).unwrap().unwrap().responses[0].partition_responses[0].base_offset
     });
     assert_eq!(offsets, [-1, -1, 0, 1]);
 }
@@ -225,10 +229,10 @@ fn retry_is_awaited_throughout_long_delays_of_the_batches_in_flight() {
     let (mut cluster, options) = cluster_with_two_topics();
     let leader = leader(&cluster, "orders");
     add_interception(&options, reject_once(ErrorCode::NOT_ENOUGH_REPLICAS));
-    let delay_ms = EXPECTED_RETRY_TIMEOUT_MS + 1;
+    let delay_ms = 10_001;
     add_interception(&options, InterceptionRule { delay_ms, skip: 1, ..rule_for_api(ApiKey::Produce) });
     let codes = pipeline(&mut cluster, &new_connection(false), leader, ("orders", 1), 0..3);
-    assert_eq!(codes[1..], [ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER; 2]);
+    assert_eq!(codes[1..], [ErrorCode::NOT_ENOUGH_REPLICAS; 2]);
 }
 
 #[test]
@@ -239,7 +243,7 @@ fn batch_does_not_overtake_one_that_was_rejected_before_its_topic_existed() {
         |cluster: &mut TestCluster, sequences| pipeline(cluster, &connection, NODE, ("new", 1), sequences);
     assert_eq!(send(&mut cluster, 0..1), [ErrorCode::UNKNOWN_TOPIC_OR_PARTITION]);
     cluster.create_topic("new", 1, &[]);
-    assert_eq!(send(&mut cluster, 1..2), [ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER]);
+    assert_eq!(send(&mut cluster, 1..2), [ErrorCode::UNKNOWN_TOPIC_OR_PARTITION]);
     assert_eq!(send(&mut cluster, 0..2), [ErrorCode::NONE; 2]);
     assert_eq!(stored_values(&mut cluster, "new"), ["0", "1"]);
 }

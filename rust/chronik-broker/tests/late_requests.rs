@@ -24,9 +24,9 @@ use crate::harness::client::{PRODUCE_VERSION, produce_request, record_values, si
 use crate::harness::{Options, TestCluster};
 use crate::transaction_coordinators::{Producer, TRANSACTIONAL_ID, txn_offset_commit_request};
 
-const ONE: NodeId = NodeId(1);
-const TWO: NodeId = NodeId(2);
-const THREE: NodeId = NodeId(3);
+pub(crate) const ONE: NodeId = NodeId(1);
+pub(crate) const TWO: NodeId = NodeId(2);
+pub(crate) const THREE: NodeId = NodeId(3);
 const OFFSETS: &str = "__consumer_offsets";
 const TRANSACTIONS: &str = "__transaction_state";
 const COMMIT_VERSION: i16 = 8;
@@ -48,7 +48,7 @@ fn start() -> TestCluster {
     start_with(TestCluster::start)
 }
 
-fn lead(cluster: &mut TestCluster, topic: &str, node: NodeId) {
+pub(crate) fn lead(cluster: &mut TestCluster, topic: &str, node: NodeId) {
     let key = if topic == "__meta" { PartitionKey::META } else { cluster.partition_key(topic, 0) };
     cluster.wait_for("the transfer", |cluster| {
         let Some(leader) = cluster.leader(key) else { return false };
@@ -61,7 +61,7 @@ fn lead(cluster: &mut TestCluster, topic: &str, node: NodeId) {
 }
 
 /// Runs `request` until node 2 has sent its call to node 1, and takes that call off the link.
-fn detain_call<T>(
+pub(crate) fn detain_call<T>(
     cluster: &mut TestCluster,
     request: Pin<&mut impl Future<Output = T>>,
 ) -> VecDeque<PeerMessage> {

@@ -3,7 +3,8 @@
 
 use bytes::Bytes;
 use chronik_broker::{
-    ForwardedClient, LevelReport, LogicalTime, NodeCondition, NodeMessage, PeerMessage, RequestFence,
+    ForwardedClient, ForwardedOrder, LevelReport, LogicalTime, NodeCondition, NodeMessage, PeerMessage,
+    RequestFence,
 };
 use chronik_log::{DiskEpoch, EntryAddress, Index, Lineage, StoredLevels, Term};
 use chronik_replica::{
@@ -39,9 +40,21 @@ fn node_messages() -> Vec<NodeMessage> {
         ControllerReply { call_id, reply: Some(PAYLOAD) },
         AwaitTopics { call_id, applied, topics: vec![TopicId(1), TopicId(2)] },
         AwaitTopicsReply { call_id },
-        ForwardRequest { call_id, fence: None, client: None, frame: PAYLOAD },
-        ForwardRequest { call_id, fence: None, client: client([192, 0, 2, 1].into()), frame: PAYLOAD },
-        ForwardRequest { call_id, fence: None, client: client([1_u16; 8].into()), frame: PAYLOAD },
+        ForwardRequest { call_id, fence: None, order: None, client: None, frame: PAYLOAD },
+        ForwardRequest {
+            call_id,
+            fence: None,
+            order: None,
+            client: client([192, 0, 2, 1].into()),
+            frame: PAYLOAD,
+        },
+        ForwardRequest {
+            call_id,
+            fence: None,
+            order: None,
+            client: client([1_u16; 8].into()),
+            frame: PAYLOAD,
+        },
         ForwardReply { call_id, frame: None },
         ForwardReply { call_id, frame: Some(Bytes::new()) },
         ForwardReply { call_id, frame: Some(PAYLOAD) },
@@ -71,13 +84,20 @@ fn node_messages() -> Vec<NodeMessage> {
         Stopping { incarnation },
         Heartbeat { incarnation, leadership_version: 4, levels, condition, time, holds_level: None },
         Leadership { from_version: 0, to_version: 2, changes: vec![], incarnation, time },
-        ForwardRequest { call_id, fence: Some(fence(Some(309))), client: None, frame: PAYLOAD },
+        ForwardRequest { call_id, fence: Some(fence(Some(309))), order: None, client: None, frame: PAYLOAD },
         ControllerCall { call_id, fence: fence(None), command: PAYLOAD },
         RegistryWrite { call_id, fence: fence(None), command: PAYLOAD },
         StaleFence { call_id, time },
         EmptyEntryRequest { call_id, partition: KEY },
         Leadership { from_version: 1, to_version: 2, changes, incarnation, time },
         Heartbeat { incarnation, leadership_version: 4, levels, condition, time, holds_level: Some(true) },
+        ForwardRequest {
+            call_id,
+            fence: Some(fence(None)),
+            order: Some(ForwardedOrder::Batch { id: 5, previous: Some(4) }),
+            client: None,
+            frame: PAYLOAD,
+        },
     ]
 }
 

@@ -32,17 +32,17 @@ fn follower_rejects_produce_and_returns_the_current_leader() {
 }
 
 #[test]
-fn overloaded_leader_sends_no_leader_hint() {
+fn an_overloaded_leader_delays_batches_and_rejects_none() {
     let mut cluster = TestCluster::start(1, &Options::default());
     cluster.create_topic("t", 1, &[]);
-    let value = "v".repeat(1_000_000);
+    let (connection, value) = (new_connection(false), "v".repeat(1_000_000));
     let request = produce_request("t", 0, single_record(&value), -1, 1_000);
-    let count = chronik_replica::limits::APPEND_BYTES_QUEUED_MAX / value.len() + 1;
-    let pending = (0..count).map(|_| cluster.start_request(NodeId(1), false, 10, &request)).collect();
-    let response = cluster.run_all(pending).pop().unwrap().expect("open").expect("a response");
-    let result = &response.responses[0].partition_responses[0];
-    assert_eq!((result.error_code, result.current_leader.leader_id), (ErrorCode::NOT_LEADER_OR_FOLLOWER, -1));
-    assert_eq!(response.node_endpoints, []);
+    let count = chronik_replica::limits::ABANDONED_APPEND_BYTES_MAX / value.len() + 2;
+    let pending =
+        (0..count).map(|_| cluster.start_request_on(&connection, NodeId(1), 10, &request)).collect();
+    for (offset, response) in (0..).zip(cluster.run_all(pending)) {
+        assert_eq!(response.unwrap().unwrap().responses[0].partition_responses[0].base_offset, offset);
+    }
 }
 
 #[test]

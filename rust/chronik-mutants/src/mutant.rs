@@ -250,6 +250,11 @@ mutants! {
     /// A Produce request overtakes an earlier one on the same connection that is waiting for its topic's
     /// metadata. Caught by: the rejection of a batch that was sent in order.
     ProducesOvertake = "produces-overtake",
+    /// A batch is appended although the one before it on the connection has failed. Caught by: a record that is stored
+    /// in the place of an earlier one.
+    BatchFollowsFailedOne = "batch-follows-failed-one",
+    /// A forwarded batch does not name the one before it. Caught by: a record that is stored in the place of a lost one.
+    ForwardedBatchUnlinked = "forwarded-batch-unlinked",
     /// The leader advances its log start offset locally instead of through a Raft entry. Caught by:
     /// `end-went-back`, `replica-divergence`.
     LogStartMovedAlone = "log-start-moved-alone",
@@ -463,6 +468,8 @@ impl Mutant {
                 | Mutant::VoteNotReplayed
                 | Mutant::PayloadsUnverified
                 | Mutant::ProducesOvertake
+                | Mutant::BatchFollowsFailedOne
+                | Mutant::ForwardedBatchUnlinked
                 | Mutant::UnknownCommandSkipped
                 | Mutant::LevelActiveBeforeAllRequireIt
                 | Mutant::OpenTransactionsVisible

@@ -171,9 +171,11 @@ pub enum AppendError {
     /// Nothing was appended.
     #[error("partition is not known to be in the transaction of producer {producer}; retry to verify it")]
     Unverified { producer: i64 },
-    /// The partition is at its limit of queued batches, or of open or aborted transactions; nothing was
-    /// appended.
-    #[error("too many batches or transactions are pending in partition {0:?}; slow down and retry")]
+    /// The previous batch of the client has failed, and must be retried first. Nothing was appended.
+    #[error("an earlier batch for this partition has failed; retry that batch first")]
+    EarlierBatchFailed,
+    /// The partition is at its limit of open or aborted transactions; nothing was appended.
+    #[error("too many transactions are pending in partition {0:?}; slow down and retry")]
     Overloaded(PartitionKey),
     /// The partition admits no new producer until others have expired. Nothing was appended.
     #[error(

@@ -81,8 +81,9 @@ pub use offline::OfflineReplica;
 pub use producers::VerificationGuard;
 pub use reached_limits::ReachedLimits;
 pub use replica::{
-    AbortedTransaction, Acks, AppendReceiver, Appended, Cleanup, EndMarker, EpochEnd, FollowerProgress,
-    ProducerState, ReadView, Replica, Role, TimestampedOffset, VotingState,
+    AbortedTransaction, Acks, AppendCondition, AppendReceiver, AppendRequest, Appended, BatchOrder,
+    BatchState, BatchStatus, Cleanup, EndMarker, EpochEnd, FollowerProgress, ProducerState, ReadView,
+    Replica, Role, TimestampedOffset, VotingState,
 };
 pub use shared::{DiskActivity, ExpiredRecords, LeaderChange, RetentionReports, SuspectFile};
 pub use snapshot::state_machine_snapshot;

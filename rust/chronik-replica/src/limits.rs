@@ -27,11 +27,9 @@ pub const PROPOSALS_IN_FLIGHT_MAX: usize = 16 * 1024;
 /// Maximum bytes per partition that are proposed and not yet applied. One batch of any size is always
 /// allowed.
 pub const PROPOSAL_BYTES_IN_FLIGHT_MAX: usize = 64 * 1024 * 1024;
-/// Maximum number of batches per partition that wait to be proposed. Further batches are rejected.
-pub const APPENDS_QUEUED_MAX: usize = 16 * 1024;
-/// Maximum bytes per partition that wait to be proposed. Further batches are rejected, but one batch of any
-/// size is always allowed.
-pub const APPEND_BYTES_QUEUED_MAX: usize = 64 * 1024 * 1024;
+/// The bytes that wait to be proposed in a partition, above which it drops the batches whose callers have gone. The other
+/// batches are never rejected. They count toward the request memory of their connections, which stop reading at its limit.
+pub const ABANDONED_APPEND_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// Maximum number of replicas that a host processes in one turn, in addition to the metadata group. The
 /// others wait for later turns.
@@ -120,12 +118,6 @@ pub const ABORTED_TRANSACTIONS_MAX: usize = 1_000_000;
 /// Maximum number of producers per partition whose transaction is being verified with its coordinator. Beyond
 /// it, the oldest verification is evicted.
 pub const VERIFICATIONS_MAX: usize = 16 * 1024;
-/// Maximum number of unknown producers per partition for which the retry of a rejected batch is expected (see
-/// `producers/expected_retries`). Beyond it, unknown producers must start at sequence 0.
-pub const EXPECTED_RETRIES_MAX: usize = 1_024;
-/// How long the retry of a rejected batch is expected, in milliseconds. Clients back off for at most a second
-/// before they retry.
-pub const EXPECTED_RETRY_TIMEOUT_MS: u64 = 10_000;
 /// Maximum size of the state machine's part of a snapshot that is accepted when decoding, in bytes.
 pub const SNAPSHOT_BYTES_MAX: usize = MAX_STORED_STATE_BYTES;
 /// Default and maximum size of a snapshot chunk, in bytes.

@@ -29,8 +29,7 @@ enum Effect {
 }
 
 /// Every limit. `docs/reference/limits.md` explains them.
-const LIMITS: [(&str, Effect); 30] = [
-    ("awaited_retries", Effect::Delays),
+const LIMITS: [(&str, Effect); 29] = [
     ("compaction_space", Effect::Postpones),
     ("connections", Effect::Rejects),
     ("coordinator_memory", Effect::Rejects),

@@ -833,3 +833,14 @@ pub fn assert_mutant_killed(mutant: chronik_mutants::Mutant, scenario: fn()) {
     drop(mutant_guard);
     assert!(outcome.is_err(), "{} survives", mutant.name());
 }
+
+/// Returns the request of a client whose transactional batch has been verified under `guard`.
+pub fn verified_request(
+    batch: BytesMut,
+    deadline_ms: u64,
+    guard: Option<VerificationGuard>,
+    requires_sequence_zero: bool,
+) -> AppendRequest {
+    let condition = AppendCondition::Verified { guard, requires_sequence_zero };
+    AppendRequest { batch, acks: Acks::All, condition, deadline_ms, order: None }
+}

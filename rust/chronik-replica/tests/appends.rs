@@ -246,12 +246,10 @@ fn appends_during_a_transfer_are_rejected_with_the_target_as_leader_hint() {
 }
 
 #[test]
-fn a_full_append_queue_rejects_new_batches_and_keeps_the_rest_in_order() {
+fn a_long_append_queue_delays_batches_and_keeps_their_order() {
     let mut world = world_with_settings(with_min_isr(1));
     let mut responses: Vec<_> =
-        (0..=limits::APPENDS_QUEUED_MAX).map(|_| world.append(1, batch(&["x"]))).collect();
-    let last = responses.pop().unwrap().try_recv().unwrap();
-    assert_eq!(last, Err(AppendError::Overloaded(KEY)));
+        (0..=2 * limits::PROPOSALS_IN_FLIGHT_MAX).map(|_| world.append(1, batch(&["x"]))).collect();
     world.settle();
     for (offset, response) in responses.iter_mut().enumerate() {
         assert_eq!(response.try_recv().unwrap(), appended_at(offset as i64));

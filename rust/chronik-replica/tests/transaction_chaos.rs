@@ -115,7 +115,7 @@ impl PendingWrite {
             return None;
         }
         let batch = transactional_batch(producer, self.epoch, self.sequence, &self.value);
-        self.response = Some(host.append_transactional(KEY, batch, Acks::All, deadline_ms, self.guard, true));
+        self.response = Some(host.submit(KEY, verified_request(batch, deadline_ms, self.guard, true)));
         None
     }
 }

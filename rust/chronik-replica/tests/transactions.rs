@@ -300,8 +300,7 @@ fn opening_a_transaction_requires_a_valid_verification_guard() {
     let unverified = Err(AppendError::Unverified { producer: 7 });
     let append = |world: &mut World, sequence, guard| {
         let record = transactional_batch(7, 0, sequence, "a");
-        let mut response =
-            world.host(1).append_transactional(KEY, record, Acks::All, NO_DEADLINE, guard, false);
+        let mut response = world.host(1).submit(KEY, verified_request(record, NO_DEADLINE, guard, false));
         world.wait_for_response(&mut response)
     };
     assert_eq!(append(&mut world, 0, None), unverified);
@@ -373,8 +372,7 @@ fn a_batch_rejected_twice_must_still_be_retried_before_later_batches() {
     world.tick_until("too few in sync", |world| world.view(1).in_sync.len() == 2);
     let append = |world: &mut World, sequence, guard| {
         let record = transactional_batch(7, 0, sequence, "a");
-        let mut response =
-            world.host(1).append_transactional(KEY, record, Acks::All, NO_DEADLINE, guard, false);
+        let mut response = world.host(1).submit(KEY, verified_request(record, NO_DEADLINE, guard, false));
         world.wait_for_response(&mut response)
     };
     assert_eq!(append(&mut world, 5, None), Err(AppendError::NotEnoughReplicas { in_sync: 2, required: 3 }));

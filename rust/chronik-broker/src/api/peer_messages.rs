@@ -64,8 +64,8 @@ pub(crate) fn dispatch_node_message(broker: &Rc<BrokerParts>, from: NodeId, mess
             let has_reached_target = removal.has_metadata_group_reached_target(applied);
             node.rpc.send(from, NodeMessage::QuorumStatusReply { call_id, has_reached_target });
         }
-        NodeMessage::ForwardRequest { call_id, fence, client, frame } => {
-            peers.on_forwarded_request(from, call_id, fence, client, frame)
+        NodeMessage::ForwardRequest { call_id, fence, order, client, frame } => {
+            peers.on_forwarded_request(from, call_id, fence, order, client, frame)
         }
         NodeMessage::SurveyRequest { call_id, applied, partitions } => {
             let subject = SurveySubject::AssignedReplica;

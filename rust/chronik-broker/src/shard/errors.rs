@@ -154,6 +154,7 @@ pub(crate) fn from_append_error(error: &AppendError) -> ErrorCode {
     match error {
         AppendError::NotLeader { .. }
         | AppendError::NotHosted(_)
+        | AppendError::EarlierBatchFailed
         | AppendError::Overloaded(_)
         | AppendError::TooManyProducers(..) => ErrorCode::NOT_LEADER_OR_FOLLOWER,
         AppendError::NotEnoughReplicas { .. } => ErrorCode::NOT_ENOUGH_REPLICAS,

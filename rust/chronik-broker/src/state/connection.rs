@@ -5,11 +5,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
+use chronik_replica::BatchOrder;
 use chronik_security::SaslSettings;
 use chronik_wire::api::ApiKey;
 use tokio::sync::{Mutex, OwnedMutexGuard, watch};
 
 use crate::state::authentication::state::AuthenticationState;
+use crate::state::batch_streams::BatchStreams;
 use crate::state::fences::requester::Requester;
 use crate::state::internal_rpc::message::ForwardedClient;
 use crate::state::runtime::Runtime;
@@ -38,6 +40,9 @@ pub struct Connection {
     /// Held by the Produce request or commit that is about to append. The lock is fair, so requests append in arrival
     /// order.
     pub(crate) write_order: Arc<Mutex<()>>,
+    pub(crate) streams: Arc<BatchStreams>,
+    /// The order of a forwarded batch, which follows from the client's connection to the other node.
+    pub(crate) forwarded_order: Option<BatchOrder>,
     mute: Arc<MuteState>,
     is_disconnected: watch::Sender<bool>,
     /// The authentication state, including the client's principal.
@@ -69,6 +74,8 @@ impl Connection {
             is_trusted: false,
             requester: Requester::client(id),
             write_order: Arc::default(),
+            streams: Arc::default(),
+            forwarded_order: None,
             mute: Arc::default(),
             is_disconnected: watch::Sender::new(false),
             auth: Arc::default(),
@@ -121,6 +128,11 @@ impl Connection {
     /// request has come first (see `state::fences`), and do not wait for records or for other clients.
     pub fn on_disconnect(&self) {
         self.is_disconnected.send_replace(true);
+    }
+
+    /// Records whether the client has sent requests that the connection has not read or started yet.
+    pub fn set_backlog(&self, has_backlog: bool) {
+        self.streams.set_backlog(has_backlog);
     }
 
     /// Completes once the client has closed the connection.

@@ -30,7 +30,6 @@ use crate::state::internal_rpc::node_rpc::NodeRpc;
 use crate::state::local_replicas::LocalReplicas;
 use crate::state::metadata::MetadataState;
 use crate::state::quotas::ClientQuotas;
-use crate::state::rejected_batches::RejectedBatches;
 use crate::state::release::Release;
 use crate::state::schemas::node::NodeSchemas;
 use crate::state::scrub_status::SharedScrubStatus;
@@ -81,7 +80,6 @@ pub struct NodeState {
     /// The time of the last backup, and the space that running ones keep.
     pub backups: BackupStatus,
     pub(crate) quotas: ClientQuotas,
-    pub(crate) rejected_batches: Arc<RejectedBatches>,
     /// Prepares large produced batches outside the shards.
     pub(crate) batch_workers: BatchWorkers,
     pub(crate) replication_throttle: Arc<ReplicationThrottle>,
@@ -125,7 +123,6 @@ impl NodeState {
             backups: BackupStatus::default(),
             quotas: ClientQuotas::default(),
             batch_workers: BatchWorkers::new(config.shards, &config.memory),
-            rejected_batches: Arc::new(RejectedBatches::new(Arc::clone(&config.reached_limits))),
             replication_throttle: Arc::default(),
             statuses: StatusBoard::with_peers(
                 config.incarnation,

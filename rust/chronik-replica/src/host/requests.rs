@@ -14,7 +14,7 @@ use crate::config::TopicSettings;
 use crate::error::{AppendError, ReadError, ReplicaError};
 use crate::gate::{GateDeadline, GateError, GateErrorKind, GatePass, GateWait, LogPosition, Ticket};
 use crate::members::TargetMember;
-use crate::producers::{ProducerBatch, SequenceRange, VerificationGuard};
+use crate::producers::VerificationGuard;
 use crate::replica::{
     AbortedTransaction, Acks, AppendCondition, AppendReceiver, AppendRequest, Cleanup, EndMarker, EpochEnd,
     ProducerState, ReadView, Replica, TimestampedOffset,
@@ -32,26 +32,24 @@ impl Host {
         acks: Acks,
         deadline_ms: u64,
     ) -> AppendReceiver {
-        self.run_append(key, |replica, shared| {
-            let condition = AppendCondition::Unconditional;
-            replica.append(
-                AppendRequest { batch, acks, condition, deadline_ms },
-                &shared.env,
-                &mut shared.queues,
-            )
+        let condition = AppendCondition::Unconditional;
+        self.submit(key, AppendRequest { batch, acks, condition, deadline_ms, order: None })
+    }
+
+    /// Like [`Host::append`], with a condition and an order.
+    pub fn submit(&mut self, key: PartitionKey, request: AppendRequest) -> AppendReceiver {
+        let hosted = self.replicas.contains(key) || self.unopened.contains(key);
+        let append = |replica: &mut Replica, shared: &mut Shared| {
+            replica.append(request, &shared.env, &mut shared.queues)
+        };
+        self.replicas.with_replica(key, append).unwrap_or_else(|| {
+            let error = if hosted { AppendError::Storage } else { AppendError::NotHosted(key) };
+            resolved_receiver(Err(error))
         })
     }
 
-    /// Reports that the caller has rejected the producer's batch with the first sequence number `sequence`, and that
-    /// the client will retry it. If the replica does not know the producer, it rejects later batches until then.
-    pub fn expect_retry(&mut self, key: PartitionKey, producer: i64, epoch: i16, sequence: i32) {
-        let sequences = Some(SequenceRange { first: sequence, last: sequence });
-        let batch = ProducerBatch { producer, epoch, sequences, transactional: false };
-        self.replicas.with_replica(key, |replica, shared| replica.expect_retry(&batch, &shared.env));
-    }
-
     /// Checks whether a client's transactional batch must first be verified with its transaction coordinator
-    /// (KIP-890). If so, returns the guard to pass to [`Host::append_transactional`] afterwards. `None` means that
+    /// (KIP-890). If so, returns the guard for [`AppendCondition::Verified`]. `None` means that
     /// the batch can be submitted immediately.
     pub fn begin_transaction_verification(
         &mut self,
@@ -77,24 +75,6 @@ impl Host {
         self.replica(key).is_some_and(|replica| replica.is_transaction_verified(producer, epoch, guard))
     }
 
-    /// Appends a client's transactional batch, like [`Host::append`]. The batch is rejected with
-    /// [`AppendError::Unverified`] unless its transaction is already open on this partition or `guard` is
-    /// still valid. `requires_sequence_zero` is set for transaction version 2, in which a producer's first
-    /// sequence number must be 0.
-    pub fn append_transactional(
-        &mut self,
-        key: PartitionKey,
-        batch: BytesMut,
-        acks: Acks,
-        deadline_ms: u64,
-        guard: Option<VerificationGuard>,
-        requires_sequence_zero: bool,
-    ) -> AppendReceiver {
-        let condition = AppendCondition::Verified { guard, requires_sequence_zero };
-        let request = AppendRequest { batch, acks, condition, deadline_ms };
-        self.run_append(key, |replica, shared| replica.append(request, &shared.env, &mut shared.queues))
-    }
-
     /// Appends a commit or abort marker, and completes like an append with `acks=all`. A marker for a
     /// transaction that has already ended succeeds as a duplicate, without an offset.
     pub fn append_marker(
@@ -103,28 +83,13 @@ impl Host {
         marker: EndMarker,
         deadline_ms: u64,
     ) -> AppendReceiver {
-        self.run_append(key, |replica, shared| {
-            replica.append(marker.to_request(deadline_ms), &shared.env, &mut shared.queues)
-        })
+        self.submit(key, marker.to_request(deadline_ms))
     }
 
     /// Appends an entry that takes no offset. It completes once a majority of the voters has persisted it.
     pub fn append_empty_entry(&mut self, key: PartitionKey, deadline_ms: u64) -> AppendReceiver {
         let (batch, condition) = (BytesMut::new(), AppendCondition::EmptyEntry);
-        let request = AppendRequest { batch, acks: Acks::All, condition, deadline_ms };
-        self.run_append(key, |replica, shared| replica.append(request, &shared.env, &mut shared.queues))
-    }
-
-    fn run_append(
-        &mut self,
-        key: PartitionKey,
-        append: impl FnOnce(&mut Replica, &mut Shared) -> AppendReceiver,
-    ) -> AppendReceiver {
-        let hosted = self.replicas.contains(key) || self.unopened.contains(key);
-        self.replicas.with_replica(key, append).unwrap_or_else(|| {
-            let error = if hosted { AppendError::Storage } else { AppendError::NotHosted(key) };
-            resolved_receiver(Err(error))
-        })
+        self.submit(key, AppendRequest { batch, acks: Acks::All, condition, deadline_ms, order: None })
     }
 
     /// Enters the read gate. A [`GatePass`] guarantees that this replica has applied everything that was

@@ -9,16 +9,14 @@
 //! - [`PendingProducers`] exists only at the leader and covers its proposals in flight. Clients pipeline
 //!   their requests, so a batch, retry or marker must be validated against both layers.
 //!
-//! Two more structures are local to a replica. [`Verifications`] guards the time between verifying a
-//! transaction with its coordinator and appending its first batch. [`ExpectedRetries`] remembers the rejected
-//! first batches of unknown producers.
+//! [`Verifications`] is local to a replica too. It guards the time between verifying a transaction with its coordinator and
+//! appending its first batch.
 //!
 //! The replicated state never reads a clock; producers expire through control entries.
 
 mod aborted;
 pub(crate) mod capacity;
 mod check;
-mod expected_retries;
 mod pending;
 mod snapshot;
 mod table;
@@ -26,7 +24,6 @@ mod verifications;
 
 pub(crate) use aborted::{AbortedRange, AbortedTransactions};
 pub(crate) use check::{BatchDecision, MarkerDecision, check_marker};
-pub(crate) use expected_retries::ExpectedRetries;
 pub(crate) use pending::{BatchRejection, OriginalBatch, PendingProducers};
 pub(crate) use table::AppliedProducers;
 pub use verifications::VerificationGuard;

@@ -77,13 +77,14 @@ use crate::gate::{GateDeadline, GateError, GatePass, LogPosition, Ticket};
 use crate::ids::{MemberId, epoch_of};
 use crate::members::Membership;
 use crate::memory::Charge;
-use crate::producers::{ProducerBatch, VerificationGuard};
+use crate::producers::VerificationGuard;
 use crate::shared::{Environment, Shared, WorkQueues};
 use crate::snapshot::ReplicatedState;
 use raft_member::RaftMember;
 
-pub use appends::{Acks, AppendReceiver, Appended};
-pub(crate) use appends::{AppendCondition, AppendRequest};
+pub use appends::{
+    Acks, AppendCondition, AppendReceiver, AppendRequest, Appended, BatchOrder, BatchState, BatchStatus,
+};
 pub use leader::FollowerProgress;
 pub use maintenance::Cleanup;
 pub use read::{EpochEnd, ReadView, Role, TimestampedOffset};
@@ -268,12 +269,7 @@ impl Replica {
         queues: &mut WorkQueues,
     ) -> AppendReceiver {
         let is_stalled = self.readies.is_stalled(&self.member);
-        self.appends.enqueue(request, is_stalled, &self.state.producers, &mut self.member, env, queues)
-    }
-
-    /// Expects the retry of a batch that was rejected before it reached this replica.
-    pub(crate) fn expect_retry(&mut self, batch: &ProducerBatch, env: &Environment) {
-        self.appends.expect_retry(batch, &self.state.producers, env.now_ms);
+        self.appends.enqueue(request, is_stalled, &mut self.member, env, queues)
     }
 
     /// Returns a guard if the producer's transaction must be verified with its coordinator before a batch is

@@ -74,7 +74,7 @@ impl Replica {
     }
 
     fn end_leadership(&mut self, hint: Option<NodeId>, shared: &mut Shared) {
-        self.appends.end_leadership(hint, &self.state.producers, &shared.env);
+        self.appends.end_leadership(hint, &shared.env);
         self.followers.end_leadership();
         self.reset_leader_state();
         let member = &self.member;

@@ -69,10 +69,10 @@ impl Replica {
         env: &Environment,
         outbox: &mut Outbox,
     ) {
-        let Replica { member, state, read_index, appends, .. } = self;
+        let Replica { member, read_index, appends, .. } = self;
         read_index.fail_all_reads(gate_error, member, env);
         read_index.reject_all_requests(hint, member, env, outbox);
-        appends.fail_all(queued_error, &state.producers, env);
+        appends.fail_all(queued_error, env);
         env.board.wake_watches(self.key());
     }
 

@@ -40,7 +40,7 @@ impl EndMarker {
             .build_mut()
             .expect("a batch with one small uncompressed record can always be built");
         let condition = AppendCondition::Marker { bumps_epoch: self.bumps_epoch };
-        AppendRequest { batch, acks: Acks::All, condition, deadline_ms }
+        AppendRequest { batch, acks: Acks::All, condition, deadline_ms, order: None }
     }
 }
 

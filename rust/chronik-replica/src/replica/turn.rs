@@ -215,14 +215,14 @@ impl Replica {
         }
         if let Some(target) = member.transferee() {
             let error = AppendError::NotLeader { hint: node_of(target) };
-            return appends.fail_queued(&error, &state.producers, &shared.env);
+            return appends.fail_queued(&error, &shared.env);
         }
         if !appends.is_queue_empty()
             && !member.disk_budget.has_space_to_append(appends.queued_bytes(), &shared.env)
         {
             member.disk_budget.record_disk_full(&shared.env);
             shared.env.disk_space.on_append_rejected(appends.queued_bytes());
-            appends.fail_queued(&AppendError::Storage, &state.producers, &shared.env);
+            appends.fail_queued(&AppendError::Storage, &shared.env);
         }
         let isr_size =
             1 + followers.isr.in_sync_followers(settings.replica_lag_max_ms, shared.env.now_ms).count();

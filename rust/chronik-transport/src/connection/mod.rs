@@ -146,6 +146,8 @@ where
         frame_since: now,
         write_since: now,
         read_blocked_since: None,
+        is_behind_client: false,
+        has_backlog: false,
         has_new_response: false,
         turn_bytes: 0,
     };
@@ -186,6 +188,10 @@ struct Session<T, S, D> {
     write_since: Duration,
     /// Since when the socket has had nothing to read. `None` while the broker applies backpressure.
     read_blocked_since: Option<Duration>,
+    /// Whether backpressure has stopped the reads since the socket was last empty.
+    is_behind_client: bool,
+    /// The last value that was passed to `Service::set_backlog`.
+    has_backlog: bool,
     has_new_response: bool,
     /// The bytes that the current poll has read and written.
     turn_bytes: usize,
@@ -288,10 +294,18 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service, D: Driver> Session<T, S, D> 
         {
             progress = true;
             let bytes = frame.len();
+            self.report_backlog(self.has_backlog || self.pipeline.has_waiting());
             let execution = self.service.execute(frame);
             self.pipeline.start(context, class, bytes, execution);
         }
+        self.report_backlog(self.is_behind_client || self.pipeline.has_waiting());
         progress
+    }
+
+    fn report_backlog(&mut self, has_backlog: bool) {
+        if std::mem::replace(&mut self.has_backlog, has_backlog) != has_backlog {
+            self.service.set_backlog(has_backlog);
+        }
     }
 
     /// Writes as much as the socket accepts, up to the limit per turn. Returns true if any bytes were written or
@@ -335,12 +349,16 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service, D: Driver> Session<T, S, D> 
             // because nothing else would notice a client that has gone.
             if !self.pipeline.is_empty() {
                 self.frame_since = self.now;
+                self.is_behind_client = true;
+                self.report_backlog(true);
             }
             return false;
         }
         match self.input.poll_read(context, &mut self.stream) {
             Poll::Pending => {
                 self.read_blocked_since = blocked_since.or(Some(self.now));
+                self.is_behind_client &= self.input.has_partial_frame();
+                self.report_backlog(self.is_behind_client || self.pipeline.has_waiting());
                 // Tokio also suspends the read of a task that has used up its turn, even if the client has gone.
                 if self.writable && tokio::task::coop::has_budget_remaining() {
                     self.service.on_client_present();

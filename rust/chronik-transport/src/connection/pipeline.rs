@@ -62,6 +62,11 @@ impl Pipeline {
         self.waiting.is_empty() && self.started.is_empty()
     }
 
+    /// Whether a request has been received but not started.
+    pub(crate) fn has_waiting(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+
     /// Removes and returns the oldest waiting request if the ordering rules allow it to start now.
     pub(crate) fn take_startable(&mut self) -> Option<(RequestClass, Bytes)> {
         let (class, _) = self.waiting.front()?;

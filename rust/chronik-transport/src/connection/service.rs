@@ -21,6 +21,8 @@ pub trait Service {
     fn execute(&self, frame: Bytes) -> RequestFuture;
     /// Reports that the connection is open and has nothing more to read.
     fn on_client_present(&self) {}
+    /// Reports whether the client has sent requests that the connection has not read or started yet.
+    fn set_backlog(&self, _has_backlog: bool) {}
     /// Reports that the client has disconnected, so that its requests stop waiting.
     fn on_disconnect(&self) {}
 }
@@ -66,6 +68,10 @@ impl<F: Fn(&Rc<Connection>, &Bytes) -> G, G: 'static> Service for BrokerService<
 
     fn on_client_present(&self) {
         self.broker.on_client_present(&self.connection);
+    }
+
+    fn set_backlog(&self, has_backlog: bool) {
+        self.connection.set_backlog(has_backlog);
     }
 
     fn on_disconnect(&self) {

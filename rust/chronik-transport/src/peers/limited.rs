@@ -148,6 +148,7 @@ mod tests {
         PeerMessage::Node(NodeMessage::ForwardRequest {
             call_id: 1,
             fence: None,
+            order: None,
             client: None,
             frame: vec![0; 991].into(),
         })

@@ -325,6 +325,7 @@ mod tests {
         PeerMessage::Node(NodeMessage::ForwardRequest {
             call_id: 1,
             fence: None,
+            order: None,
             client: None,
             frame: Bytes::from(vec![7; 200 << 10]),
         })

@@ -35,8 +35,6 @@ pub(crate) enum Fact {
     Error(ErrorCode),
     /// The previous batch of the partition was in flight on the same connection, and got a retriable error.
     BehindFailedBatch,
-    /// An earlier batch of the partition got an error so recently that a node may still expect its retry, which has succeeded.
-    AfterRecentRetry,
     /// The log lacks the batch, although the leader has accepted a later one of the producer.
     BatchSkipped,
     /// No batch of the producer had succeeded in the partition yet.

@@ -22,36 +22,6 @@ pub struct KnownFault {
 /// All known faults. A finding belongs to the first one that it matches.
 pub const KNOWN_FAULTS: &[KnownFault] = &[
     KnownFault {
-        name: "forgotten-producer-skips-a-forwarded-batch",
-        rules: &["lost-write", "out-of-sequence"],
-        facts: &[Fact::Pinned, Fact::BatchSkipped, Fact::ProducerMayHaveExpired],
-    },
-    KnownFault {
-        name: "new-producer-skips-its-first-batch",
-        rules: &["lost-write", "out-of-sequence"],
-        facts: &[Fact::Pinned, Fact::BatchSkipped, Fact::BeforeFirstSuccess],
-    },
-    KnownFault {
-        name: "forwarded-batch-overtakes-a-failed-one",
-        rules: &["out-of-sequence"],
-        facts: &[Fact::Pinned, Fact::BehindFailedBatch],
-    },
-    KnownFault {
-        name: "leader-rejects-the-batch-behind-a-failed-one",
-        rules: &["out-of-sequence"],
-        facts: &[Fact::Ordinary, Fact::BehindFailedBatch],
-    },
-    KnownFault {
-        name: "leader-expects-a-retry-that-went-elsewhere",
-        rules: &["out-of-sequence"],
-        facts: &[Fact::AfterRecentRetry, Fact::ProducerMayHaveExpired],
-    },
-    KnownFault {
-        name: "sequence-error-makes-librdkafka-write-twice",
-        rules: &["duplicate"],
-        facts: &[Fact::ResentAfterSequenceError],
-    },
-    KnownFault {
         name: "lost-message-stalls-a-pinned-producer",
         rules: &["slow-recovery"],
         facts: &[Fact::Pinned, Fact::SentDuringFault, Fact::EndedWithTimeout],

@@ -12,8 +12,7 @@
 //!    confirmed that the partition belongs to the transaction (KIP-890; see `produce/verification`).
 //! 4. It waits for the acknowledgements that `acks` requires, and responds.
 //!
-//! A batch that is rejected here with a retriable error is remembered, so that its producer's later batches
-//! cannot be appended before the retry (see `state/rejected_batches`).
+//! After a retriable error, the partition's later batches on the connection fail too (see `state/batch_streams`).
 //!
 //! Partitions fail independently. With `acks=0` there is no response, and a failure closes the connection. On
 //! the pinned address, a batch for a partition with another leader is forwarded to that leader.
@@ -39,16 +38,18 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use chronik_metadata::{MetaImage, SchemaValidation};
 use chronik_mutants::{Mutant, is_injected};
-use chronik_replica::{Acks, AppendError, Charge, MemoryUse};
+use chronik_replica::{Acks, AppendCondition, AppendError, AppendRequest, BatchState, Charge, MemoryUse};
 use chronik_wire::api::ApiKey;
 use chronik_wire::batch::{BatchHeader, BatchView, into_mutable};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::{ErrorResponse, RequestedTopics, TopicNameOrId};
+use chronik_wire::level::Level;
 use chronik_wire::messages::common::LeaderIdAndEpoch;
 use chronik_wire::messages::produce::{
     PartitionProduceResponse, ProduceRequest, ProduceResponse, TopicProduceResponse,
 };
 use chronik_wire::types::{NodeId, Offset};
+use futures_util::future::join_all;
 use smallvec::SmallVec;
 
 use super::{Context, HandlerResult};
@@ -59,17 +60,17 @@ use crate::api::produce::transactional;
 use crate::limits;
 use crate::shard::errors;
 use crate::shard::metadata::lookup::{PartitionLookupError, ResolvedPartition};
-use crate::shard::produce::forwarded::BatchToForward;
+use crate::shard::produce::forwarded::{BatchToForward, forwarded_order};
 use crate::shard::produce::pending::{AppendStart, PendingBatch, start_transactional_append};
 use crate::shard::produce::record_rules::{BatchRejection, PrepareResult, ProducedBatch};
 use crate::shard::produce::schema_validator::RequestValidation;
 use crate::shard::produce::verification::ProduceTransaction;
+use crate::state::batch_streams::{StreamPosition, StreamRequest};
 use crate::state::connection::CloseReason;
 use crate::state::counters::{add, increment};
 use crate::state::interception::faults::Faults;
 use crate::state::interception::subject::{Subject, topic_name};
 use crate::state::quotas::QuotaType;
-use crate::state::rejected_batches::BatchPosition;
 use crate::state::runtime::timeout_at;
 
 const BY_ID_FROM: i16 = 13;
@@ -83,6 +84,15 @@ struct AppendOptions {
     transaction: Option<ProduceTransaction>,
     /// The faults that a test's interceptions inject into this request.
     faults: Faults,
+    /// Whether the cluster level lets a forwarded batch name the one before it.
+    links_forwarded_batches: bool,
+}
+
+/// The batches of a request, in its order.
+struct Batches<'a> {
+    streams: StreamRequest<'a>,
+    positions: SmallVec<StreamPosition, 2>,
+    pending: Vec<PendingBatch>,
 }
 
 /// Where and how a batch is appended.
@@ -90,8 +100,6 @@ struct Destination {
     target: ResolvedPartition,
     /// Set if the batch must be forwarded to this leader.
     forward_to: Option<NodeId>,
-    /// `None` unless the producer is idempotent.
-    position: Option<BatchPosition>,
     append_time_ms: i64,
 }
 
@@ -104,7 +112,11 @@ struct DeferredBatch {
 }
 
 pub(crate) async fn handle(mut context: Context, request: ProduceRequest) -> HandlerResult<ProduceResponse> {
-    let version = context.version;
+    let (version, streams) = (context.version, Arc::clone(&context.connection.streams));
+    if streams.is_full() {
+        return Err(CloseReason::CannotRespond("too many failed batches await their retry; connect again"));
+    }
+    let streams = streams.begin_request();
     // The requests of one connection hold this lock one at a time until they have submitted their batches. A request
     // that is delayed by a test, or waits for metadata, the Schema Registry or the transaction coordinator, is
     // therefore not overtaken by a later one.
@@ -136,26 +148,45 @@ pub(crate) async fn handle(mut context: Context, request: ProduceRequest) -> Han
         deadline_ms: context.deadline_ms(request.timeout_ms.max(limits::QUORUM_WAIT_MS_MIN)),
         transaction: ProduceTransaction::from_request(&request, version),
         faults,
+        links_forwarded_batches: context.connection.pinned
+            && context.broker.node.membership.active_level() >= Level::V9,
     };
     let (partitions, mut records) = flatten_partitions(request, version);
     if partitions.len() > limits::REQUEST_PARTITIONS_MAX {
         return Err(CloseReason::TooManyItems("too many partitions in Produce request"));
     }
-    let (pending, _growth) = start_appends(&context, &partitions, &mut records, &options).await;
-    // A leader accepts any sequence number from an unknown producer, so the second batch would take the place of a first
-    // one that is lost between the nodes. Later requests therefore wait for the result of a forwarded first batch.
-    let _order_guard = order_guard.filter(|_| {
-        pending.iter().any(|batch_state| matches!(batch_state, PendingBatch::Forwarded(.., Some(_))))
-    });
-    match pending.iter().find(|batch_state| !matches!(batch_state, PendingBatch::Rejected(_))) {
+    let mut batches = Batches { streams, positions: SmallVec::new(), pending: Vec::new() };
+    let _growth = start_appends(&context, &partitions, &mut records, &mut batches, &options).await;
+    let forwards =
+        batches.pending.iter().any(|batch_state| matches!(batch_state, PendingBatch::Forwarded(..)));
+    let _order_guard = order_guard.filter(|_| forwards && !options.links_forwarded_batches);
+    match batches.pending.iter().find(|batch_state| !matches!(batch_state, PendingBatch::Rejected(_))) {
         Some(PendingBatch::Forwarded(..)) => context.add_trace_step("is forwarded to the leader"),
         Some(_) if acks == Acks::All => context.add_trace_step("waits for a majority of the replicas"),
         _ => {}
     }
 
-    let mut results = Vec::with_capacity(pending.len());
-    for ((topic, partition), batch_state) in partitions.into_iter().zip(pending) {
-        results.push((topic, finish_append(&context, partition, batch_state).await));
+    let mut results = Vec::with_capacity(partitions.len());
+    let finish = |(((topic, partition), batch_state), position): (
+        ((TopicNameOrId, i32), PendingBatch),
+        &StreamPosition,
+    )| {
+        let (context, streams, position) = (&context, &batches.streams, position.clone());
+        async move {
+            let result = finish_append(context, (streams, &position), partition, batch_state).await;
+            streams
+                .finish(&position, Some(result.error_code).filter(|code| position.is_retried_after(*code)));
+            (topic, result)
+        }
+    };
+    let finishing = partitions.into_iter().zip(batches.pending).zip(&batches.positions).map(finish);
+    if forwards {
+        // A forwarded batch notices that it is lost only while it is awaited.
+        results = Box::pin(join_all(finishing)).await;
+    } else {
+        for result in finishing {
+            results.push(result.await);
+        }
     }
     if options.faults.has_errors() {
         inject_errors(&context.broker.node.image(), &options.faults, &mut results);
@@ -199,23 +230,25 @@ fn flatten_partitions(
     (partitions, records)
 }
 
-/// Submits every batch to its replica. Small batches of known topics are submitted before the first suspension. Also
-/// returns the memory by which recompression has enlarged the batches.
+/// Submits every batch to its replica. Small batches of known topics are submitted before the first suspension. Returns the
+/// memory by which recompression has enlarged the batches.
 async fn start_appends(
     context: &Context,
     partitions: &[(TopicNameOrId, i32)],
     records: &mut [Option<Bytes>],
+    batches: &mut Batches<'_>,
     options: &AppendOptions,
-) -> (Vec<PendingBatch>, Option<Charge>) {
-    let positions: SmallVec<Option<BatchPosition>, 4> = (partitions.iter().zip(&*records))
-        .map(|((topic, partition), batch)| BatchPosition::read(topic, *partition, batch.as_deref()?))
-        .collect();
+) -> Option<Charge> {
+    for ((topic, partition), batch) in partitions.iter().zip(&*records) {
+        let mut position = batches.streams.push(topic, *partition, batch.as_deref());
+        position.order = context.connection.forwarded_order.clone().unwrap_or(position.order);
+        batches.positions.push(position);
+    }
     let (mut deferred, mut cost) = (Vec::new(), 0);
     let started =
         context.broker.lookup.resolve_partitions(options.deadline_ms, partitions, |index, image, target| {
             let records = records.get_mut(index).and_then(Option::take);
-            let position = positions.get(index).copied().flatten();
-            let (destination, mut batch) = match admit(context, image, target, records, position, options) {
+            let (destination, mut batch) = match admit(context, image, target, records, options) {
                 Ok(admitted) => admitted,
                 Err(rejection) => return PendingBatch::Rejected(rejection),
             };
@@ -223,7 +256,9 @@ async fn start_appends(
             let must_wait = context.connection.is_forwarded || batch.settings.schema_validation.is_some();
             if !must_wait && deferred.is_empty() && cost <= limits::PRODUCE_COST_PER_TURN {
                 match batch.prepare_if_small() {
-                    Ok(prepared) => return route(context, destination, prepared, options),
+                    Ok(prepared) => {
+                        return route(context, (destination, &batches.positions[index]), prepared, options);
+                    }
                     Err(large) => batch = large,
                 }
             }
@@ -235,25 +270,30 @@ async fn start_appends(
         PartitionLookupError::Unknown(code) => PendingBatch::Rejected(code.into()),
         PartitionLookupError::Unconfirmed => PendingBatch::Rejected(ErrorCode::NOT_LEADER_OR_FOLLOWER.into()),
     };
-    let mut pending: Vec<PendingBatch> =
+    batches.pending =
         started.await.into_iter().map(|started| started.unwrap_or_else(reject_absent)).collect();
     let mut growth = None;
     if !deferred.is_empty() {
-        growth = Some(Box::pin(submit_deferred(context, deferred, &mut pending, options)).await);
+        growth = Some(Box::pin(submit_deferred(context, deferred, batches, options)).await);
     }
-    if let Some(transaction) = &options.transaction {
-        // Box the future below, because it would otherwise enlarge the future of every Produce request.
-        let AppendOptions { acks, deadline_ms, .. } = *options;
-        Box::pin(transactional::verify_and_append(transaction, context, &mut pending, acks, deadline_ms))
-            .await;
-    }
-    for (batch_state, position) in pending.iter().zip(positions) {
-        if let (PendingBatch::Rejected(rejection), Some(position)) = (batch_state, position) {
-            let now_ms = context.broker.runtime.now_ms();
-            context.broker.node.rejected_batches.remember(position, rejection.code, now_ms);
+    verify_transaction(context, &mut batches.pending, options).await;
+    for (batch_state, position) in batches.pending.iter().zip(&batches.positions) {
+        // An injected error stands for one of Kafka, which appends the later batches of a producer that is not idempotent.
+        if let PendingBatch::Rejected(rejection) = batch_state
+            && (!position.is_retried_after(rejection.code)
+                || (options.faults.has_errors() && !position.is_idempotent()))
+        {
+            batches.streams.skip(position);
         }
     }
-    (pending, growth)
+    growth
+}
+
+async fn verify_transaction(context: &Context, pending: &mut [PendingBatch], options: &AppendOptions) {
+    if let Some(transaction) = &options.transaction {
+        // Box the future below, because it would otherwise enlarge the future of every Produce request.
+        Box::pin(transactional::verify_and_append(transaction, context, pending, options.deadline_ms)).await;
+    }
 }
 
 /// Checks that the client may append to the partition, and finds the node that does so.
@@ -262,7 +302,6 @@ fn admit(
     image: &Arc<MetaImage>,
     target: ResolvedPartition,
     records: Option<Bytes>,
-    position: Option<BatchPosition>,
     options: &AppendOptions,
 ) -> Result<(Destination, ProducedBatch), BatchRejection> {
     let (topic, partition) = (&*target.topic.name, Some(target.key.partition.0));
@@ -270,6 +309,9 @@ fn admit(
         options.faults.error_for(topic, partition).filter(|_| options.faults.rejects(topic, partition))
     {
         return Err(code.into());
+    }
+    if context.version >= BY_ID_FROM {
+        context.permissions.authorize_topic(topic)?;
     }
     if target.topic.is_internal() {
         let message = Some(format!("Cannot append to internal topic {topic}"));
@@ -288,16 +330,13 @@ fn admit(
         (leader != node.config.node).then_some(leader)
     };
     let forward_to = context.connection.pinned.then(remote_leader).flatten();
-    Ok((
-        Destination { target, forward_to, position, append_time_ms: batch.append_time_ms().unwrap_or(-1) },
-        batch,
-    ))
+    Ok((Destination { target, forward_to, append_time_ms: batch.append_time_ms().unwrap_or(-1) }, batch))
 }
 
 /// Submits a valid batch to the local replica, or forwards it to the leader on the pinned address.
 fn route(
     context: &Context,
-    destination: Destination,
+    (destination, position): (Destination, &StreamPosition),
     prepared: PrepareResult,
     options: &AppendOptions,
 ) -> PendingBatch {
@@ -309,15 +348,13 @@ fn route(
         // A transactional batch requires a transactional id in the request.
         return PendingBatch::Rejected(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED.into());
     }
-    let Destination { target, position, forward_to: Some(leader), .. } = destination else {
-        return submit(context, destination, batch, header, options);
+    let Destination { target, forward_to: Some(leader), .. } = destination else {
+        return submit(context, (destination, position), batch, header, options);
     };
-    let (now_ms, delay_ms) = (context.broker.runtime.now_ms(), options.faults.total_delay_ms());
-    let rejected = &context.broker.node.rejected_batches;
-    if position.and_then(|position| rejected.find_awaited_retry(position, now_ms, delay_ms)).is_some() {
-        // Only the leader knows whether the retry has arrived by another route, so the error must be retriable.
+    if !options.links_forwarded_batches && position.order.previous_state() != BatchState::Stored {
         return PendingBatch::Rejected(ErrorCode::NOT_LEADER_OR_FOLLOWER.into());
     }
+    let (now_ms, incarnation) = (context.broker.runtime.now_ms(), context.broker.node.config.incarnation);
     let forwarded = BatchToForward {
         key: target.key,
         topic: Arc::clone(&target.topic.name),
@@ -325,21 +362,22 @@ fn route(
         batch: batch.freeze(),
         acks: options.acks,
         connection: context.connection.id,
+        order: options
+            .links_forwarded_batches
+            .then(|| forwarded_order(incarnation, context.connection.id, position)),
     };
     match forwarded.send(&context.broker.peers, leader, now_ms, options.deadline_ms) {
-        Some(forwarded) => {
-            PendingBatch::Forwarded(target, forwarded, position.filter(|_| header.base_sequence == 0))
-        }
+        Some(forwarded) => PendingBatch::Forwarded(target, forwarded),
         None => PendingBatch::Rejected(ErrorCode::NOT_LEADER_OR_FOLLOWER.into()),
     }
 }
 
-/// Prepares and submits the deferred batches in order, and replaces their entries in `pending`. Returns the memory by which
+/// Prepares and submits the deferred batches in order, and replaces their entries in `batches`. Returns the memory by which
 /// recompression has enlarged them.
 async fn submit_deferred(
     context: &Context,
     deferred: Vec<DeferredBatch>,
-    pending: &mut [PendingBatch],
+    batches: &mut Batches<'_>,
     options: &AppendOptions,
 ) -> Charge {
     if deferred.iter().any(|deferred| schema_validation(&deferred.destination, &deferred.batch).is_some()) {
@@ -348,14 +386,15 @@ async fn submit_deferred(
     let (node, validator) = (&context.broker.node, &context.broker.schema_validator);
     let (mut validation, mut cost) = (validator.begin_request(node, options.deadline_ms), 0);
     let mut growth = node.config.memory.charge(MemoryUse::Requests, 0);
+    // The position and the partition of each batch that has grown.
+    let mut grown = Vec::new();
     for DeferredBatch { index, destination, batch } in deferred {
         if batch.may_grow() && growth.bytes() > node.config.memory.available(MemoryUse::Requests) {
-            // Waiting could not end, because this request releases its memory only with its response.
-            let message = "recompressing a request's batches needs too much memory, so the client must retry some \
-                           of them; use the topic's codec in the producer, or raise --memory-limit";
+            let message = "recompressing a request's batches needs too much memory, so some of them wait; use the \
+                           topic's codec in the producer, or raise --memory-limit";
             node.config.reached_limits.record("request_memory", message);
-            pending[index] = PendingBatch::Rejected(ErrorCode::NOT_LEADER_OR_FOLLOWER.into());
-            continue;
+            Box::pin(finish_early(context, std::mem::take(&mut grown), batches, options)).await;
+            growth.set(0);
         }
         let _order_guard = if context.connection.is_forwarded {
             Some(validator.lock_forwarded_order(&destination.target.topic.name).await)
@@ -372,9 +411,30 @@ async fn submit_deferred(
             prepare_deferred(context, &destination, batch, &mut validation, options.deadline_ms).await;
         let stored_bytes = prepared.as_ref().map_or(0, |(batch, _)| batch.len());
         growth.set(growth.bytes() + stored_bytes.saturating_sub(received_bytes));
-        pending[index] = route(context, destination, prepared, options);
+        if stored_bytes > received_bytes {
+            grown.push((index, destination.target.key.partition.0));
+        }
+        batches.pending[index] = route(context, (destination, &batches.positions[index]), prepared, options);
     }
     growth
+}
+
+/// Waits for the results of some submitted batches, which releases their memory.
+async fn finish_early(
+    context: &Context,
+    submitted: Vec<(usize, i32)>,
+    batches: &mut Batches<'_>,
+    options: &AppendOptions,
+) {
+    verify_transaction(context, &mut batches.pending, options).await;
+    for (index, partition) in submitted {
+        let batch_state =
+            std::mem::replace(&mut batches.pending[index], PendingBatch::Finished(Box::default()));
+        let result =
+            finish_append(context, (&batches.streams, &batches.positions[index]), partition, batch_state)
+                .await;
+        batches.pending[index] = PendingBatch::Finished(Box::new(result));
+    }
 }
 
 /// Only the leader validates schemas.
@@ -410,12 +470,12 @@ async fn prepare_deferred(
 /// Submits a batch to the local replica.
 fn submit(
     context: &Context,
-    destination: Destination,
+    (destination, position): (Destination, &StreamPosition),
     batch: BytesMut,
     header: BatchHeader,
     options: &AppendOptions,
 ) -> PendingBatch {
-    let Destination { target, position, append_time_ms, .. } = destination;
+    let Destination { target, append_time_ms, .. } = destination;
     let (key, transactional) = (target.key, header.attributes.is_transactional());
     let (acks, deadline_ms) = (options.acks, options.deadline_ms);
     let needs_verification = options
@@ -423,8 +483,8 @@ fn submit(
         .as_ref()
         .is_some_and(|transaction| transaction.adds_partitions || context.broker.transactions.is_enabled());
     let records_and_bytes = (usize::try_from(header.record_count).unwrap_or(0), batch.len());
-    let (now_ms, delay_ms) = (context.broker.runtime.now_ms(), options.faults.total_delay_ms());
-    let ordering = position.map(|position| (position, Arc::clone(&context.broker.node.rejected_batches)));
+    let (condition, order) = (AppendCondition::Unconditional, Some(position.order.clone()));
+    let request = AppendRequest { batch, acks, condition, deadline_ms, order };
     let requester = &context.connection.requester;
     let fence = requester
         .batch_subjects()
@@ -435,18 +495,10 @@ fn submit(
         {
             return AppendStart::Late;
         }
-        // This runs on the replica's shard, so that the replica cannot be opened between the check and the append.
-        if let Some((position, rejected)) = ordering {
-            if host.replica(key).is_none() {
-                rejected.remember(position, ErrorCode::NOT_LEADER_OR_FOLLOWER, now_ms);
-            } else if let Some(retry) = rejected.find_awaited_retry(position, now_ms, delay_ms) {
-                host.expect_retry(key, header.producer_id, retry.epoch, retry.sequence);
-            }
-        }
         if transactional && needs_verification {
-            start_transactional_append(host, key, batch, &header, acks, deadline_ms)
+            start_transactional_append(host, key, request, &header)
         } else {
-            AppendStart::Appending(host.append(key, batch, acks, deadline_ms))
+            AppendStart::Appending(host.submit(key, request))
         }
     });
     PendingBatch::Appending { target, reply, records_and_bytes, append_time_ms }
@@ -461,6 +513,7 @@ fn copy_if_small_part_of_frame(records: Bytes, frame_bytes: usize) -> Bytes {
 /// Waits for the outcome of one batch, updates the counters and builds the partition's result.
 async fn finish_append(
     context: &Context,
+    (streams, position): (&StreamRequest<'_>, &StreamPosition),
     partition: i32,
     batch_state: PendingBatch,
 ) -> PartitionProduceResponse {
@@ -471,12 +524,17 @@ async fn finish_append(
             counters.count_partition_error(rejection.code);
             return error_result(partition, rejection);
         }
-        PendingBatch::Forwarded(target, forwarded, first_batch) => {
+        PendingBatch::Finished(result) => return *result,
+        PendingBatch::Forwarded(target, forwarded) => {
             increment(&counters.produces_forwarded);
-            let result = forwarded.wait_for_result(target.key).await;
-            if let Some(position) = first_batch {
-                let now_ms = context.broker.runtime.now_ms();
-                context.broker.node.rejected_batches.remember(position, result.error_code, now_ms);
+            let mut result = forwarded.wait_for_result(target.key).await;
+            if result.error_code.is_none() {
+                position.order.own.set(BatchState::Stored);
+            } else if result.error_code == ErrorCode::NOT_LEADER_OR_FOLLOWER
+                && position.previous_number.is_some()
+            {
+                // The leader does not know why the previous batch is missing.
+                result.error_code = streams.error_behind_failure(position);
             }
             return result;
         }
@@ -519,11 +577,15 @@ async fn finish_append(
             if matches!(error, AppendError::Overloaded(_)) {
                 context.broker.node.config.reached_limits.record("pending_appends", &error);
             }
-            let mut response = error_result(partition, errors::from_append_error(&error).into());
-            counters.count_partition_error(response.error_code);
-            // A full partition is still led here. franz-go takes any hint for a move, and retries without a backoff.
-            let is_full = matches!(error, AppendError::Overloaded(_) | AppendError::TooManyProducers(..));
-            if response.error_code == ErrorCode::NOT_LEADER_OR_FOLLOWER && !is_full {
+            let code = match error {
+                AppendError::EarlierBatchFailed => streams.error_behind_failure(position),
+                _ => errors::from_append_error(&error),
+            };
+            let mut response = error_result(partition, code.into());
+            counters.count_partition_error(code);
+            // After other errors, the partition may still be led here. franz-go takes any hint for a move, and retries
+            // without a backoff.
+            if matches!(error, AppendError::NotLeader { .. } | AppendError::NotHosted(_)) {
                 response.current_leader = current_leader_hint(&context.broker.node.view, target.key);
             }
             response.error_message = Some(error.to_string());

@@ -6,8 +6,7 @@
 
 use std::sync::Arc;
 
-use bytes::BytesMut;
-use chronik_replica::Acks;
+use chronik_replica::{AppendCondition, AppendRequest};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::PartitionKey;
 
@@ -25,7 +24,7 @@ struct UnverifiedBatch {
     index: usize,
     key: PartitionKey,
     topic: Arc<str>,
-    batch: BytesMut,
+    request: Box<AppendRequest>,
     unverified: PendingVerification,
 }
 
@@ -35,7 +34,6 @@ pub(crate) async fn verify_and_append(
     transaction: &ProduceTransaction,
     context: &Context,
     pending: &mut [PendingBatch],
-    acks: Acks,
     deadline_ms: u64,
 ) {
     let waiting = take_unverified(pending).await;
@@ -57,22 +55,20 @@ pub(crate) async fn verify_and_append(
     };
     increment(&context.broker.node.counters.transactions_verified);
     let mut codes = context.broker.transactions.verify_partitions(&check, deadline_ms).await.into_iter();
-    for UnverifiedBatch { index, key, batch, unverified, .. } in to_verify {
+    for UnverifiedBatch { index, key, request, unverified, .. } in to_verify {
         match codes.next().unwrap_or(ErrorCode::COORDINATOR_NOT_AVAILABLE) {
             ErrorCode::NONE => {
                 // A request that adds its own partitions uses transaction version 2, in which the first
                 // sequence number must be 0.
-                let (guard, from_zero) = (Some(unverified.guard), transaction.adds_partitions);
-                let started = context.broker.hosts.run_on_host(key, move |host| {
-                    AppendStart::Appending(host.append_transactional(
-                        key,
-                        batch,
-                        acks,
-                        deadline_ms,
-                        guard,
-                        from_zero,
-                    ))
-                });
+                let condition = AppendCondition::Verified {
+                    guard: Some(unverified.guard),
+                    requires_sequence_zero: transaction.adds_partitions,
+                };
+                let request = AppendRequest { condition, ..*request };
+                let started = context
+                    .broker
+                    .hosts
+                    .run_on_host(key, move |host| AppendStart::Appending(host.submit(key, request)));
                 if let Some(PendingBatch::Appending { reply, .. }) = pending.get_mut(index) {
                     *reply = started;
                 }
@@ -95,9 +91,9 @@ async fn take_unverified(pending: &mut [PendingBatch]) -> Vec<UnverifiedBatch> {
         let PendingBatch::Appending { target, reply, .. } = batch_state else { continue };
         let started = std::mem::replace(reply, HostReply::Local(None)).await;
         match started {
-            Ok(AppendStart::Unverified(batch, unverified)) => {
+            Ok(AppendStart::Unverified(request, unverified)) => {
                 let (key, topic) = (target.key, Arc::clone(&target.topic.name));
-                waiting.push(UnverifiedBatch { index, key, topic, batch, unverified });
+                waiting.push(UnverifiedBatch { index, key, topic, request, unverified });
             }
             started => *reply = HostReply::Local(started.ok()),
         }

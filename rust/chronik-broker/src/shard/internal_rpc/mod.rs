@@ -6,4 +6,5 @@ pub(crate) mod peer_calls;
 pub(crate) mod peer_requests;
 pub(crate) mod replica_queries;
 pub(crate) mod replica_survey;
+mod served_calls;
 mod set_aside_survey;

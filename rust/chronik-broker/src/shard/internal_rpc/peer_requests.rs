@@ -5,12 +5,11 @@
 //! it endlessly.
 
 use std::cell::RefCell;
-use std::collections::VecDeque;
 use std::rc::Rc;
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
-use chronik_sorted::{SortedMap, SortedSet};
+use chronik_sorted::SortedMap;
 use chronik_wire::api::Request;
 use chronik_wire::codec::Writer;
 use chronik_wire::error_code::ErrorCode;
@@ -20,11 +19,13 @@ use chronik_wire::types::{NodeId, PartitionKey};
 use tokio::sync::Mutex;
 
 use super::peer_calls::{Callee, PeerCalls};
-use crate::limits;
+use super::served_calls::ServedCalls;
 use crate::shard::context::ShardContext;
 use crate::state::connection::Connection;
 use crate::state::internal_rpc::calls::CallResponse;
-use crate::state::internal_rpc::message::{ForwardedClient, NodeMessage, PeerMessage, RequestFence};
+use crate::state::internal_rpc::message::{
+    ForwardedClient, ForwardedOrder, NodeMessage, PeerMessage, RequestFence,
+};
 use crate::state::runtime::{LocalFuture, Runtime, timeout_at};
 
 /// How long to wait for a response after the request's own deadline has passed.
@@ -51,7 +52,7 @@ pub(crate) struct PeerRequests {
     pub(crate) calls: PeerCalls,
     runtime: Rc<dyn Runtime>,
     local_handler: LocalRequestHandler,
-    seen: RefCell<SeenRequests>,
+    served: RefCell<ServedCalls>,
     /// The write order of each connection of another node that has a request in progress here.
     write_orders: RefCell<SortedMap<RemoteConnection, Weak<Mutex<()>>>>,
 }
@@ -63,7 +64,7 @@ impl PeerRequests {
             calls: PeerCalls::new(context),
             runtime: Rc::clone(&context.runtime),
             local_handler,
-            seen: RefCell::default(),
+            served: RefCell::default(),
             write_orders: RefCell::default(),
         }
     }
@@ -78,7 +79,7 @@ impl PeerRequests {
         deadline_ms: u64,
     ) -> impl Future<Output = Option<Q::Response>> + use<Q> {
         let response = encode_request_frame(version, origin.client_id, request)
-            .map(|frame| self.call_with_frame(callee, origin.client, frame, deadline_ms));
+            .map(|frame| self.call_with_frame(callee, origin.client, None, frame, deadline_ms));
         async move { decode_call_response::<Q>(response?.await?, version) }
     }
 
@@ -98,6 +99,7 @@ impl PeerRequests {
         &self,
         callee: Callee,
         client: Option<ForwardedClient>,
+        order: Option<ForwardedOrder>,
         frame: Bytes,
         deadline_ms: u64,
     ) -> LocalFuture<Option<CallResponse>> {
@@ -112,6 +114,7 @@ impl PeerRequests {
         self.calls.call(callee, deadline_ms + GRACE_MS, move |call_id, fence| NodeMessage::ForwardRequest {
             call_id,
             fence: is_fenced.then_some(fence),
+            order,
             client: client.clone(),
             frame: frame.clone(),
         })
@@ -137,7 +140,7 @@ impl PeerRequests {
     /// Records the arrival of a call from another node. Returns false for a duplicate, which must get no reply: its fence
     /// would reject it, and the sender could take that for the result of the original.
     pub(crate) fn is_first_delivery(&self, from: NodeId, call_id: u64) -> bool {
-        self.seen.borrow_mut().insert(from, call_id)
+        self.served.borrow_mut().insert(from, call_id)
     }
 
     /// Records a message that this node is to relay. Returns true for a duplicate of a call, which must be dropped here. The
@@ -158,6 +161,7 @@ impl PeerRequests {
         from: NodeId,
         call_id: u64,
         fence: Option<RequestFence>,
+        order: Option<ForwardedOrder>,
         client: Option<ForwardedClient>,
         frame: Bytes,
     ) {
@@ -167,6 +171,9 @@ impl PeerRequests {
         let requester = self.calls.fences.on_call(from, call_id, fence);
         let mut connection = Connection::for_forwarded_request(client);
         connection.requester = requester.clone();
+        if let Some(ForwardedOrder::Batch { id, previous }) = order {
+            connection.forwarded_order = Some(self.served.borrow_mut().link_batch(id, previous));
+        }
         let remote = fence.and_then(|fence| Some((from, fence.connection?)));
         if let Some(remote) = remote {
             let mut orders = self.write_orders.borrow_mut();
@@ -187,29 +194,6 @@ impl PeerRequests {
     }
 }
 
-/// The most recent forwarded requests, identified by sender and call id.
-#[derive(Default)]
-struct SeenRequests {
-    known: SortedSet<(NodeId, u64)>,
-    order: VecDeque<(NodeId, u64)>,
-}
-
-impl SeenRequests {
-    /// Records a request. Returns false if it is a duplicate.
-    fn insert(&mut self, from: NodeId, call_id: u64) -> bool {
-        if !self.known.insert((from, call_id)) {
-            return false;
-        }
-        self.order.push_back((from, call_id));
-        if self.order.len() > limits::FORWARDS_REMEMBERED_MAX
-            && let Some(oldest) = self.order.pop_front()
-        {
-            self.known.remove(&oldest);
-        }
-        true
-    }
-}
-
 /// Encodes a request with its header, without a length prefix.
 pub(crate) fn encode_request_frame<Q: Request>(
     version: i16,
@@ -227,20 +211,4 @@ pub(crate) fn encode_request_frame<Q: Request>(
 pub(crate) fn decode_call_response<Q: Request>(response: CallResponse, version: i16) -> Option<Q::Response> {
     let CallResponse::Bytes(frame) = response else { return None };
     decode_response::<Q>(frame, version).ok().map(|(_, response)| response)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn seen_requests_detect_duplicates_in_bounded_memory() {
-        let mut seen = SeenRequests::default();
-        assert!(seen.insert(NodeId(1), 7) && seen.insert(NodeId(2), 7));
-        assert!(!seen.insert(NodeId(1), 7), "the same call id from the same node is a duplicate");
-        for call_id in 0..2 * limits::FORWARDS_REMEMBERED_MAX as u64 {
-            seen.insert(NodeId(3), call_id);
-        }
-        assert_eq!(seen.known.len(), limits::FORWARDS_REMEMBERED_MAX);
-    }
 }

@@ -2,11 +2,16 @@
 //!
 //! On that address this node presents itself as the only broker, so the client knows no other. Any replica can
 //! serve its reads, but only the leader can append its writes.
+//!
+//! A message between nodes can be lost while later ones arrive. Each batch therefore names the one before it on the client's
+//! connection, and the leader rejects a batch that would leave a gap. Cluster level 8 has no such link, so there a
+//! connection forwards one request at a time.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
-use chronik_replica::Acks;
+use chronik_mutants::{Mutant, is_injected};
+use chronik_replica::{Acks, BatchState};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::produce::{
     PartitionProduceData, PartitionProduceResponse, ProduceRequest, TopicProduceData,
@@ -16,8 +21,11 @@ use chronik_wire::types::{NodeId, PartitionKey};
 use crate::shard::internal_rpc::peer_calls::{Callee, Leader};
 use crate::shard::internal_rpc::peer_requests::{self, PeerRequests};
 use crate::shard::produce::verification::ProduceTransaction;
+use crate::state::batch_streams::StreamPosition;
 use crate::state::fences::requester::Requester;
+use crate::state::fences::subject::hash_of;
 use crate::state::internal_rpc::calls::CallResponse;
+use crate::state::internal_rpc::message::ForwardedOrder;
 use crate::state::runtime::LocalFuture;
 
 /// The Produce version that is used for forwarding. It identifies topics by id.
@@ -37,6 +45,8 @@ pub(crate) struct BatchToForward {
     pub(crate) acks: Acks,
     /// The id of the client's connection.
     pub(crate) connection: u64,
+    /// `None` at cluster level 8.
+    pub(crate) order: Option<ForwardedOrder>,
 }
 
 /// A forwarded Produce request that is in flight to the leader.
@@ -44,6 +54,17 @@ pub(crate) struct ForwardedProduce {
     version: i16,
     response: LocalFuture<Option<CallResponse>>,
     expects_response: bool,
+}
+
+/// Returns the link of a batch from a connection of the node that runs as `incarnation`.
+pub(crate) fn forwarded_order(incarnation: u64, connection: u64, batch: &StreamPosition) -> ForwardedOrder {
+    let id_of = |number: u64| hash_of((incarnation, connection, number));
+    let is_linked =
+        batch.order.previous_state() != BatchState::Stored && !is_injected(Mutant::ForwardedBatchUnlinked);
+    ForwardedOrder::Batch {
+        id: id_of(batch.number),
+        previous: batch.previous_number.filter(|_| is_linked).map(id_of),
+    }
 }
 
 impl BatchToForward {
@@ -56,7 +77,7 @@ impl BatchToForward {
         now_ms: u64,
         deadline_ms: u64,
     ) -> Option<ForwardedProduce> {
-        let BatchToForward { key, topic, transaction, batch, acks, connection } = self;
+        let BatchToForward { key, topic, transaction, batch, acks, connection, order } = self;
         // Batches keep their order across the client's connections. Transactional ones may wait for their verification, so
         // the leader orders them by connection, and the batches of other clients can pass.
         let requester =
@@ -81,6 +102,7 @@ impl BatchToForward {
         let response = peers.call_with_frame(
             Callee::LeaderOnce(Leader::of(key, leader), requester),
             None,
+            order,
             frame,
             deadline_ms,
         );

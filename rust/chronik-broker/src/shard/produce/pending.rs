@@ -1,21 +1,19 @@
 //! The states of a Produce request's batches between validation and the response.
 
-use bytes::BytesMut;
-use chronik_replica::{Acks, AppendReceiver, Host, VerificationGuard};
+use chronik_replica::{AppendCondition, AppendReceiver, AppendRequest, Host, VerificationGuard};
 use chronik_wire::batch::BatchHeader;
+use chronik_wire::messages::produce::PartitionProduceResponse;
 use chronik_wire::types::PartitionKey;
 
 use crate::shard::metadata::lookup::ResolvedPartition;
 use crate::shard::produce::forwarded::ForwardedProduce;
 use crate::shard::produce::record_rules::BatchRejection;
 use crate::state::hosts::HostReply;
-use crate::state::rejected_batches::BatchPosition;
 
 /// The state of one partition's batch after the handler has validated and submitted it.
 pub(crate) enum PendingBatch {
-    /// Forwarded to the leader for a client of the pinned address. The position is set for the first batch of an
-    /// idempotent producer.
-    Forwarded(ResolvedPartition, ForwardedProduce, Option<BatchPosition>),
+    /// Forwarded to the leader for a client of the pinned address.
+    Forwarded(ResolvedPartition, ForwardedProduce),
     /// Submitted to the local replica. `append_time_ms` is the broker's timestamp if the topic uses
     /// `LogAppendTime`, and -1 otherwise.
     Appending {
@@ -26,6 +24,8 @@ pub(crate) enum PendingBatch {
     },
     /// Rejected without being appended.
     Rejected(BatchRejection),
+    /// Completed before the request has submitted all its batches.
+    Finished(Box<PartitionProduceResponse>),
 }
 
 /// A replica's immediate reply to a submitted batch.
@@ -34,7 +34,7 @@ pub(crate) enum AppendStart {
     Appending(AppendReceiver),
     /// The batch would open a transaction in the partition, so it must first be verified with the transaction
     /// coordinator. The replica returns the batch without appending it.
-    Unverified(BytesMut, PendingVerification),
+    Unverified(Box<AppendRequest>, PendingVerification),
     /// The batch comes from another node, and its fence shows that it is late.
     Late,
 }
@@ -53,14 +53,17 @@ pub(crate) struct PendingVerification {
 pub(crate) fn start_transactional_append(
     host: &mut Host,
     key: PartitionKey,
-    batch: BytesMut,
+    request: AppendRequest,
     header: &BatchHeader,
-    acks: Acks,
-    deadline_ms: u64,
 ) -> AppendStart {
     let (producer, epoch) = (header.producer_id, header.producer_epoch);
     match host.begin_transaction_verification(key, producer, epoch) {
-        Some(guard) => AppendStart::Unverified(batch, PendingVerification { producer, epoch, guard }),
-        None => AppendStart::Appending(host.append_transactional(key, batch, acks, deadline_ms, None, false)),
+        Some(guard) => {
+            AppendStart::Unverified(Box::new(request), PendingVerification { producer, epoch, guard })
+        }
+        None => {
+            let condition = AppendCondition::Verified { guard: None, requires_sequence_zero: false };
+            AppendStart::Appending(host.submit(key, AppendRequest { condition, ..request }))
+        }
     }
 }

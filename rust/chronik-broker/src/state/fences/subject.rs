@@ -290,7 +290,7 @@ fn member<'a>(
         .map(move |id| Subject::Member { group, id })
 }
 
-pub(super) fn hash_of(value: impl Hash) -> u64 {
+pub(crate) fn hash_of(value: impl Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
     value.hash(&mut hasher);
     hasher.finish()

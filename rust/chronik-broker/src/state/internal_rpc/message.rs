@@ -131,6 +131,8 @@ pub enum NodeMessage {
         call_id: u64,
         /// `None` for a request that changes no log.
         fence: Option<RequestFence>,
+        /// Set only with a fence, and from cluster level 9 on.
+        order: Option<ForwardedOrder>,
         /// The client whose ACLs apply, or `None` if the request needs no further authorization.
         client: Option<ForwardedClient>,
         /// The request frame, without its length prefix.
@@ -295,6 +297,21 @@ pub struct RequestFence {
 
 coded_struct!(RequestFence { connection: Option<u64>, sequence: u64, time: LogicalTime });
 
+/// The position of a forwarded request among the other requests of its client.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ForwardedOrder {
+    /// A batch (see `state::batch_streams`).
+    Batch {
+        id: u64,
+        /// The id of the batch before it, unless the sender knows that it is stored.
+        previous: Option<u64>,
+    },
+}
+
+coded_enum!(ForwardedOrder, "forwarded order" {
+    0 => Batch { id, previous },
+});
+
 /// What keeps a live node from working normally.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct NodeCondition {
@@ -328,13 +345,13 @@ coded_enum!(NodeMessage, "node message" {
     6 => AwaitTopics { call_id, applied, topics },
     7 => AwaitTopicsReply { call_id },
     8 if fence.is_none() && client.is_none() =>
-        ForwardRequest { call_id, fence as Absent, client as Absent, frame as Rest },
+        ForwardRequest { call_id, fence as Absent, order as Absent, client as Absent, frame as Rest },
     9 => ForwardReply { call_id, frame as Rest },
     10 => VoterStatusRequest { incarnation },
     11 => VoterStatusReply { incarnation, directory, members as AtMost<IDENTITY_MEMBERS_MAX>, levels },
     12 => QuorumStatusRequest { call_id, applied },
     13 => QuorumStatusReply { call_id, has_reached_target },
-    14 if fence.is_none() => ForwardRequest { call_id, fence as Absent, client as Present, frame as Rest },
+    14 if fence.is_none() => ForwardRequest { call_id, fence as Absent, order as Absent, client as Present, frame as Rest },
     17 => DiskHistory { incarnation, directory, lineage },
     18 => DiskHistoryReply { incarnation, checked, missing },
     19 => RegistryRead { call_id, from },
@@ -349,11 +366,12 @@ coded_enum!(NodeMessage, "node message" {
     45 => DetourProbe { incarnation, leadership_version, is_response },
     60 => ClockRequest { call_id },
     61 => Stopping { incarnation },
-    70 => ForwardRequest { call_id, fence as Present, client, frame as Rest },
+    70 if order.is_none() => ForwardRequest { call_id, fence as Present, order as Absent, client, frame as Rest },
     71 => ControllerCall { call_id, fence, command as Rest<NODE_MESSAGE_BYTES_MAX> },
     72 => RegistryWrite { call_id, fence, command as Rest },
     73 => StaleFence { call_id, time },
     74 => EmptyEntryRequest { call_id, partition },
+    75 => ForwardRequest { call_id, fence as Present, order as Present, client, frame as Rest },
 });
 
 impl Coded for PeerMessage {
@@ -561,7 +579,7 @@ mod tests {
                         principal,
                         address: address.to_canonical(),
                     });
-                    NodeMessage::ForwardRequest { call_id, fence: None, client, frame }
+                    NodeMessage::ForwardRequest { call_id, fence: None, order: None, client, frame }
                 }
             ),
             (any::<u64>(), prop::option::of(any_payload()))

@@ -9,10 +9,10 @@ use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::types::{NodeId, Offset};
 use smallvec::SmallVec;
 
-use super::{Acks, AppendWaiter, Appended, Appends, Proposal};
+use super::{Acks, AppendWaiter, Appended, Appends, BatchState, Proposal};
 use crate::error::AppendError;
 use crate::gate::LogPosition;
-use crate::producers::AppliedProducers;
+use crate::limits;
 use crate::replica::raft_member::RaftMember;
 use crate::shared::Environment;
 
@@ -165,15 +165,10 @@ impl Appends {
     /// Proposed appends wait for at most one more election timeout, in which the new leader usually commits
     /// or replaces their entries. A node that is partitioned would never learn the outcome, and its clients
     /// should retry elsewhere soon.
-    pub(in crate::replica) fn end_leadership(
-        &mut self,
-        hint: Option<NodeId>,
-        applied: &AppliedProducers,
-        env: &Environment,
-    ) {
+    pub(in crate::replica) fn end_leadership(&mut self, hint: Option<NodeId>, env: &Environment) {
         let pending_count = self.queued.len() + self.in_flight.len();
         env.counters.appends_at_deposed_leader.add(pending_count as u64);
-        self.fail_queued(&AppendError::NotLeader { hint }, applied, env);
+        self.fail_queued(&AppendError::NotLeader { hint }, env);
         self.pending_producers.clear();
         self.verifications = Default::default();
         while is_injected(Mutant::InFlightReportedFailed) && !self.in_flight.is_empty() {
@@ -192,15 +187,9 @@ impl Appends {
     }
 
     /// Fails all appends that have not been proposed yet.
-    pub(in crate::replica) fn fail_queued(
-        &mut self,
-        error: &AppendError,
-        applied: &AppliedProducers,
-        env: &Environment,
-    ) {
+    pub(in crate::replica) fn fail_queued(&mut self, error: &AppendError, env: &Environment) {
         self.queued_bytes = 0;
         for queued in std::mem::take(&mut self.queued) {
-            self.remember_rejected_batch(&queued.batch, applied, env.now_ms);
             queued.waiter.fail(error.clone(), env);
         }
     }
@@ -208,13 +197,8 @@ impl Appends {
     /// Fails all appends because the replica is stopping or being removed. Queued appends get `queued_error`,
     /// and committed ones `NotEnoughReplicasAfterAppend`. Appends in flight time out, because their outcome
     /// is unknown.
-    pub(in crate::replica) fn fail_all(
-        &mut self,
-        queued_error: &AppendError,
-        applied: &AppliedProducers,
-        env: &Environment,
-    ) {
-        self.fail_queued(queued_error, applied, env);
+    pub(in crate::replica) fn fail_all(&mut self, queued_error: &AppendError, env: &Environment) {
+        self.fail_queued(queued_error, env);
         while let Some(proposal) = self.pop_in_flight() {
             proposal.fail(&AppendError::TimedOut, env);
         }
@@ -227,13 +211,14 @@ impl Appends {
     /// in flight, or committed on too few replicas.
     pub(in crate::replica) fn fail_expired(&mut self, member: &RaftMember, env: &Environment) {
         let now_ms = env.now_ms;
-        if now_ms < self.earliest_deadline_ms {
+        let is_queue_long = self.queued_bytes > limits::ABANDONED_APPEND_BYTES_MAX;
+        if now_ms < self.earliest_deadline_ms && !is_queue_long {
             return;
         }
         let hint = member.remote_leader();
         let mut earliest = u64::MAX;
         for queued in std::mem::take(&mut self.queued) {
-            if queued.waiter.deadline_ms <= now_ms {
+            if queued.waiter.deadline_ms <= now_ms || (is_queue_long && queued.waiter.sender.is_closed()) {
                 self.queued_bytes -= queued.batch.len();
                 queued.waiter.fail(AppendError::NotLeader { hint }, env);
             } else {
@@ -278,12 +263,22 @@ impl Proposal {
 
 impl AppendWaiter {
     /// Sends the result to the caller. It is discarded if the caller no longer waits.
-    pub(super) fn complete(self, outcome: Result<Appended, AppendError>) {
-        let outcome = outcome.and_then(|appended| match self.rejection {
+    pub(super) fn complete(mut self, outcome: Result<Appended, AppendError>) {
+        let outcome = outcome.and_then(|appended| match self.rejection.take() {
             Some(error) => Err(*error),
             None => Ok(Appended { duplicate: self.duplicate, ..appended }),
         });
+        self.set_state(if outcome.is_ok() { BatchState::Stored } else { BatchState::Missing });
         let _ = self.sender.send(outcome);
+    }
+
+    pub(super) fn set_state(&self, state: BatchState) {
+        self.order.iter().for_each(|order| order.own.set(state));
+    }
+
+    /// Whether the client's previous batch has failed, or has not reached this replica.
+    pub(super) fn follows_missing_batch(&self) -> bool {
+        self.order.as_ref().is_some_and(|order| order.previous_state() == BatchState::Missing)
     }
 
     /// Completes the append with an error and counts it as failed.

@@ -8,9 +8,11 @@
 //! 3. `under_replicated`: applied, but persisted by fewer than `min.insync.replicas` replicas. Only
 //!    `acks=all` appends wait here.
 //!
-//! [`propose`] validates each batch and assigns its offset. [`completion`] sends the results.
+//! [`propose`] validates each batch and assigns its offset. [`completion`] sends the results. A long queue delays a batch and
+//! never rejects it, because a later batch of its client could then take its place. [`order`] prevents that after other errors.
 
 mod completion;
+mod order;
 mod propose;
 
 use std::collections::VecDeque;
@@ -23,15 +25,13 @@ use smallvec::SmallVec;
 use tokio::sync::oneshot;
 
 use super::raft_member::RaftMember;
-use crate::batch::{self, ProducerEffect};
+use crate::batch;
 use crate::error::AppendError;
 use crate::ids::node_of;
-use crate::limits;
-use crate::producers::{
-    AppliedProducers, ExpectedRetries, PendingProducers, ProducerBatch, VerificationGuard, Verifications,
-};
+use crate::producers::{AppliedProducers, PendingProducers, VerificationGuard, Verifications};
 use crate::shared::{Environment, WorkQueues};
 
+pub use order::{BatchOrder, BatchState, BatchStatus};
 pub(super) use propose::ProposalContext;
 
 /// The acknowledgement level of an append, which decides when it completes.
@@ -64,7 +64,7 @@ pub type AppendReceiver = oneshot::Receiver<Result<Appended, AppendError>>;
 /// The transaction check that a batch must pass, in addition to the checks of its producer epoch and sequence
 /// number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum AppendCondition {
+pub enum AppendCondition {
     /// No check: the batch is not transactional, or the caller knows that its transaction is open.
     Unconditional,
     /// The batch comes from a client. If it is transactional, its transaction must be open on this partition
@@ -86,11 +86,13 @@ pub(crate) enum AppendCondition {
 }
 
 /// A request from a client or a coordinator to append one record batch.
-pub(crate) struct AppendRequest {
-    pub(crate) batch: BytesMut,
-    pub(crate) acks: Acks,
-    pub(crate) condition: AppendCondition,
-    pub(crate) deadline_ms: u64,
+pub struct AppendRequest {
+    pub batch: BytesMut,
+    pub acks: Acks,
+    pub condition: AppendCondition,
+    pub deadline_ms: u64,
+    /// `None` unless the batch comes from a client.
+    pub order: Option<BatchOrder>,
 }
 
 /// A batch that waits to be proposed.
@@ -110,6 +112,7 @@ struct AppendWaiter {
     needs_min_isr: bool,
     /// The error to return instead of success, once a commit has confirmed the leader that found it.
     rejection: Option<Box<AppendError>>,
+    order: Option<BatchOrder>,
 }
 
 /// A batch that has been proposed to Raft, with the callers that wait for it: the original append and its
@@ -132,7 +135,6 @@ pub(super) struct Appends {
     /// Applied proposals that fewer than `min.insync.replicas` replicas have persisted, in log order.
     under_replicated: VecDeque<Proposal>,
     pending_producers: PendingProducers,
-    expected_retries: ExpectedRetries,
     /// The guards of the transactions that are being verified with their coordinators.
     verifications: Verifications,
     /// The offset for the next batch: the leader's log end offset, including uncommitted proposals.
@@ -149,7 +151,6 @@ impl Default for Appends {
             in_flight_bytes: 0,
             under_replicated: VecDeque::new(),
             pending_producers: PendingProducers::default(),
-            expected_retries: ExpectedRetries::default(),
             verifications: Verifications::default(),
             next_offset: Offset::ZERO,
             earliest_deadline_ms: u64::MAX,
@@ -199,34 +200,37 @@ impl Appends {
         &mut self,
         request: AppendRequest,
         is_stalled: bool,
-        applied: &AppliedProducers,
         member: &mut RaftMember,
         env: &Environment,
         queues: &mut WorkQueues,
     ) -> AppendReceiver {
-        let AppendRequest { batch, acks, condition, deadline_ms } = request;
+        let AppendRequest { batch, acks, condition, deadline_ms, order } = request;
         let (sender, receiver) = oneshot::channel();
         let needs_min_isr = acks == Acks::All && condition != AppendCondition::EmptyEntry;
-        let waiter =
-            AppendWaiter { sender, acks, deadline_ms, duplicate: false, needs_min_isr, rejection: None };
-        match self.check_can_queue(&batch, condition, is_stalled, member) {
+        let waiter = AppendWaiter {
+            sender,
+            acks,
+            deadline_ms,
+            duplicate: false,
+            needs_min_isr,
+            rejection: None,
+            order,
+        };
+        match Appends::check_can_queue(&batch, condition, is_stalled, member) {
             Ok(()) => {
+                waiter.set_state(BatchState::Pending);
                 member.mark_in_use(env);
                 self.earliest_deadline_ms = self.earliest_deadline_ms.min(deadline_ms);
                 self.queued_bytes += batch.len();
                 self.queued.push_back(QueuedAppend { batch, condition, waiter });
                 member.mark_dirty(queues);
             }
-            Err(error) => {
-                self.remember_rejected_batch(&batch, applied, env.now_ms);
-                waiter.reject(error, env);
-            }
+            Err(error) => waiter.reject(error, env),
         }
         receiver
     }
 
     fn check_can_queue(
-        &self,
         batch: &BytesMut,
         condition: AppendCondition,
         is_stalled: bool,
@@ -244,25 +248,7 @@ impl Appends {
         if condition != AppendCondition::EmptyEntry && batch::parse_fields(batch).is_none() {
             return Err(AppendError::InvalidBatch);
         }
-        let is_full = !self.queued.is_empty()
-            && (self.queued.len() >= limits::APPENDS_QUEUED_MAX
-                || self.queued_bytes + batch.len() > limits::APPEND_BYTES_QUEUED_MAX);
-        if is_full { Err(AppendError::Overloaded(member.key())) } else { Ok(()) }
-    }
-
-    fn remember_rejected_batch(&mut self, batch: &[u8], applied: &AppliedProducers, now_ms: u64) {
-        if let Some(ProducerEffect::Records(records)) = batch::parse_fields(batch).map(|fields| fields.effect)
-        {
-            self.expect_retry(&records, applied, now_ms);
-        }
-    }
-
-    /// Remembers a rejected batch of a producer that is unknown to this partition, so that the producer's
-    /// later batches cannot overtake its retry.
-    pub(super) fn expect_retry(&mut self, batch: &ProducerBatch, applied: &AppliedProducers, now_ms: u64) {
-        if self.is_unknown_producer(batch.producer, applied) {
-            self.expected_retries.on_rejected(batch, now_ms);
-        }
+        Ok(())
     }
 
     /// Whether the producer is in neither the applied producer state nor a proposal in flight.

@@ -14,7 +14,7 @@ use chronik_wire::types::Offset;
 use raft::eraftpb::Entry;
 use smallvec::SmallVec;
 
-use super::{Acks, AppendCondition, AppendWaiter, Appended, Appends, Proposal, QueuedAppend};
+use super::{Acks, AppendCondition, AppendWaiter, Appended, Appends, BatchState, Proposal, QueuedAppend};
 use crate::batch::{self, ProducerEffect};
 use crate::error::AppendError;
 use crate::ids::epoch_of;
@@ -119,13 +119,17 @@ impl Appends {
         }
         let fields = batch::parse_fields(&batch)?;
         if waiter.needs_min_isr && context.isr_size < context.required {
-            self.remember_rejected_batch(&batch, &context.state.producers, context.env.now_ms);
             let (isr_size, required) = (context.isr_size, context.required);
             waiter.reject(AppendError::NotEnoughReplicas { in_sync: isr_size, required }, context.env);
             return None;
         }
         let base_offset = self.next_offset;
-        match self.check_producer(&fields.effect, condition, (base_offset, index), context) {
+        let decision = if waiter.follows_missing_batch() && !self.is_in_sequence(&fields.effect, context) {
+            AppendDecision::Rejected(AppendError::EarlierBatchFailed)
+        } else {
+            self.check_producer(&fields.effect, condition, (base_offset, index), context)
+        };
+        match decision {
             AppendDecision::Append => {}
             AppendDecision::Duplicate(original) => {
                 self.attach_to_original(original, waiter, context);
@@ -144,6 +148,7 @@ impl Appends {
                 if waiter.acks == Acks::All && !context.member.is_sole_voter() =>
             {
                 context.env.counters.appends_failed.increment();
+                waiter.set_state(BatchState::Missing);
                 waiter.rejection = Some(Box::new(error));
                 return Some(prepare_confirmation(waiter, index, context));
             }
@@ -194,6 +199,18 @@ impl Appends {
         }
     }
 
+    /// Whether the partition knows the batch's producer, and the batch leaves no gap in its sequence numbers. The previous
+    /// batch is then in the log, even if it came by another connection.
+    fn is_in_sequence(&self, effect: &ProducerEffect, context: &ProposalContext<'_>) -> bool {
+        let ProducerEffect::Records(batch) = effect else { return false };
+        let applied = &context.state.producers;
+        !self.is_unknown_producer(batch.producer, applied)
+            && !matches!(
+                self.pending_producers.check_batch(applied, batch),
+                Err(BatchRejection::OutOfOrder(_))
+            )
+    }
+
     /// Runs the producer and transaction checks for a batch. `position` holds the offset and the index that
     /// it would get.
     fn check_producer(
@@ -229,20 +246,14 @@ impl Appends {
             return decision_for_failed_check(failure, batch);
         }
         let (env, key) = (context.env, context.member.key());
-        let is_unknown = self.is_unknown_producer(batch.producer, applied);
-        if is_unknown {
+        if self.is_unknown_producer(batch.producer, applied) {
             if let Err(error) =
                 self.check_producer_capacity(capacity::producers_max(&env.config.memory), context)
             {
-                self.expected_retries.on_rejected(batch, env.now_ms);
                 return AppendDecision::Rejected(error);
             }
-            if self.is_missing_earlier_batch(batch, condition, context) {
+            if misses_sequence_zero(batch, condition, context.state) {
                 return decision_for_failed_check(BatchRejection::OutOfOrder(-1), batch);
-            }
-            if self.expected_retries.may_be_ahead_of_unrecorded_retry(batch, env.now_ms) {
-                env.config.reached_limits.record("producers", AppendError::Overloaded(key));
-                return AppendDecision::Rejected(AppendError::Overloaded(key));
             }
         }
         if batch.transactional {
@@ -260,16 +271,11 @@ impl Appends {
                          aborted ones; end open ones, delete old records, or raise --memory-limit"
                     ),
                 );
-                if is_unknown {
-                    self.expected_retries.on_rejected(batch, env.now_ms);
-                }
+
                 return AppendDecision::Rejected(AppendError::Overloaded(key));
             }
             self.verifications.invalidate_guard(batch.producer);
         }
-        // Clear the producer's expected retry only after all checks have passed, because a rejected batch is
-        // retried again.
-        self.expected_retries.on_appended(batch.producer);
         self.pending_producers.push_batch(applied, batch, base_offset, index);
         AppendDecision::Append
     }
@@ -284,23 +290,6 @@ impl Appends {
         let error = AppendError::TooManyProducers(context.member.key(), count);
         context.env.config.reached_limits.record("producers", &error);
         Err(error)
-    }
-
-    /// Whether an unknown producer's batch with a nonzero sequence number follows a batch that was not
-    /// appended. That is the case if the retry of a rejected batch is still expected, or if the sequence has
-    /// to start at 0 and this partition has never removed a producer's state.
-    fn is_missing_earlier_batch(
-        &self,
-        batch: &ProducerBatch,
-        condition: AppendCondition,
-        context: &ProposalContext<'_>,
-    ) -> bool {
-        let has_nonzero_sequence = batch.sequences.is_some_and(|numbers| numbers.first != 0);
-        let requires_sequence_zero =
-            matches!(condition, AppendCondition::Verified { requires_sequence_zero: true, .. });
-        has_nonzero_sequence
-            && ((requires_sequence_zero && !context.state.producers.has_removed_producers())
-                || self.expected_retries.is_ahead_of_retry(batch, context.env.now_ms))
     }
 
     /// Whether a transactional batch belongs to an open transaction, or the partition's limits allow it to
@@ -353,6 +342,14 @@ impl Appends {
             }
         }
     }
+}
+
+/// Whether an unknown producer's first batch had to have the sequence number 0, and has another. A producer whose state the
+/// partition may have removed can continue at any number.
+fn misses_sequence_zero(batch: &ProducerBatch, condition: AppendCondition, state: &ReplicatedState) -> bool {
+    matches!(condition, AppendCondition::Verified { requires_sequence_zero: true, .. })
+        && batch.sequences.is_some_and(|numbers| numbers.first != 0)
+        && !state.producers.has_removed_producers()
 }
 
 /// Replaces a batch with an empty entry, which takes no offset. The commit of that entry proves that this replica is

@@ -5,7 +5,6 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 use chronik_history::{ACKS_ALL, Producer};
-use chronik_replica::limits::EXPECTED_RETRY_TIMEOUT_MS;
 use chronik_wire::error_code::ErrorCode;
 
 use super::batches::{Attempt, Batch, ValueGenerator};
@@ -46,10 +45,6 @@ struct Queue {
     stored_since_us: u64,
     /// When the oldest pending batch was created, in microseconds.
     pending_since_us: u64,
-    /// When a batch last got a retriable error, in microseconds.
-    failed_us: Option<u64>,
-    /// The same for the batches that have succeeded since.
-    retried_us: Option<u64>,
 }
 
 /// How the producer continues after the responses of a round, from the mildest way to the most severe.
@@ -101,15 +96,7 @@ pub(super) async fn produce(client: Client, partitions: Rc<[TopicPartition]>) {
 impl Queue {
     fn new(partition: TopicPartition) -> Queue {
         let route = Route::new(partition);
-        Queue {
-            route,
-            pending: Vec::new(),
-            next_sequence: 0,
-            stored_since_us: 0,
-            pending_since_us: 0,
-            failed_us: None,
-            retried_us: None,
-        }
+        Queue { route, pending: Vec::new(), next_sequence: 0, stored_since_us: 0, pending_since_us: 0 }
     }
 
     /// Gives a batch the next sequence numbers, and appends it to the pending ones.
@@ -213,7 +200,6 @@ impl LibraryProducer<'_> {
                 ProduceReaction::Deliver => self.deliver(queue),
                 ProduceReaction::Retry | ProduceReaction::Refresh => {
                     queue.route.is_stale |= reaction == ProduceReaction::Refresh;
-                    queue.failed_us = Some(self.client.workload.env.now_us());
                     queue.pending.push(PendingBatch { is_retry: true, ..pending });
                 }
                 ProduceReaction::ResendInNewEpoch if is_behind_failed || next != Next::Continue => {
@@ -243,10 +229,8 @@ impl LibraryProducer<'_> {
 
     fn report_out_of_sequence(&self, queue: &Queue, pending: &PendingBatch) {
         let (workload, partition) = (&self.client.workload, &queue.route.partition);
-        let is_recent = |at_us| (workload.env.now_us() - at_us) / 1_000 <= EXPECTED_RETRY_TIMEOUT_MS;
         let facts = [
             (!queue.pending.is_empty()).then_some(Fact::BehindFailedBatch),
-            queue.retried_us.is_some_and(is_recent).then_some(Fact::AfterRecentRetry),
             self.may_have_expired(queue).then_some(Fact::ProducerMayHaveExpired),
         ];
         let facts: Vec<Fact> = facts.into_iter().flatten().collect();
@@ -279,7 +263,6 @@ impl LibraryProducer<'_> {
     fn deliver(&self, queue: &mut Queue) {
         let (workload, facts) = (&self.client.workload, self.facts_of_skipped_batch(queue));
         queue.stored_since_us = queue.pending_since_us;
-        queue.retried_us = queue.failed_us;
         if !self.library.infers_success {
             return;
         }

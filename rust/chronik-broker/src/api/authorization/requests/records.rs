@@ -3,6 +3,7 @@
 
 use chronik_security::Operation;
 use chronik_wire::batch::BatchHeader;
+use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::{ErrorResponse, TopicNameOrId};
 use chronik_wire::messages::*;
 
@@ -29,7 +30,8 @@ impl AuthorizableRequest for ProduceRequest {
 
     authorize_each!(topic_data => responses, |version, permissions, topic| {
         let name = TopicNameOrId::new(version >= PRODUCE_BY_ID_FROM, &topic.name, topic.topic_id);
-        permissions.authorize_topic_name_or_id(&name)
+        // The handler looks an unknown id up and authorizes its topic. A retriable error must keep its place in the stream.
+        permissions.authorize_topic_name_or_id(&name).or_else(|code| (code == ErrorCode::UNKNOWN_TOPIC_ID).ok_or(code))
     });
 
     fn expects_response(&self) -> bool {
