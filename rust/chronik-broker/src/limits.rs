@@ -129,6 +129,8 @@ pub const INTERNAL_CALL_TIMEOUT_MS: u64 = 5_000;
 pub const PRODUCER_ID_TIMEOUT_MS: u64 = 2_000;
 /// Maximum calls to other nodes that are waiting for a response.
 pub const PENDING_CALLS_MAX: usize = 10_000;
+/// Interval at which a node checks that a forwarded request without a response is still being served.
+pub const CALL_PROBE_MS: u64 = 500;
 /// Number of forwarded requests that a node remembers, so that it does not serve a duplicate.
 pub const FORWARDS_REMEMBERED_MAX: usize = 4_096;
 /// Number of subjects whose last request a node remembers at least, and half of the most (see `state/fences`). A request

@@ -3,7 +3,7 @@
 
 use std::pin::Pin;
 
-use chronik_broker::{CloseReason, Connection};
+use chronik_broker::{CloseReason, Connection, NodeMessage, PeerMessage};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::ProduceResponse;
 use chronik_wire::types::NodeId;
@@ -33,7 +33,7 @@ impl Producer {
     fn send(&self, cluster: &TestCluster, number: i32) -> Pending {
         let batch = single_record(&number.to_string());
         let batch = if self.is_idempotent { batch.producer(7, 0, number) } else { batch };
-        let request = produce_request("t", 0, batch, -1, 2_000);
+        let request = produce_request("t", 0, batch, -1, 8_000);
         Box::pin(cluster.start_request_on(&self.connection, self.node, PRODUCE_VERSION, &request))
     }
 
@@ -127,6 +127,39 @@ fn a_forwarded_batch_does_not_replace_one_that_the_pinned_node_has_rejected() {
 }
 
 #[test]
+fn a_lost_batch_or_response_ends_the_wait_long_before_its_timeout() {
+    for loses_response in [false, true] {
+        let (mut cluster, producer) = (start(), Producer::at(TWO, true));
+        let (mut lost, started_ms) = (producer.send(&cluster, 0), cluster.now_ms());
+        if loses_response {
+            cluster.hold_link(ONE, TWO);
+            assert!(cluster.run_for_ms(30, Pin::new(&mut lost)).is_none());
+            let is_reply =
+                |message: &_| matches!(message, PeerMessage::Node(NodeMessage::ForwardReply { .. }));
+            assert_eq!(cluster.take_held_messages(ONE, TWO, is_reply).len(), 1);
+            cluster.release_link(ONE, TWO);
+        } else {
+            detain_call(&mut cluster, Pin::new(&mut lost));
+        }
+        assert_eq!(results(&mut cluster, [lost]), [TIMED_OUT]);
+        assert!(cluster.now_ms() - started_ms < 1_000);
+        assert_eq!(producer.pipeline(&mut cluster, [0]), [OK]);
+        assert_eq!(stored(&mut cluster), ["0"]);
+    }
+}
+
+#[test]
+fn a_response_that_is_only_late_is_awaited() {
+    let (mut cluster, producer) = (start(), Producer::at(TWO, false));
+    let mut pending = producer.send(&cluster, 0);
+    // The nodes turn to a detour meanwhile, which must not report the end of the call ahead of its response.
+    cluster.hold_link(ONE, TWO);
+    assert!(cluster.run_for_ms(2_000, Pin::new(&mut pending)).is_none());
+    cluster.release_link(ONE, TWO);
+    assert_eq!(results(&mut cluster, [pending]), [OK]);
+}
+
+#[test]
 fn forwarded_batches_share_one_round_trip() {
     for is_idempotent in [true, false] {
         let (mut cluster, producer) = (start(), Producer::at(TWO, is_idempotent));
@@ -148,5 +181,6 @@ fn scenarios_kill_their_mutants() {
         Mutant::BatchFollowsFailedOne,
         the_batch_behind_a_rejected_one_gets_its_error_from_a_returned_leader,
     );
+    kills(Mutant::LostCallUnnoticed, a_lost_batch_or_response_ends_the_wait_long_before_its_timeout);
     kills(Mutant::ForwardedBatchUnlinked, the_batches_behind_a_lost_forwarded_one_fail_with_it);
 }

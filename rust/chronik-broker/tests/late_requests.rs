@@ -277,8 +277,10 @@ fn a_late_commit_does_not_replace_the_offset_of_a_transaction() {
 }
 
 #[test]
-fn a_lost_commit_fails_and_does_not_run_at_the_next_coordinator() {
-    for moves in [false, true] {
+fn a_lost_commit_is_sent_again_but_not_to_the_next_coordinator() {
+    for (moves, code, offset) in
+        [(false, ErrorCode::NONE, 1), (true, ErrorCode::COORDINATOR_NOT_AVAILABLE, 2)]
+    {
         let mut cluster = start();
         commit(&mut cluster, ONE, 2);
         let mut lost = pin!(cluster.start_request(TWO, true, COMMIT_VERSION, &commit_request(1)));
@@ -286,9 +288,8 @@ fn a_lost_commit_fails_and_does_not_run_at_the_next_coordinator() {
         if moves {
             lead(&mut cluster, OFFSETS, TWO);
         }
-        let response = cluster.run_for_ms(if moves { 0 } else { 16_000 }, lost).unwrap().unwrap().unwrap();
-        assert_eq!(response.topics[0].partitions[0].error_code, ErrorCode::COORDINATOR_NOT_AVAILABLE);
-        assert_eq!(committed(&mut cluster), 2);
+        let response = cluster.run_for_ms(if moves { 0 } else { 1_000 }, lost).unwrap().unwrap().unwrap();
+        assert_eq!((response.topics[0].partitions[0].error_code, committed(&mut cluster)), (code, offset));
     }
 }
 

@@ -98,6 +98,8 @@ fn node_messages() -> Vec<NodeMessage> {
             client: None,
             frame: PAYLOAD,
         },
+        CallProbe { call_id },
+        CallEnded { call_id },
     ]
 }
 

@@ -255,6 +255,8 @@ mutants! {
     BatchFollowsFailedOne = "batch-follows-failed-one",
     /// A forwarded batch does not name the one before it. Caught by: a record that is stored in the place of a lost one.
     ForwardedBatchUnlinked = "forwarded-batch-unlinked",
+    /// A node sends no probes behind a forwarded request. Caught by: a lost batch that waits for its whole timeout.
+    LostCallUnnoticed = "lost-call-unnoticed",
     /// The leader advances its log start offset locally instead of through a Raft entry. Caught by:
     /// `end-went-back`, `replica-divergence`.
     LogStartMovedAlone = "log-start-moved-alone",
@@ -470,6 +472,7 @@ impl Mutant {
                 | Mutant::ProducesOvertake
                 | Mutant::BatchFollowsFailedOne
                 | Mutant::ForwardedBatchUnlinked
+                | Mutant::LostCallUnnoticed
                 | Mutant::UnknownCommandSkipped
                 | Mutant::LevelActiveBeforeAllRequireIt
                 | Mutant::OpenTransactionsVisible

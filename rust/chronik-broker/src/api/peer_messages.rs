@@ -108,6 +108,8 @@ pub(crate) fn dispatch_node_message(broker: &Rc<BrokerParts>, from: NodeId, mess
             node.fences.on_peer_time(from, time);
             node.rpc.calls.complete(call_id, CallResponse::StaleFence);
         }
+        NodeMessage::CallProbe { call_id } => peers.on_probe(from, call_id),
+        NodeMessage::CallEnded { call_id } => node.rpc.calls.end(call_id),
         NodeMessage::AwaitTopicsReply { call_id } => node.rpc.calls.complete(call_id, CallResponse::Done),
         NodeMessage::QuorumStatusReply { call_id, has_reached_target } => {
             node.rpc.calls.complete(

@@ -1,14 +1,22 @@
 //! The one path by which a shard calls another node. It adds the call's fence (see `state/fences`), renews a stale one,
 //! decides when a response is no longer expected, and paces the attempts of the callers that retry.
+//!
+//! A forwarded request may wait at its receiver for as long as its client allows, so a timeout cannot tell a lost message
+//! from a slow response. The caller therefore sends *probes* behind the request. The receiver responds to a probe only if it
+//! is not serving the request, and does so behind its own response. A slow link thus ends no call, and a lost message ends
+//! its call with the next probe that arrives.
 
 use std::rc::Rc;
 use std::sync::Arc;
 
+use chronik_mutants::{Mutant, is_injected};
+use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, PartitionKey};
 use tokio::sync::watch;
 
 use crate::limits;
 use crate::shard::context::ShardContext;
+use crate::state::cluster::node_membership::NodeMembership;
 use crate::state::cluster::shared_view::SharedView;
 use crate::state::cluster::view::ClusterView;
 use crate::state::fences::Fences;
@@ -87,6 +95,7 @@ impl Route {
 #[derive(Clone)]
 pub(crate) struct PeerCalls {
     view: Arc<SharedView>,
+    membership: Arc<NodeMembership>,
     rpc: Arc<NodeRpc>,
     pub(crate) fences: Arc<Fences>,
     runtime: Rc<dyn Runtime>,
@@ -96,6 +105,7 @@ impl PeerCalls {
     pub(crate) fn new(ShardContext { node, runtime, .. }: &ShardContext) -> PeerCalls {
         PeerCalls {
             view: Arc::clone(&node.view),
+            membership: Arc::clone(&node.membership),
             rpc: Arc::clone(&node.rpc),
             fences: Arc::clone(&node.fences),
             runtime: Rc::clone(runtime),
@@ -126,7 +136,7 @@ impl PeerCalls {
             return Box::pin(std::future::ready(Some(CallResponse::Unsent)));
         };
         match callee {
-            Callee::Node(_) => Box::pin(async move { call.response(&*this.runtime, deadline_ms).await }),
+            Callee::Node(_) => Box::pin(async move { this.await_response(&mut call, deadline_ms).await }),
             Callee::WhileReachable(_) => Box::pin(async move {
                 this.await_unless(&mut call, deadline_ms, &|view| !view.is_reachable(to)).await
             }),
@@ -210,14 +220,35 @@ impl PeerCalls {
         time: LogicalTime,
         message: &BuildMessage,
     ) -> Option<Call> {
-        let connection = requester.connection();
-        self.rpc.start_call(to, |call_id| {
+        let (connection, mut is_forwarded) = (requester.connection(), false);
+        let mut call = self.rpc.start_call(to, |call_id| {
             let fence = RequestFence { connection, sequence: sequence.unwrap_or(call_id), time };
-            message(call_id, fence)
-        })
+            let message = message(call_id, fence);
+            is_forwarded = matches!(message, NodeMessage::ForwardRequest { .. });
+            message
+        })?;
+        if is_forwarded
+            && self.membership.active_level() >= Level::V9
+            && !is_injected(Mutant::LostCallUnnoticed)
+        {
+            call.probe_ms = self.runtime.now_ms() + limits::CALL_PROBE_MS;
+        }
+        Some(call)
     }
 
-    /// Waits for a response until the deadline, or until `is_lost` is true of the cluster view.
+    /// Waits for a response until the deadline, or until a probe shows that a message was lost.
+    async fn await_response(&self, call: &mut Call, deadline_ms: u64) -> Option<CallResponse> {
+        loop {
+            let response = call.response(&*self.runtime, deadline_ms.min(call.probe_ms)).await;
+            if call.has_ended() || call.probe_ms >= deadline_ms {
+                return response;
+            }
+            self.rpc.send_through(call.via, call.to, NodeMessage::CallProbe { call_id: call.id() });
+            call.probe_ms = self.runtime.now_ms() + limits::CALL_PROBE_MS;
+        }
+    }
+
+    /// Like [`PeerCalls::await_response`], but also gives up when `is_lost` is true of the cluster view.
     async fn await_unless(
         &self,
         call: &mut Call,
@@ -229,15 +260,31 @@ impl PeerCalls {
             async { while !self.view.with(|view| is_lost(view)) && view_changes.changed().await.is_ok() {} };
         tokio::select! {
             biased;
-            response = call.response(&*self.runtime, deadline_ms) => response,
+            response = self.await_response(call, deadline_ms) => response,
             () = lost => None,
         }
     }
 
-    /// Sends the reply to a peer's call, or this node's logical time if the call's fence was stale.
-    pub(crate) fn reply(&self, to: NodeId, call_id: u64, requester: &Requester, reply: NodeMessage) {
+    /// Sends the reply to a peer's call, or this node's logical time if the call's fence was stale. Returns the node to which
+    /// it goes first.
+    pub(crate) fn reply(
+        &self,
+        to: NodeId,
+        call_id: u64,
+        requester: &Requester,
+        reply: NodeMessage,
+    ) -> NodeId {
         let stale = || NodeMessage::StaleFence { call_id, time: self.fences.now() };
-        self.rpc.send(to, if requester.was_stale() { stale() } else { reply });
+        self.rpc.send_on_current_route(to, if requester.was_stale() { stale() } else { reply })
+    }
+
+    /// Responds to the probe of a call that is not being served. `replied_via` is the route of the call's reply.
+    pub(super) fn report_ended(&self, to: NodeId, call_id: u64, replied_via: Option<NodeId>) {
+        let ended = NodeMessage::CallEnded { call_id };
+        match replied_via {
+            Some(via) => self.rpc.send_through(via, to, ended),
+            None => self.rpc.send(to, ended),
+        }
     }
 
     /// Returns the schedule of a caller that retries until `deadline_ms`.

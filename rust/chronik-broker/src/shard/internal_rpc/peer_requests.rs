@@ -155,6 +155,13 @@ impl PeerRequests {
         }
     }
 
+    pub(crate) fn on_probe(&self, from: NodeId, call_id: u64) {
+        let served = self.served.borrow();
+        if !served.is_running((from, call_id)) {
+            self.calls.report_ended(from, call_id, served.replied_via((from, call_id)));
+        }
+    }
+
     /// Serves a request that another node has forwarded. The writes of one client connection keep their order.
     pub(crate) fn on_forwarded_request(
         self: &Rc<Self>,
@@ -168,6 +175,7 @@ impl PeerRequests {
         if !self.is_first_delivery(from, call_id) {
             return;
         }
+        self.served.borrow_mut().on_started((from, call_id));
         let requester = self.calls.fences.on_call(from, call_id, fence);
         let mut connection = Connection::for_forwarded_request(client);
         connection.requester = requester.clone();
@@ -183,7 +191,9 @@ impl PeerRequests {
         let (this, served) = (Rc::clone(self), (self.local_handler)(connection, frame));
         self.runtime.spawn(Box::pin(async move {
             let frame = served.await;
-            this.calls.reply(from, call_id, &requester, NodeMessage::ForwardReply { call_id, frame });
+            let via =
+                this.calls.reply(from, call_id, &requester, NodeMessage::ForwardReply { call_id, frame });
+            this.served.borrow_mut().on_replied((from, call_id), via);
             let mut orders = this.write_orders.borrow_mut();
             if let Some(remote) = remote
                 && orders.get(&remote).is_some_and(|order| order.strong_count() == 0)

@@ -3,7 +3,7 @@
 use std::collections::{HashMap, VecDeque};
 
 use chronik_replica::{BatchOrder, BatchStatus};
-use chronik_sorted::SortedSet;
+use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::types::NodeId;
 
 use crate::limits;
@@ -13,8 +13,11 @@ type CallKey = (NodeId, u64);
 
 #[derive(Default)]
 pub(super) struct ServedCalls {
-    recent: SortedSet<CallKey>,
+    /// The last calls, each with the node to which its reply went first.
+    recent: SortedMap<CallKey, Option<NodeId>>,
     arrival_order: VecDeque<CallKey>,
+    /// The requests that are being served. Their senders have at most [`limits::PENDING_CALLS_MAX`] each.
+    running: SortedSet<CallKey>,
     /// The batches that no later one has followed yet, by id. When this has [`limits::FORWARDED_BATCHES_MAX`] of them, it
     /// replaces `older_batches`.
     batches: HashMap<u64, BatchStatus>,
@@ -24,9 +27,10 @@ pub(super) struct ServedCalls {
 impl ServedCalls {
     /// Records a call. Returns false if it is a duplicate.
     pub(super) fn insert(&mut self, from: NodeId, call_id: u64) -> bool {
-        if !self.recent.insert((from, call_id)) {
+        if self.recent.contains_key(&(from, call_id)) || self.is_running((from, call_id)) {
             return false;
         }
+        self.recent.insert((from, call_id), None);
         self.arrival_order.push_back((from, call_id));
         if self.arrival_order.len() > limits::FORWARDS_REMEMBERED_MAX
             && let Some(oldest) = self.arrival_order.pop_front()
@@ -34,6 +38,25 @@ impl ServedCalls {
             self.recent.remove(&oldest);
         }
         true
+    }
+
+    pub(super) fn on_started(&mut self, call: CallKey) {
+        self.running.insert(call);
+    }
+
+    pub(super) fn on_replied(&mut self, call: CallKey, via: NodeId) {
+        self.running.remove(&call);
+        if let Some(route) = self.recent.get_mut(&call) {
+            *route = Some(via);
+        }
+    }
+
+    pub(super) fn is_running(&self, call: CallKey) -> bool {
+        self.running.contains(&call)
+    }
+
+    pub(super) fn replied_via(&self, call: CallKey) -> Option<NodeId> {
+        *self.recent.get(&call)?
     }
 
     /// Records a batch, and links it to the one before it. That one counts as missing if it has not arrived here.

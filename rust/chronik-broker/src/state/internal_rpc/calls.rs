@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use chronik_replica::ReachedLimits;
+use chronik_wire::types::NodeId;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
@@ -31,6 +32,11 @@ pub(crate) enum CallResponse {
 /// A call in flight. Its response can only be awaited with a deadline. Dropping the call abandons it.
 pub(crate) struct Call {
     id: u64,
+    pub(crate) to: NodeId,
+    /// The node to which the call went first: the receiver or a relay.
+    pub(crate) via: NodeId,
+    /// When the next `CallProbe` is due.
+    pub(crate) probe_ms: u64,
     response: oneshot::Receiver<CallResponse>,
     calls: Arc<PendingCalls>,
 }
@@ -40,9 +46,14 @@ impl Call {
         self.id
     }
 
+    /// Whether the call has had its response, or is known to get none.
+    pub(crate) fn has_ended(&self) -> bool {
+        self.response.is_terminated()
+    }
+
     /// Waits for the response. After a timeout, the caller may wait again.
     pub(crate) async fn response(&mut self, runtime: &dyn Runtime, deadline_ms: u64) -> Option<CallResponse> {
-        if self.response.is_terminated() {
+        if self.has_ended() {
             return None;
         }
         timeout_at(runtime, deadline_ms, &mut self.response).await?.ok()
@@ -51,7 +62,7 @@ impl Call {
 
 impl Drop for Call {
     fn drop(&mut self) {
-        self.calls.pending.lock().remove(&self.id);
+        self.calls.end(self.id);
     }
 }
 
@@ -70,7 +81,7 @@ impl PendingCalls {
     }
 
     /// Registers a call. Returns `None` if too many calls are in flight.
-    pub(super) fn register(self: &Arc<Self>) -> Option<Call> {
+    pub(super) fn register(self: &Arc<Self>, to: NodeId) -> Option<Call> {
         let call_id = self.next_id.fetch_add(1, Ordering::Relaxed);
         let (sender, receiver) = oneshot::channel();
         let mut pending = self.pending.lock();
@@ -80,7 +91,19 @@ impl PendingCalls {
             return None;
         }
         assert!(pending.insert(call_id, sender).is_none(), "duplicate call id {call_id}");
-        Some(Call { id: call_id, response: receiver, calls: Arc::clone(self) })
+        Some(Call {
+            id: call_id,
+            to,
+            via: to,
+            probe_ms: u64::MAX,
+            response: receiver,
+            calls: Arc::clone(self),
+        })
+    }
+
+    /// Ends a call whose request or response was lost. Its result is unknown.
+    pub(crate) fn end(&self, call_id: u64) {
+        self.pending.lock().remove(&call_id);
     }
 
     /// Delivers the response to a call. An unknown id is ignored, because that call has already completed or

@@ -272,6 +272,11 @@ pub enum NodeMessage {
         /// The sender's logical time.
         time: LogicalTime,
     },
+    /// Follows a `ForwardRequest` that has no response yet, on the same route. Sent from cluster level 9 on.
+    CallProbe { call_id: u64 },
+    /// The response to `CallProbe` if the sender is not serving the call. It follows the call's response, if there is one,
+    /// so a caller that still waits knows that a message was lost.
+    CallEnded { call_id: u64 },
 }
 
 /// A moment in the history of one node (see `state::fences`).
@@ -372,6 +377,8 @@ coded_enum!(NodeMessage, "node message" {
     73 => StaleFence { call_id, time },
     74 => EmptyEntryRequest { call_id, partition },
     75 => ForwardRequest { call_id, fence as Present, order as Present, client, frame as Rest },
+    76 => CallProbe { call_id },
+    77 => CallEnded { call_id },
 });
 
 impl Coded for PeerMessage {
@@ -438,6 +445,8 @@ impl PeerMessage {
             PeerMessage::Node(NodeMessage::ForwardRequest { .. } | NodeMessage::ForwardReply { .. }) => false,
             PeerMessage::Node(NodeMessage::RegistryWrite { .. } | NodeMessage::RegistryReply { .. }) => false,
             PeerMessage::Node(NodeMessage::ReplicaReply { .. } | NodeMessage::Relayed { .. }) => false,
+            // These must stay behind the messages whose loss they detect.
+            PeerMessage::Node(NodeMessage::CallProbe { .. } | NodeMessage::CallEnded { .. }) => false,
             PeerMessage::Node(_) => true,
         }
     }
@@ -467,6 +476,8 @@ impl NodeMessage {
             NodeMessage::ForwardRequest { .. }
                 | NodeMessage::ForwardReply { .. }
                 | NodeMessage::StaleFence { .. }
+                | NodeMessage::CallProbe { .. }
+                | NodeMessage::CallEnded { .. }
                 | NodeMessage::LeadershipRequest
                 | NodeMessage::Leadership { .. }
                 | NodeMessage::ControllerCall { .. }

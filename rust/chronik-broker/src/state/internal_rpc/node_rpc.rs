@@ -50,23 +50,29 @@ impl NodeRpc {
     ///
     /// The message is dropped if the outbox is full, which is safe because every sender retries or recovers.
     pub(crate) fn send(&self, to: NodeId, message: NodeMessage) {
-        let via = self.detours.lock().get(&to).copied();
-        match via.filter(|_| message.may_be_relayed()) {
-            Some(via) => self.send_through(via, to, message),
-            None => self.enqueue(to, message),
-        }
+        self.send_on_current_route(to, message);
+    }
+
+    /// Like [`NodeRpc::send`], but returns the node to which the message goes first.
+    pub(crate) fn send_on_current_route(&self, to: NodeId, message: NodeMessage) -> NodeId {
+        let via = self.detours.lock().get(&to).copied().filter(|_| message.may_be_relayed()).unwrap_or(to);
+        self.send_through(via, to, message);
+        via
     }
 
     /// Sends the message that `message` builds from a new call id. Returns `None` if too many calls are in flight.
     pub(crate) fn start_call(&self, node: NodeId, message: impl FnOnce(u64) -> NodeMessage) -> Option<Call> {
         let _in_order = self.call_order.lock();
-        let call = self.calls.register()?;
-        self.send(node, message(call.id()));
+        let mut call = self.calls.register(node)?;
+        call.via = self.send_on_current_route(node, message(call.id()));
         Some(call)
     }
 
-    /// Queues a message that node `via` passes on to node `to`.
+    /// Queues a message that node `via` passes on to node `to`, unless they are the same node.
     pub(crate) fn send_through(&self, via: NodeId, to: NodeId, message: NodeMessage) {
+        if via == to {
+            return self.enqueue(to, message);
+        }
         // The chunks carry the memory charge of a forwarded response.
         let chunks = PeerMessage::Node(message).encode();
         let message = chronik_replica::guarded_bytes(chunks.concat().into(), chunks);
