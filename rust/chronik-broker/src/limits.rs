@@ -83,6 +83,8 @@ pub const GATE_GRACE_MS: u64 = 500;
 /// Maximum bytes of records that a forwarded fetch requests from one node. Other forwarded requests queue behind its
 /// response.
 pub const FORWARDED_FETCH_BYTES_MAX: usize = 4 << 20;
+/// How often failures can halve the size of a forwarded share fetch. A response always has at least one batch.
+pub const FORWARDED_FETCH_HALVINGS_MAX: u32 = 8;
 /// Maximum wait of a forwarded long poll, which cannot be cancelled. It is repeated while the client waits.
 pub const FORWARDED_POLL_MS_MAX: u64 = 5_000;
 /// Maximum time for which a pending read gate may delay a response that already has results from other

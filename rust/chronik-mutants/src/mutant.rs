@@ -428,6 +428,9 @@ MissingVoterHibernates = "missing-voter-hibernates",
     /// The forwarded share sessions of a node have the same member id. Caught by: a late acknowledgement that applies to a
     /// later delivery.
     ShareAliasReused = "share-alias-reused",
+    /// A forwarded share fetch counts as a delivery although its response is lost between the nodes. Caught by: a first
+    /// delivery whose count is 2.
+    UnreceivedRecordsCount = "unreceived-records-count",
     /// A late command changes the Schema Registry. Caught by: a setting that goes back.
     RegistryWriteUnfenced = "registry-write-unfenced",
     /// A late command changes the metadata. Caught by: the deletion of a topic that was created again.
@@ -533,6 +536,7 @@ impl Mutant {
                 | Mutant::TransactionRequestUnfenced
                 | Mutant::ShareStateUnfenced
                 | Mutant::ShareAliasReused
+                | Mutant::UnreceivedRecordsCount
                 | Mutant::RegistryWriteUnfenced
                 | Mutant::ControllerCommandUnfenced
         )

@@ -1,6 +1,7 @@
 //! Tests of share consumers on the pinned address of a node that does not lead their partitions.
 
 use chronik_broker::security::{Operation, ResourceType};
+use chronik_broker::{NodeMessage, PeerMessage};
 use chronik_wire::messages::create_acls::{AclCreation, CreateAclsRequest};
 
 use super::*;
@@ -174,6 +175,47 @@ fn a_late_fetch_acquires_nothing() {
 }
 
 #[test]
+fn a_response_that_is_lost_between_the_nodes_is_no_delivery() {
+    // Without the pinned node, the session is never closed, and the locks expire instead.
+    for kills_pinned_node in [false, true] {
+        let ((mut cluster, leader, pinned), mut member) = (start_cluster(&[]), pinned_member());
+        cluster.share_fetch_at(pinned, &mut member, &[], 0);
+        cluster.produce_values(&["a"]);
+        let request = cluster.share_fetch_request(&mut member, &[], 0);
+        let mut pending = Box::pin(cluster.start_share_fetch(pinned, &member, &request));
+        cluster.hold_link(leader, pinned);
+        assert!(cluster.run_for_ms(30, pending.as_mut()).is_none());
+        let is_reply = |message: &_| matches!(message, PeerMessage::Node(NodeMessage::ForwardReply { .. }));
+        assert_eq!(cluster.take_held_messages(leader, pinned, is_reply).len(), 1);
+        cluster.release_link(leader, pinned);
+        if kills_pinned_node {
+            drop(pending);
+            cluster.kill(pinned);
+            cluster.skip_ms(31_000);
+        } else {
+            assert_eq!(all_values(&cluster.run(pending)), []);
+        }
+        assert_eq!(
+            acquired_values(&cluster.share_fetch(&mut Member::new("other"), &[], 500)),
+            delivered(0, "a", 1)
+        );
+    }
+}
+
+#[test]
+fn a_delivered_record_counts_when_its_lock_expires() {
+    let ((mut cluster, _, pinned), mut member) = (start_cluster(&[]), pinned_member());
+    cluster.produce_values(&["a"]);
+    assert_eq!(acquired_offsets(&cluster.share_fetch_at(pinned, &mut member, &[], 0)), [0]);
+    cluster.advance_ms(100);
+    cluster.skip_ms(31_000);
+    assert_eq!(
+        acquired_values(&cluster.share_fetch(&mut Member::new("other"), &[], 500)),
+        delivered(0, "a", 2)
+    );
+}
+
+#[test]
 fn a_member_continues_after_the_leader_dies() {
     let ((mut cluster, leader, pinned), mut member) = (start_cluster(&[]), pinned_member());
     cluster.produce_values(&["a"]);
@@ -234,8 +276,9 @@ fn the_leader_applies_the_acls_of_the_client() {
 #[cfg(feature = "mutants")]
 #[test]
 fn scenarios_kill_their_mutants() {
-    crate::harness::assert_mutant_killed(
-        chronik_mutants::Mutant::ShareAliasReused,
-        a_late_acknowledgement_does_not_apply_to_a_later_delivery,
-    );
+    use crate::harness::assert_mutant_killed as kills;
+    use chronik_mutants::Mutant;
+
+    kills(Mutant::ShareAliasReused, a_late_acknowledgement_does_not_apply_to_a_later_delivery);
+    kills(Mutant::UnreceivedRecordsCount, a_response_that_is_lost_between_the_nodes_is_no_delivery);
 }

@@ -22,11 +22,6 @@ pub struct KnownFault {
 /// All known faults. A finding belongs to the first one that it matches.
 pub const KNOWN_FAULTS: &[KnownFault] = &[
     KnownFault {
-        name: "failed-forwarding-counts-as-a-delivery",
-        rules: &["undelivered"],
-        facts: &[Fact::Pinned, Fact::ShareFetchStalled],
-    },
-    KnownFault {
         name: "redirect-has-no-watermarks",
         rules: &["wrong-code"],
         facts: &[Fact::RedirectWithoutWatermarks],

@@ -38,7 +38,9 @@ use tokio::sync::{oneshot, watch};
 use super::share_acknowledge::submit_acknowledgements;
 use super::{Context, HandlerResult};
 use crate::api::admin::throttling::{charge_and_throttle, find_quota};
-use crate::api::share_groups::forwarding::{RemoteLeader, close_when_idle, group_by_node, is_probe};
+use crate::api::share_groups::forwarding::{
+    RemoteLeader, awaited_receipt, close_when_idle, group_by_node, is_probe,
+};
 use crate::api::share_groups::partitions::{LedPartition, confirm_leadership, gate_error_code, leader_hints};
 use crate::limits;
 use crate::shard::response_memory;
@@ -77,6 +79,12 @@ pub(crate) async fn handle(
         > limits::REQUEST_PARTITIONS_MAX
     {
         return Err(CloseReason::TooManyItems("too many partitions in ShareFetch request"));
+    }
+    if is_probe(&context, &request) && request.share_session_epoch > EPOCH_OPEN {
+        for partition in listed_partitions(&request) {
+            context.broker.node.share.confirm_delivery(&member, partition, request.share_session_epoch);
+        }
+        return Ok(Some(ShareFetchResponse::default()));
     }
     if is_probe(&context, &request) {
         let Some(mut activity) = context.broker.node.share.watch_session(&member) else {
@@ -184,6 +192,7 @@ struct ActiveShareFetch {
     long_poll_deadline_ms: u64,
     /// Whether the records that are found stay available.
     is_probe: bool,
+    awaited_receipt: Option<i32>,
 }
 
 /// The per-partition results of a share fetch, and the quota to charge for them.
@@ -211,6 +220,7 @@ impl ActiveShareFetch {
             gate_deadline: context.fetch_gate_deadline(long_poll_deadline_ms - context.arrived_ms),
             long_poll_deadline_ms,
             is_probe: false,
+            awaited_receipt: awaited_receipt(context, request),
         }
     }
 
@@ -288,6 +298,7 @@ impl ActiveShareFetch {
                 request: acquire,
                 bytes_max: bytes_max - bytes,
                 is_probe: self.is_probe,
+                awaited_receipt: self.awaited_receipt,
                 reply,
             };
             let result = async {

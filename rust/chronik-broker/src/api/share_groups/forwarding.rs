@@ -12,6 +12,15 @@
 //! late request therefore finds no session, or one that is about to close. It cannot acknowledge or release the records
 //! of a later session, because their locks belong to another alias.
 //!
+//! # Receipts
+//!
+//! A response that is lost or late between the nodes must not count toward the delivery limit of its records. This node
+//! therefore confirms each response with records by a *receipt*: a probe (see below) with the session epoch of that response.
+//! If the session or the lock ends before the leader has a receipt or a later request, the leader reverts the acquisition.
+//! A lost receipt can thus cost one more delivery, but never a record. Cluster level 8 has no receipts.
+//!
+//! After a failed request, this node halves the size of the next one, so that a slow link delivers what it can.
+//!
 //! # Long polls
 //!
 //! A request that acquires records never waits for them. Another leader could respond first, and the records would stay
@@ -24,6 +33,7 @@ use std::sync::Arc;
 use chronik_mutants::{Mutant, is_injected};
 use chronik_sorted::SortedMap;
 use chronik_wire::error_code::ErrorCode;
+use chronik_wire::level::Level;
 use chronik_wire::messages::share_acknowledge::{
     AcknowledgePartition, AcknowledgeTopic, ShareAcknowledgeRequest,
 };
@@ -68,6 +78,16 @@ pub(crate) fn is_probe(context: &Context, request: &ShareFetchRequest) -> bool {
     context.connection.is_forwarded && request.max_records == 0 && request.max_wait_ms > 0
 }
 
+/// Returns the session epoch of a request that another node has forwarded, if that node will send a receipt for it.
+pub(crate) fn awaited_receipt(context: &Context, request: &ShareFetchRequest) -> Option<i32> {
+    let is_awaited = context.connection.is_forwarded && !is_probe(context, request) && has_receipts(context);
+    is_awaited.then_some(request.share_session_epoch)
+}
+
+fn has_receipts(context: &Context) -> bool {
+    context.broker.node.membership.active_level() >= Level::V9 && !is_injected(Mutant::UnreceivedRecordsCount)
+}
+
 /// Closes a session that another node has opened here once it is unused, because that node may have stopped.
 pub(crate) fn close_when_idle(context: &Context, member: ShareMember, number: u64) {
     let (node, runtime) = (Arc::clone(&context.broker.node), Rc::clone(&context.broker.runtime));
@@ -101,12 +121,42 @@ impl RemoteLeader<'_> {
             self.open_session().await?;
         }
         let (alias, share_session_epoch) = self.begin_request()?;
-        let response =
-            self.fetch(&alias, partitions, ShareFetchRequest { share_session_epoch, ..request }).await;
-        if response.is_none() {
-            self.abandon_session(&alias);
-        }
+        let share = &self.context.broker.node.share;
+        let halvings = share.with_forwarding(self.member, |forwarding| Some(forwarding.halvings))?;
+        let max_bytes = (request.max_bytes >> halvings).max(1);
+        let response = self
+            .fetch(&alias, partitions, ShareFetchRequest { share_session_epoch, max_bytes, ..request })
+            .await;
+        let halvings = match &response {
+            Some(response) if self.send_receipt(&alias, share_session_epoch, response) => {
+                halvings.saturating_sub(1)
+            }
+            Some(_) => halvings,
+            None => {
+                self.abandon_session(&alias);
+                limits::FORWARDED_FETCH_HALVINGS_MAX.min(halvings + 1)
+            }
+        };
+        share.with_forwarding(self.member, |forwarding| {
+            Some(std::mem::replace(&mut forwarding.halvings, halvings))
+        });
         response
+    }
+
+    /// Confirms the records of a response, and returns whether it has any.
+    fn send_receipt(&self, alias: &str, share_session_epoch: i32, response: &ShareFetchResponse) -> bool {
+        let mut partitions = Vec::new();
+        for topic in &response.responses {
+            let with_records = topic.partitions.iter().filter(|data| !data.acquired_records.is_empty());
+            partitions.extend(with_records.map(|data| (topic.topic_id, data.partition_index)));
+        }
+        if !partitions.is_empty() && has_receipts(self.context) {
+            let receipt =
+                ShareFetchRequest { share_session_epoch, max_wait_ms: 1, ..ShareFetchRequest::default() };
+            // The request is sent immediately, and its response has no content.
+            drop(self.fetch(alias, &partitions, receipt));
+        }
+        !partitions.is_empty()
     }
 
     /// Returns when records may be available, or after about `wait_ms`.
@@ -152,12 +202,12 @@ impl RemoteLeader<'_> {
         vec![code; count]
     }
 
-    async fn fetch(
+    fn fetch(
         &self,
         alias: &str,
         partitions: &[SessionPartition],
         mut request: ShareFetchRequest,
-    ) -> Option<ShareFetchResponse> {
+    ) -> impl Future<Output = Option<ShareFetchResponse>> + use<> {
         // One entry per partition keeps the order in which the partitions consume the limits.
         let topic = |&(topic_id, partition_index): &SessionPartition| FetchTopic {
             topic_id,
@@ -173,7 +223,7 @@ impl RemoteLeader<'_> {
             &request,
             broker.runtime.now_ms() + wait_ms,
         );
-        response.await.filter(|response| response.error_code.is_none())
+        async { response.await.filter(|response| response.error_code.is_none()) }
     }
 
     async fn open_session(&self) -> Option<()> {

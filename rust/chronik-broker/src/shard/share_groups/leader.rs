@@ -23,6 +23,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use super::coordinator_client::ShareCoordinatorClient;
 use super::dead_letters::DeadLetterWriter;
 use super::log_read::{ShareLogRead, acquired_batches, read_log};
+use super::receipts::AwaitedReceipts;
 use super::rules::ShareRules;
 use crate::limits;
 use crate::shard::cold_reads::LogReader;
@@ -126,6 +127,7 @@ async fn run_leader(
         epoch,
         state_epoch: persisted.state_epoch,
         share: SharePartition::load(persisted.start, &persisted.batches),
+        receipts: AwaitedReceipts::default(),
         inbox,
         changes,
         write: None,
@@ -223,6 +225,7 @@ struct ShareLeader {
     epoch: LeaderEpoch,
     state_epoch: i32,
     share: SharePartition,
+    receipts: AwaitedReceipts,
     inbox: mpsc::Receiver<ShareLeaderRequest>,
     changes: watch::Sender<u64>,
     write: Option<StateWrite>,
@@ -275,11 +278,24 @@ impl ShareLeader {
         // Expire locks first, so that the request sees the current state.
         self.expire_locks();
         match leader_request {
-            ShareLeaderRequest::Fetch { request, bytes_max, is_probe, reply } => {
+            ShareLeaderRequest::Fetch { request, bytes_max, is_probe, awaited_receipt, reply } => {
                 if reply.is_closed() {
                     return;
                 }
+                // This time precedes the acquisition, so the receipt is awaited no longer than the locks last.
+                let now_ms = self.leaders.runtime.coordinator_clock_ms();
                 let mut acquired = self.read_and_acquire(&request, bytes_max).await;
+                if let (Some(epoch), Ok(acquired)) = (awaited_receipt, &acquired)
+                    && !acquired.ranges.is_empty()
+                {
+                    let expires_ms = now_ms.saturating_add(self.rules().delivery.lock_duration_ms);
+                    self.receipts.insert(
+                        Arc::clone(&request.member),
+                        epoch,
+                        acquired.ranges.clone(),
+                        expires_ms,
+                    );
+                }
                 if is_probe && let Ok(available) = &mut acquired {
                     self.share.undo_acquire(&request.member, &available.ranges);
                     available.batches.clear();
@@ -293,10 +309,13 @@ impl ShareLeader {
                 }
             }
             ShareLeaderRequest::Acknowledge { member, acknowledgements, reply } => {
+                self.receipts.confirm(&member, None);
                 self.acknowledge(&member, &acknowledgements, reply)
             }
+            ShareLeaderRequest::Receipt { member, epoch } => self.receipts.confirm(&member, Some(epoch)),
             ShareLeaderRequest::Release { member } => {
-                if self.share.release_member_records(&member, &self.rules().delivery) {
+                let has_undone = self.receipts.undo(&mut self.share, |awaited, _| awaited == &*member);
+                if self.share.release_member_records(&member, &self.rules().delivery) || has_undone {
                     self.wake_fetches();
                 }
             }
@@ -368,6 +387,9 @@ impl ShareLeader {
     /// Releases the records whose acquisition locks have expired.
     fn expire_locks(&mut self) {
         let now_ms = self.leaders.runtime.coordinator_clock_ms();
+        if self.receipts.undo(&mut self.share, |_, expires_ms| expires_ms <= now_ms) {
+            self.wake_fetches();
+        }
         if self.share.next_deadline_ms().is_some_and(|deadline_ms| deadline_ms <= now_ms)
             && self.share.expire_locks(&self.rules().delivery, now_ms)
         {

@@ -24,5 +24,6 @@ mod dead_letter_batch;
 pub(crate) mod dead_letters;
 pub(crate) mod leader;
 mod log_read;
+mod receipts;
 pub(crate) mod rules;
 pub(crate) mod state_requests;

@@ -16,8 +16,12 @@ pub(crate) enum ShareLeaderRequest {
         bytes_max: usize,
         /// Whether to only report the ranges that the request could acquire, and leave them available.
         is_probe: bool,
+        /// The session epoch of a forwarded request whose records count as delivered only with its `Receipt`.
+        awaited_receipt: Option<i32>,
         reply: oneshot::Sender<Result<AcquiredBatches, ErrorCode>>,
     },
+    /// Reports that the records of a forwarded fetch have reached the client's node, which passes them on.
+    Receipt { member: Arc<str>, epoch: i32 },
     /// Applies a member's acknowledgements.
     Acknowledge {
         member: Arc<str>,

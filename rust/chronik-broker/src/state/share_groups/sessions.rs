@@ -50,6 +50,8 @@ pub(crate) struct Forwarding {
     pub(crate) sessions: SortedMap<NodeId, ForwardedSession>,
     /// The node that returned the member's last records.
     pub(crate) last_source: Option<NodeId>,
+    /// How often the size of a forwarded fetch is halved, because earlier ones have failed.
+    pub(crate) halvings: u32,
 }
 
 /// A session that this node has opened at another node. Dropping it closes that session.

@@ -90,6 +90,23 @@ impl ShareTable {
         }
     }
 
+    /// Passes the receipt of a forwarded fetch to the leader of a share-partition. If its inbox is full, the session's next
+    /// request serves as the receipt.
+    pub(crate) fn confirm_delivery(
+        &self,
+        share_member: &ShareMember,
+        (topic, index): SessionPartition,
+        epoch: i32,
+    ) {
+        if let Some(handle) =
+            self.handle(&share_member.group, PartitionKey::new(topic, PartitionIndex(index)))
+        {
+            let _ = handle
+                .inbox
+                .try_send(ShareLeaderRequest::Receipt { member: share_member.member.clone(), epoch });
+        }
+    }
+
     /// Returns the handle of a share-partition's leader, if one runs on this node.
     pub(crate) fn handle(&self, group: &Arc<str>, key: PartitionKey) -> Option<ShareHandle> {
         self.handles.lock().get(&(group.clone(), key)).cloned()
