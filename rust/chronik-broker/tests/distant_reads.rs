@@ -169,7 +169,10 @@ fn the_leader_serves_a_rack_consumer_while_its_follower_cannot() {
     assert_eq!(fetch_by_rack(&mut cluster, LEADER, 0).preferred_read_replica, FOLLOWER.0);
     // The follower stays in the ISR, but the statuses that it requests do not arrive in time.
     cluster.hold_link(LEADER, FOLLOWER);
-    assert_eq!(fetch_by_rack(&mut cluster, FOLLOWER, 0).preferred_read_replica, LEADER.0);
+    // The redirect needs the leader's watermarks, which arrive once there is a detour.
+    let redirect =
+        (0..5).map(|_| fetch_by_rack(&mut cluster, FOLLOWER, 0)).find(|data| data.error_code.is_none());
+    assert_eq!(redirect.map(|data| (data.preferred_read_replica, data.high_watermark)), Some((LEADER.0, 1)));
     cluster.release_link(LEADER, FOLLOWER);
     cluster.advance_ms(200);
     assert_eq!(record_values(&fetch_by_rack(&mut cluster, LEADER, 0)), ["a"]);
@@ -211,13 +214,19 @@ fn the_pinned_address_serves_history_whichever_epoch_it_has_advertised() {
 }
 
 #[test]
-fn a_gate_error_has_a_complete_leader_hint_or_none() {
+fn a_gate_error_moves_the_client_to_the_leader_unless_it_is_pinned() {
     let mut cluster = start("linearizable");
     cluster.hold_link(LEADER, FOLLOWER);
     let mut request = fetch_request("t", 0, 0);
     request.topics[0].topic_id = cluster.partition_key("t", 0).topic;
     request.topics[0].topic.clear();
-    let data = cluster.fetch_with_version(FOLLOWER, 16, request);
+    let data = cluster.fetch_with_version(FOLLOWER, 16, request.clone());
+    assert_eq!(
+        (data.error_code, data.current_leader.leader_id),
+        (ErrorCode::NOT_LEADER_OR_FOLLOWER, LEADER.0)
+    );
+    let pinned = cluster.start_request(FOLLOWER, true, 16, &request);
+    let data = &cluster.run(pinned).unwrap().unwrap().responses[0].partitions[0];
     assert_eq!((data.error_code, data.current_leader.leader_id), (ErrorCode::OFFSET_NOT_AVAILABLE, -1));
 }
 
@@ -226,7 +235,7 @@ fn with_local_consistency_a_committed_offset_is_never_out_of_range() {
     let mut cluster = start("local");
     cluster.hold_link(LEADER, FOLLOWER);
     cluster.produce_value("t", "b");
-    assert_eq!(cluster.fetch(FOLLOWER, "t", 2, 0).error_code, ErrorCode::OFFSET_NOT_AVAILABLE);
+    assert_eq!(cluster.fetch(FOLLOWER, "t", 2, 0).error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
     cluster.release_link(LEADER, FOLLOWER);
     assert_eq!(cluster.fetch(FOLLOWER, "t", 2, 0).error_code, ErrorCode::NONE);
     assert_eq!(cluster.fetch(FOLLOWER, "t", 3, 0).error_code, ErrorCode::OFFSET_OUT_OF_RANGE);
@@ -241,7 +250,7 @@ fn the_weaker_modes_let_a_new_consumer_read_history_at_a_node_that_is_cut_off() 
         let request = MetadataRequest { topics: Some(vec![topic]), ..MetadataRequest::default() };
         let pending = cluster.start_request(FOLLOWER, true, 12, &request);
         let metadata = cluster.run(pending).expect("stays open").expect("responds");
-        assert_eq!(metadata.topics[0].partitions.len(), usize::from(is_readable));
+        assert_eq!(metadata.topics[0].partitions[0].leader_id, if is_readable { FOLLOWER.0 } else { -1 });
         assert_eq!(
             cluster.list_offset(FOLLOWER, "t", EARLIEST_TIMESTAMP) == (ErrorCode::NONE, 0),
             is_readable
@@ -258,6 +267,10 @@ fn scenarios_kill_their_mutants() {
     use crate::harness::assert_mutant_killed;
     use chronik_mutants::Mutant;
 
+    assert_mutant_killed(
+        Mutant::FormerLeaderKeepsClients,
+        a_gate_error_moves_the_client_to_the_leader_unless_it_is_pinned,
+    );
     assert_mutant_killed(
         Mutant::FailedReadsIgnored,
         the_leader_serves_a_rack_consumer_while_its_follower_cannot,

@@ -201,7 +201,7 @@ fn poll_all<F: std::future::Future<Output = T> + Unpin, T>(pending: &mut Vec<F>,
 }
 
 #[test]
-fn leader_redirects_to_the_follower_in_the_clients_rack_without_watermarks() {
+fn leader_redirects_to_the_follower_in_the_clients_rack_with_its_watermarks() {
     let (mut cluster, leader, followers) = cluster_with_topic(&Options::default());
     let offset = cluster.produce_value("t", "v");
     let follower = followers[0];
@@ -209,7 +209,10 @@ fn leader_redirects_to_the_follower_in_the_clients_rack_without_watermarks() {
     request.rack_id = format!("rack-{follower}");
     let hint = cluster.fetch_with_version(leader, FETCH_VERSION, request.clone());
     assert_eq!((hint.error_code, hint.preferred_read_replica), (ErrorCode::NONE, follower.0));
-    assert_no_records_or_watermarks(&hint);
+    assert_eq!(
+        (hint.high_watermark, hint.last_stable_offset, hint.log_start_offset, hint.records.len()),
+        (1, 1, 0, 0)
+    );
     let served = cluster.fetch_with_version(follower, FETCH_VERSION, request.clone());
     assert_eq!((record_values(&served), served.preferred_read_replica), (vec!["v".to_owned()], -1));
     assert_eq!(cluster.node(leader).fetches_served_as_leader(), 0, "a hint is not a served fetch");
@@ -252,7 +255,10 @@ fn follower_redirects_rack_aware_client_to_the_leader_when_the_read_gate_fails()
     let before = cluster.node(follower).fetches_served_as_follower();
     let (data, took_ms) = fetch_as_client_in_rack(&mut cluster, follower, &format!("rack-{follower}"));
     assert_eq!((data.error_code, data.preferred_read_replica), (ErrorCode::NONE, leader.0));
-    assert_no_records_or_watermarks(&data);
+    assert_eq!(
+        (data.high_watermark, data.last_stable_offset, data.log_start_offset, data.records.len()),
+        (1, 1, 0, 0)
+    );
     assert!(took_ms >= 500, "the redirect waits for the gate's deadline: {took_ms}");
     assert_eq!(cluster.node(follower).fetches_served_as_follower(), before, "nothing was served");
     // A client without a rack was not redirected to this replica, so it gets an error instead of a redirect.
@@ -433,6 +439,10 @@ fn scenarios_kill_their_mutants() {
     assert_mutant_killed(
         Mutant::EmptyOnTimeout,
         partitioned_follower_returns_an_error_instead_of_an_empty_response,
+    );
+    assert_mutant_killed(
+        Mutant::RedirectWithoutWatermarks,
+        leader_redirects_to_the_follower_in_the_clients_rack_with_its_watermarks,
     );
     assert_mutant_killed(Mutant::LeaderUngated, isolated_deposed_leader_returns_a_retriable_error);
     assert_mutant_killed(Mutant::ListOffsetsUngated, isolated_deposed_leader_returns_a_retriable_error);

@@ -154,7 +154,7 @@ fn without_the_commit_a_fetch_returns_the_committed_records_but_never_the_end() 
         let data = &response.responses[0].partitions[0];
         (data.error_code, record_values(data))
     });
-    let failed = (ErrorCode::OFFSET_NOT_AVAILABLE, Vec::new());
+    let failed = (ErrorCode::NOT_LEADER_OR_FOLLOWER, Vec::new());
     assert_eq!(Vec::from_iter(results), [(ErrorCode::NONE, vec!["old".to_owned()]), failed.clone(), failed]);
 }
 

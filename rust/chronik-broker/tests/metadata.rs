@@ -267,7 +267,7 @@ fn a_dead_node_is_dropped_and_its_replicas_are_offline() {
 }
 
 #[test]
-fn isolated_node_lists_the_other_brokers_and_returns_no_topic_metadata() {
+fn isolated_node_lists_the_other_brokers_and_known_partitions_without_leaders() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 1, &[]);
     cluster.isolate(NodeId(2));
@@ -277,14 +277,18 @@ fn isolated_node_lists_the_other_brokers_and_returns_no_topic_metadata() {
     let response = cluster.call(NodeId(2), VERSION, &topics_request(&["t", "absent"], true));
     assert_eq!(broker_ids(&response), [1, 3]);
     assert_eq!(response.controller_id, -1);
-    for topic in &response.topics {
-        assert_eq!(
-            topic.error_code,
-            ErrorCode::LEADER_NOT_AVAILABLE,
-            "an isolated node cannot know whether a topic exists"
-        );
-        assert!(topic.partitions.is_empty());
-    }
+    let [known, absent] = &response.topics[..] else { panic!("{response:?}") };
+    let partitions: Vec<_> =
+        known.partitions.iter().map(|listed| (listed.error_code, listed.leader_id)).collect();
+    assert_eq!(
+        (known.error_code, partitions),
+        (ErrorCode::NONE, vec![(ErrorCode::LEADER_NOT_AVAILABLE, -1)])
+    );
+    assert_eq!(
+        absent.error_code,
+        ErrorCode::LEADER_NOT_AVAILABLE,
+        "an isolated node cannot know whether a topic exists"
+    );
     let everything = cluster.start_request(NodeId(2), false, VERSION, &all_topics_request());
     assert!(matches!(cluster.run(everything), Err(CloseReason::CannotRespond(_))));
     let described = cluster.call(NodeId(2), 1, &DescribeClusterRequest::default());
@@ -462,4 +466,14 @@ fn every_leader_is_a_listed_broker_while_another_shard_changes_the_view() {
             }
         }
     });
+}
+
+/// Checks that the scenario fails when its mutant (injected bug) is enabled.
+#[cfg(feature = "mutants")]
+#[test]
+fn scenarios_kill_their_mutants() {
+    crate::harness::assert_mutant_killed(
+        chronik_mutants::Mutant::UnconfirmedTopicHasNoPartitions,
+        isolated_node_lists_the_other_brokers_and_known_partitions_without_leaders,
+    );
 }

@@ -71,7 +71,7 @@ fn tail_mode_records_are_not_delayed_by_another_partitions_stuck_read_gate() {
     let started_ms = cluster.now_ms();
     let responses = fetch(&mut cluster, ONE, &multi_fetch_request(&[("a", 0), ("b", 0)], 5_000));
     assert_eq!(record_values(partition_data(&responses, "a")), vec!["v".to_owned()]);
-    assert_eq!(partition_data(&responses, "b").error_code, ErrorCode::OFFSET_NOT_AVAILABLE);
+    assert_eq!(partition_data(&responses, "b").error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
     assert!(cluster.now_ms() - started_ms <= 300, "responded after {} ms", cluster.now_ms() - started_ms);
 }
 
@@ -84,7 +84,7 @@ fn partition_still_at_its_read_gate_gets_an_error_when_another_has_records() {
     cut_both_ways(&mut cluster, ONE, TWO);
     let responses = fetch(&mut cluster, ONE, &multi_fetch_request(&[("a", 0), ("b", 1)], 5_000));
     assert_eq!(record_values(partition_data(&responses, "a")), vec!["v".to_owned()]);
-    assert_eq!(partition_data(&responses, "b").error_code, ErrorCode::OFFSET_NOT_AVAILABLE);
+    assert_eq!(partition_data(&responses, "b").error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
 }
 
 #[test]

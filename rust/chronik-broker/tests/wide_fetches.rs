@@ -132,7 +132,7 @@ fn a_record_of_a_quiet_partition_ends_the_wait_for_a_lagging_one() {
             let response = cluster.run_for_ms(limit_ms, pending.as_mut()).expect("the record ends the wait");
             let results = consumer.on_response(response.expect("stays open").expect("responds"));
             assert_eq!(record_values(&results[&quiet]), ["new"]);
-            assert_eq!(results[&lagging].error_code, ErrorCode::OFFSET_NOT_AVAILABLE);
+            assert_eq!(results[&lagging].error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
         });
     }
 }

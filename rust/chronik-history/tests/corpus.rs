@@ -4,7 +4,7 @@
 
 use std::path::{Path, PathBuf};
 
-use chronik_history::{CheckOptions, History, Rule, check, check_with};
+use chronik_history::{History, Rule, check};
 use chronik_sorted::SortedSet;
 
 /// The minimum numbers of histories in `corpus/bad` and `corpus/good`.
@@ -105,12 +105,4 @@ fn test_histories_round_trip_through_json() {
         history.write(&mut written).unwrap();
         assert_eq!(History::read(&written[..]).unwrap(), history, "{}", file.display());
     }
-}
-
-#[test]
-fn test_redirect_without_watermarks_is_an_anomaly_if_all_watermarks_are_required() {
-    let (_, history) =
-        read_history(&Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus/good/redirect-hint.jsonl"));
-    let options = CheckOptions { requires_all_watermarks: true, ..CheckOptions::default() };
-    assert_eq!(check_with(&history, options).counts, [(Rule::WrongCode, 1)]);
 }

@@ -436,6 +436,16 @@ MissingVoterHibernates = "missing-voter-hibernates",
     /// A late command changes the metadata. Caught by: the deletion of a topic that was created again.
     ControllerCommandUnfenced = "controller-command-unfenced",
 
+    // Responses that clients misunderstand.
+    /// A node that cannot confirm its metadata lists a known topic without partitions. Caught by: `lost-partitions`.
+    UnconfirmedTopicHasNoPartitions = "unconfirmed-topic-has-no-partitions",
+    /// A redirect to a preferred read replica has watermarks of -1. Caught by: `wrong-code`.
+    RedirectWithoutWatermarks = "redirect-without-watermarks",
+    /// A fetch that gets no memory for its first batch is an empty success. Caught by: `false-empty`.
+    EmptyWithoutMemory = "empty-without-memory",
+    /// A replica that cannot confirm a read returns a code on which clients stay. Caught by: `stuck-consumer`.
+    FormerLeaderKeepsClients = "former-leader-keeps-clients",
+
     // Topic ids.
     /// A recreated topic gets the id of the deleted one, and so inherits its files, read gate and fetch
     /// sessions. Caught by: `garbage`, `inconsistent-offset`.
@@ -476,6 +486,10 @@ impl Mutant {
                 | Mutant::BatchFollowsFailedOne
                 | Mutant::ForwardedBatchUnlinked
                 | Mutant::LostCallUnnoticed
+                | Mutant::UnconfirmedTopicHasNoPartitions
+                | Mutant::RedirectWithoutWatermarks
+                | Mutant::EmptyWithoutMemory
+                | Mutant::FormerLeaderKeepsClients
                 | Mutant::UnknownCommandSkipped
                 | Mutant::LevelActiveBeforeAllRequireIt
                 | Mutant::OpenTransactionsVisible

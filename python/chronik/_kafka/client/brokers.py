@@ -1,7 +1,9 @@
 """Tracks the brokers and partition leaders of a cluster, and retries requests when either changes."""
 
 import contextlib
+import math
 import selectors
+import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
@@ -41,7 +43,8 @@ class Brokers:
         self.nodes: dict[int, FieldDict] = {}
         self.controller = -1
         self._connections: dict[str, BrokerConnection] = {}
-        self._failed_addresses: set[str] = set()
+        # The addresses whose last request has failed, with the monotonic time of the failure.
+        self._failed_addresses: dict[str, float] = {}
 
     def close(self) -> None:
         """Closes the connections."""
@@ -74,11 +77,11 @@ class Brokers:
             if address not in self._connections:
                 self._connections[address] = self._connect(address)
             yield self._connections[address]
-            self._failed_addresses.discard(address)
+            self._failed_addresses.pop(address, None)
         except KafkaError:
             raise
         except BaseException:
-            self._failed_addresses.add(address)
+            self._failed_addresses[address] = time.monotonic()
             if address in self._connections:
                 self._connections.pop(address).close()
             raise
@@ -111,10 +114,10 @@ class Brokers:
         return self.call_any(lambda connection: connection.request(api, **fields))
 
     def call_any[T](self, exchange: Callable[[BrokerConnection], T]) -> T:
-        """Calls ``exchange`` for the known brokers in turn until one responds. Those that failed before come last."""
+        """Calls ``exchange`` for the known brokers in turn until one responds. The one that failed last comes last."""
         failures = []
         known = dict.fromkeys([*self._connections, *self.settings.servers, *map(self.address, self.nodes)])
-        for address in sorted(known, key=lambda address: address in self._failed_addresses):
+        for address in sorted(known, key=lambda address: self._failed_addresses.get(address, -math.inf)):
             try:
                 with self.connection_to(address) as connection:
                     return exchange(connection)
@@ -162,9 +165,17 @@ class Brokers:
     def metadata(self, topics: Iterable[str] | None = None, *, create: bool = False) -> FieldDict:
         """Requests the metadata of the given topics, or of all topics, and updates ``nodes`` and ``controller``."""
         requested = None if topics is None else [{"name": topic} for topic in topics]
-        response = self.request_any("Metadata", topics=requested, allow_auto_topic_creation=create)
+        fields = {"topics": requested, "allow_auto_topic_creation": create}
+        used, response = self.call_any(lambda connection: (connection, connection.request("Metadata", **fields)))
         self.nodes = {broker["node_id"]: broker for broker in response["brokers"]} or self.nodes
         self.controller = response["controller_id"]
+        if self.controller < 0:
+            # The broker may be cut off from the others, so the next attempt asks another one.
+            failed = (address for address, connection in self._connections.items() if connection is used)
+            self._failed_addresses.update(dict.fromkeys(failed, time.monotonic()))
+            for topic in response["topics"]:
+                if topic["partitions"] and all(partition["leader_id"] < 0 for partition in topic["partitions"]):
+                    raise_for_error(topic["partitions"][0]["error_code"], f"looking up topic {topic['name']!r}")
         return response
 
     def partitions(self, topic: str, *, create: bool = False) -> dict[int, FieldDict]:

@@ -179,7 +179,7 @@ class TopicReader(Fetcher):
                 yield node, result
 
     def _update_end(self, result: FieldDict, *, is_exhausted: bool) -> None:
-        """Sets the end of a partition's cursor, and moves the cursor there if the replica has no more records."""
+        """Sets the end of a partition's cursor. Raises a retriable error if the replica has no records before it."""
         partition_id = result["partition_index"]
         cursor = self.cursors[partition_id]
         reported = result["last_stable_offset" if self._isolation == READ_COMMITTED else "high_watermark"]
@@ -190,11 +190,8 @@ class TopicReader(Fetcher):
         # The first reported end offset is kept, so that a busy producer cannot prolong the read.
         cursor.end = end = self._ends.setdefault(partition_id, reported)
         if is_exhausted and cursor.offset < end:
-            if reported < end:
-                role = "leader" if self._node is None else "replica"
-                raise ClusterTimeoutError(f"the {role} of {self._topic}/{partition_id} has not reached offset {end}")
-            # Compaction has removed the remaining records.
-            cursor.offset = end
+            role = "leader" if self._node is None else "replica"
+            raise ClusterTimeoutError(f"the {role} of {self._topic}/{partition_id} has not reached offset {end}")
 
     def _handle_missing_offset(self, node: int, partition_id: int) -> None:
         """Moves the cursor to the start of the log."""

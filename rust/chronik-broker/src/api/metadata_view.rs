@@ -50,6 +50,18 @@ pub(crate) struct ListedPartition {
     pub(crate) offline: Vec<i32>,
 }
 
+impl ListedPartition {
+    /// Returns the partition as a node lists it that cannot confirm its metadata.
+    pub(crate) fn without_leader(self) -> ListedPartition {
+        ListedPartition {
+            error_code: ErrorCode::LEADER_NOT_AVAILABLE,
+            leader_id: UNKNOWN,
+            isr: Vec::new(),
+            ..self
+        }
+    }
+}
+
 /// The value that the Kafka protocol uses for an unknown node id or leader epoch.
 const UNKNOWN: i32 = -1;
 
@@ -116,9 +128,9 @@ impl MetadataView {
     }
 
     /// Returns the node id of the controller, or -1 if the controller is unknown or down, or the read gate
-    /// was not passed. On the pinned address, it always returns this node's id.
+    /// was not passed. On the pinned address, this node stands for the controller.
     pub(crate) fn controller_id(&self, view: &ClusterView, controller: Option<NodeId>) -> i32 {
-        if self.pinned {
+        if self.pinned && self.has_passed_gate {
             return self.node.0;
         }
         match controller {

@@ -6,12 +6,14 @@ use std::rc::Rc;
 use bytes::Bytes;
 use chronik_replica::GateDeadline;
 use chronik_wire::api::ApiKey;
+use chronik_wire::types::PartitionKey;
 use tokio::sync::OwnedMutexGuard;
 
 use crate::api::holding::Hold;
 use crate::api::parts::BrokerParts;
 use crate::api::permissions::Permissions;
 use crate::limits;
+use crate::shard::errors::Retry;
 use crate::state::connection::{CloseReason, Connection};
 use crate::state::release::Release;
 use crate::state::timeline::RequestTrace;
@@ -61,6 +63,18 @@ impl Context {
     /// Returns the Kafka release that the node presents to the sender of this request.
     pub(crate) fn kafka_release(&self) -> Release {
         self.broker.node.release_for(&self.connection)
+    }
+
+    /// Returns where the client should retry a read that this node's replica cannot confirm.
+    pub(crate) fn retry_for(&self, key: PartitionKey) -> Retry {
+        let node = &self.broker.node;
+        let leader = node.with_cluster_view(|view| view.live_leader(key));
+        let can_move = !self.connection.pinned && !self.connection.is_forwarded;
+        if can_move && leader.is_some_and(|(leader, _)| leader != node.config.node) {
+            Retry::Elsewhere
+        } else {
+            Retry::Here
+        }
     }
 
     /// Adds a step to the request's trace. `text` describes what the request does or waits for from now on.

@@ -1,4 +1,6 @@
 //! Maps internal errors to Kafka error codes, with one function per kind of error or request.
+//!
+//! The table in docs/reference/kafka-apis.md lists the retriable codes with the reaction of each client.
 
 use crate::shard::internal_rpc::controller::ControllerError;
 use crate::state::release::Release;
@@ -50,32 +52,36 @@ pub(crate) fn downgrade_for_release(code: ErrorCode, release: Release) -> ErrorC
     }
 }
 
-/// Returns the error code for a Fetch that failed at the read gate. Up to version 10, a replica that is
-/// behind also gets NOT_LEADER_OR_FOLLOWER, which makes the client refresh its metadata.
-pub(crate) fn from_fetch_gate_error(kind: GateErrorKind, version: i16) -> ErrorCode {
-    match kind {
-        GateErrorKind::Stopped => ErrorCode::KAFKA_STORAGE_ERROR,
-        GateErrorKind::Behind if version >= FETCH_KNOWS_OFFSET_NOT_AVAILABLE => {
-            ErrorCode::OFFSET_NOT_AVAILABLE
-        }
-        GateErrorKind::Behind | GateErrorKind::NoLeader | GateErrorKind::Removed => {
+/// Where the client of a failed read should retry it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Retry {
+    Here,
+    /// Another node leads the partition, and the client can reach it.
+    Elsewhere,
+}
+
+/// Returns the error code for a read that failed at the read gate. NOT_LEADER_OR_FOLLOWER is the only retriable code after
+/// which every client refreshes its metadata.
+pub(crate) fn from_gate_error(kind: GateErrorKind, (api, version): (ApiKey, i16), retry: Retry) -> ErrorCode {
+    use GateErrorKind::{Behind, NoLeader, Removed, Stopped};
+    match (kind, api, version) {
+        (Stopped, ..) => ErrorCode::KAFKA_STORAGE_ERROR,
+        _ if retry == Retry::Elsewhere && !is_injected(Mutant::FormerLeaderKeepsClients) => {
             ErrorCode::NOT_LEADER_OR_FOLLOWER
         }
+        (Removed, ..)
+        | (_, ApiKey::DescribeProducers, _)
+        | (NoLeader, ApiKey::Fetch | ApiKey::ShareFetch, _) => ErrorCode::NOT_LEADER_OR_FOLLOWER,
+        (Behind | NoLeader, ..) => try_again(api, version),
     }
 }
 
-/// Returns the error code for a ListOffsets request that failed at the read gate. As in Kafka, a transient
-/// failure is OFFSET_NOT_AVAILABLE from version 5 on, and LEADER_NOT_AVAILABLE before.
-pub(crate) fn from_list_offsets_gate_error(kind: GateErrorKind, version: i16) -> ErrorCode {
-    match kind {
-        GateErrorKind::Stopped => ErrorCode::KAFKA_STORAGE_ERROR,
-        GateErrorKind::Removed => ErrorCode::NOT_LEADER_OR_FOLLOWER,
-        GateErrorKind::Behind | GateErrorKind::NoLeader
-            if version >= LIST_OFFSETS_KNOWS_OFFSET_NOT_AVAILABLE =>
-        {
-            ErrorCode::OFFSET_NOT_AVAILABLE
-        }
-        GateErrorKind::Behind | GateErrorKind::NoLeader => ErrorCode::LEADER_NOT_AVAILABLE,
+/// Returns the code after which a client repeats its read at the same node, as far as its version has one (KIP-207).
+pub(crate) fn try_again(api: ApiKey, version: i16) -> ErrorCode {
+    match (api, version) {
+        (ApiKey::Fetch, ..FETCH_KNOWS_OFFSET_NOT_AVAILABLE) => ErrorCode::NOT_LEADER_OR_FOLLOWER,
+        (ApiKey::ListOffsets, ..LIST_OFFSETS_KNOWS_OFFSET_NOT_AVAILABLE) => ErrorCode::LEADER_NOT_AVAILABLE,
+        _ => ErrorCode::OFFSET_NOT_AVAILABLE,
     }
 }
 
@@ -88,26 +94,6 @@ pub(crate) fn check_gate_index_applied(pass: Index, view: &ReadView) -> Result<(
     let is_early_pass_mutant =
         is_injected(Mutant::ApplyNotAwaited) || is_injected(Mutant::CommittedNotApplied);
     if view.applied < pass && !is_early_pass_mutant { Err(ErrorCode::NOT_LEADER_OR_FOLLOWER) } else { Ok(()) }
-}
-
-/// Returns the error code for an OffsetForLeaderEpoch request that failed at the read gate.
-pub(crate) fn from_leader_epoch_gate_error(kind: GateErrorKind) -> ErrorCode {
-    match kind {
-        GateErrorKind::Stopped => ErrorCode::KAFKA_STORAGE_ERROR,
-        GateErrorKind::Removed => ErrorCode::NOT_LEADER_OR_FOLLOWER,
-        GateErrorKind::Behind | GateErrorKind::NoLeader => ErrorCode::OFFSET_NOT_AVAILABLE,
-    }
-}
-
-/// Returns the error code for a DescribeProducers request that failed at the read gate, so that the replica's
-/// producer state may be stale.
-pub(crate) fn from_describe_producers_gate_error(kind: GateErrorKind) -> ErrorCode {
-    match kind {
-        GateErrorKind::Stopped => ErrorCode::KAFKA_STORAGE_ERROR,
-        GateErrorKind::Removed | GateErrorKind::Behind | GateErrorKind::NoLeader => {
-            ErrorCode::NOT_LEADER_OR_FOLLOWER
-        }
-    }
 }
 
 /// Maps an error from transaction verification to the code for a Produce response of this version. If the

@@ -48,25 +48,16 @@ fn allowed_error_codes(operation: &Operation) -> &'static [i16] {
 }
 
 /// Checks the error code and the latency of every response, without comparing it with other responses.
-pub(super) fn check_codes_and_latency(
-    findings: &mut Findings<'_, '_>,
-    history: &IndexedHistory<'_>,
-    requires_all_watermarks: bool,
-) {
+pub(super) fn check_codes_and_latency(findings: &mut Findings<'_, '_>, history: &IndexedHistory<'_>) {
     let pauses = collect_pauses(history);
     for &id in &history.in_order {
         let event = history.event(id);
-        check_error_code(findings, id, event, requires_all_watermarks);
+        check_error_code(findings, id, event);
         check_latency(findings, id, event, &pauses);
     }
 }
 
-fn check_error_code(
-    findings: &mut Findings<'_, '_>,
-    id: EventId,
-    event: &Event,
-    requires_all_watermarks: bool,
-) {
+fn check_error_code(findings: &mut Findings<'_, '_>, id: EventId, event: &Event) {
     if event.error != 0 && !allowed_error_codes(&event.operation).contains(&event.error) {
         findings.report(Rule::WrongCode, &event.key, &[id], || Explanation {
             what: format!("A {} request returned error {}", event.operation.name(), event.error),
@@ -75,9 +66,7 @@ fn check_error_code(
         return;
     }
     match &event.operation {
-        Operation::Fetch(Call { result: Some(result), .. }) => {
-            check_watermarks(findings, id, event, result, requires_all_watermarks)
-        }
+        Operation::Fetch(Call { result: Some(result), .. }) => check_watermarks(findings, id, event, result),
         Operation::List(Call { args, result: Some(result) })
             if event.is_ok() && [LATEST, EARLIEST].contains(&args.timestamp) && result.offset < 0 =>
         {
@@ -90,13 +79,7 @@ fn check_error_code(
     }
 }
 
-fn check_watermarks(
-    findings: &mut Findings<'_, '_>,
-    id: EventId,
-    event: &Event,
-    result: &FetchResult,
-    requires_all_watermarks: bool,
-) {
+fn check_watermarks(findings: &mut Findings<'_, '_>, id: EventId, event: &Event, result: &FetchResult) {
     let watermarks = || [result.hw, result.lso, result.log_start].into_iter().flatten();
     let has_watermarks = watermarks().any(|offset| offset != -1);
     if event.error != 0 && (has_watermarks || !result.records.is_empty()) {
@@ -106,13 +89,7 @@ fn check_watermarks(
                 .to_owned(),
         });
     }
-    let is_redirect = result.records.is_empty() && result.preferred.is_some_and(|node| node >= 0);
-    if event.is_ok() && !is_redirect && result.hw.is_some_and(|hw| hw < 0) {
-        findings.report(Rule::WrongCode, &event.key, &[id], || Explanation {
-            what: "A fetch succeeded without a HW and without naming another replica".to_owned(),
-            expected: "an error, or a response from a snapshot with its HW".to_owned(),
-        });
-    } else if event.is_ok() && requires_all_watermarks && watermarks().any(|offset| offset < 0) {
+    if event.is_ok() && watermarks().any(|offset| offset < 0) {
         findings.report(Rule::WrongCode, &event.key, &[id], || Explanation {
             what: "A fetch succeeded with a watermark of -1".to_owned(),
             expected: "an error, or the HW, LSO and log start: some clients take -1 for the end of the log"

@@ -42,17 +42,13 @@ use values::{SendOutcome, Values, send_outcome};
 /// The options of [`check_with`].
 #[derive(Clone, Copy, Debug)]
 pub struct CheckOptions {
-    /// Whether a watermark of -1 is an anomaly in every successful fetch, including a redirect to another replica. Some
-    /// clients store the -1 and take it for the end of the log. By default, only a missing high watermark outside a
-    /// redirect is reported, because chronik's redirects have no watermarks yet.
-    pub requires_all_watermarks: bool,
     /// Maximum number of anomalies of each rule that the report stores.
     pub anomalies_kept_per_rule: usize,
 }
 
 impl Default for CheckOptions {
     fn default() -> Self {
-        Self { requires_all_watermarks: false, anomalies_kept_per_rule: ANOMALIES_KEPT_PER_RULE }
+        Self { anomalies_kept_per_rule: ANOMALIES_KEPT_PER_RULE }
     }
 }
 
@@ -76,7 +72,7 @@ pub fn check_with(history: &History, options: CheckOptions) -> CheckReport {
     for (partition, values) in indexed.partitions.iter().zip(&mut values) {
         check_partition(&mut findings, &indexed, &transactions, &mut dependencies, partition, values);
     }
-    codes::check_codes_and_latency(&mut findings, &indexed, options.requires_all_watermarks);
+    codes::check_codes_and_latency(&mut findings, &indexed);
     topics::check_metadata(&mut findings, &indexed);
     zombies::check_zombies(&mut findings, &indexed);
     dependencies.check_cycles(&mut findings, &indexed, &transactions);

@@ -273,7 +273,7 @@ impl Client {
             3 => (
                 Status::Ok,
                 0,
-                Some(FetchResult { preferred: Some(2), ..no_watermarks }),
+                Some(FetchResult { preferred: Some(2), ..FetchResult::default() }),
                 FetchOutcome::Retry,
             ),
             _ => match world.partition(partition_index).read(offset, isolation, RECORDS_MAX) {

@@ -10,7 +10,7 @@ use std::task::{Context, Poll, Waker};
 
 use bytes::Bytes;
 use chronik_broker::LocalFuture;
-use chronik_broker::{NodeStatus, ReachedLimits};
+use chronik_broker::NodeStatus;
 use chronik_replica::{ColdRead, LogTaskKind, SyncJob, SyncReport};
 use chronik_sorted::SortedMap;
 use chronik_wire::types::NodeId;
@@ -155,8 +155,6 @@ pub(crate) struct Environment {
     /// The last time at which each node was frozen, slowed or down, in microseconds; `u64::MAX` while it
     /// still is.
     impaired_until_us: RefCell<SortedMap<NodeId, u64>>,
-    /// One entry for each start of a node with a memory limit.
-    reached_limits: RefCell<Vec<Arc<ReachedLimits>>>,
 }
 
 impl Environment {
@@ -177,7 +175,6 @@ impl Environment {
             last_stopped_id: Cell::new(0),
             last_stamp_ns: Cell::new(0),
             impaired_until_us: RefCell::default(),
-            reached_limits: RefCell::default(),
         })
     }
 
@@ -236,20 +233,6 @@ impl Environment {
     /// Whether a node was frozen, slowed or down at any time since `since_us`.
     pub(crate) fn was_impaired_since(&self, node: NodeId, since_us: u64) -> bool {
         self.impaired_until_us.borrow().get(&node).is_some_and(|last_us| *last_us >= since_us)
-    }
-
-    /// Includes the counters of a node in [`Environment::fetch_memory_waits`].
-    pub(crate) fn watch_limits(&self, limits: &Arc<ReachedLimits>) {
-        self.reached_limits.borrow_mut().push(Arc::clone(limits));
-    }
-
-    /// Returns how often a fetch at any node has had to wait for the memory of its first batch.
-    pub(crate) fn fetch_memory_waits(&self) -> u64 {
-        self.reached_limits
-            .borrow()
-            .iter()
-            .filter_map(|limits| limits.counts().remove("response_memory"))
-            .sum()
     }
 
     /// Adds an event to the trace hash: its kind, the node, request or fault that it concerns, and a digest

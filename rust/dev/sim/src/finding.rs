@@ -43,18 +43,6 @@ pub(crate) enum Fact {
     ProducerMayHaveExpired,
     /// The producer began a new epoch after OUT_OF_ORDER_SEQUENCE_NUMBER, and sent the batch again.
     ResentAfterSequenceError,
-    /// The request, or one ahead of it in a pipeline, was sent before the last fault ended.
-    SentDuringFault,
-    /// The request ended when it timed out, or when an earlier request of the client did.
-    EndedWithTimeout,
-    /// A ShareFetch request returned no records, long after its `max_wait_ms`.
-    ShareFetchStalled,
-    /// The response named a preferred read replica, and all its watermarks were -1.
-    RedirectWithoutWatermarks,
-    /// The fetch offset was below the high watermark of the response.
-    BelowReportedEnd,
-    /// The fetch took as long as a wait for memory does, and a node counted such a wait meanwhile.
-    WaitedForMemory,
     /// The consumer fetched from the leader in its cached metadata.
     AtFormerLeader,
     /// The consumer fetched from the replica to which it was redirected.

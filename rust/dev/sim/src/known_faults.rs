@@ -4,8 +4,6 @@
 //! failure, and does not fail the schedule. Each entry has a plan in `known_faults/NAME.toml` that must still show it, so
 //! the entry has to be removed together with the fault.
 
-use chronik_wire::error_code::ErrorCode;
-
 use crate::finding::{Fact, Finding};
 
 /// A fault, and the findings by which it shows.
@@ -20,28 +18,7 @@ pub struct KnownFault {
 }
 
 /// All known faults. A finding belongs to the first one that it matches.
-pub const KNOWN_FAULTS: &[KnownFault] = &[
-    KnownFault {
-        name: "redirect-has-no-watermarks",
-        rules: &["wrong-code"],
-        facts: &[Fact::RedirectWithoutWatermarks],
-    },
-    KnownFault {
-        name: "fetch-without-memory-is-empty",
-        rules: &["false-empty"],
-        facts: &[Fact::BelowReportedEnd, Fact::WaitedForMemory],
-    },
-    KnownFault {
-        name: "unconfirmed-metadata-has-no-partitions",
-        rules: &["lost-partitions"],
-        facts: &[Fact::Error(ErrorCode::LEADER_NOT_AVAILABLE)],
-    },
-    KnownFault {
-        name: "former-leader-keeps-its-consumers",
-        rules: &["stuck-consumer"],
-        facts: &[Fact::AtFormerLeader, Fact::Error(ErrorCode::OFFSET_NOT_AVAILABLE)],
-    },
-];
+pub const KNOWN_FAULTS: &[KnownFault] = &[];
 
 impl Finding {
     /// Returns the name of the known fault that explains this finding, if there is one.

@@ -219,7 +219,8 @@ impl PartitionFetch {
     /// Moves from `Gated` or `GateFailed` to `Readable` without passing the read gate.
     pub(crate) fn skip_gate(&mut self) {
         if let FetchState::Gated { permit, .. } | FetchState::GateFailed { permit, .. } = self.state {
-            self.state = FetchState::Readable(permit);
+            // There are no confirmed watermarks for a redirect.
+            self.state = FetchState::Readable(ReadPermit { redirect_to: None, ..permit });
         }
     }
 

@@ -2,7 +2,7 @@
 //!
 //! The steps always run in this order:
 //!
-//! 1. [`admit`] rejects or redirects the fetch if that is possible without knowing the end of the log.
+//! 1. [`admit`] rejects the fetch if that is possible without knowing the end of the log.
 //!    Otherwise it enters the read gate, unless the topic's read consistency allows the fetch to skip it.
 //! 2. The handler waits until the gate opens.
 //! 3. [`read_partition`] takes one [`ReadView`] of the replica and builds the result from it, so that the records, the
@@ -20,9 +20,10 @@ use bytes::Bytes;
 use chronik_metadata::ReadConsistency;
 use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::{
-    Charge, GateDeadline, GateError, GateErrorKind, GatePass, Host, Index, LogPosition, MemoryBudget,
-    ReadError, ReadView, Role, Ticket,
+    Charge, GateDeadline, GateError, GatePass, Host, Index, LogPosition, MemoryBudget, ReadError, ReadView,
+    Role, Ticket,
 };
+use chronik_wire::api::ApiKey;
 use chronik_wire::batch::{BatchHeader, assert_batches_in_range};
 use chronik_wire::codec::Records;
 use chronik_wire::error_code::ErrorCode;
@@ -58,6 +59,8 @@ pub(crate) struct ReadPermit {
     pub(crate) acknowledged: Option<LogPosition>,
     /// Whether the consumer has a follower in its rack, to which a later request may be redirected.
     pub(crate) may_redirect: bool,
+    /// The follower to which this request is redirected, once the gate has confirmed the watermarks.
+    pub(crate) redirect_to: Option<NodeId>,
 }
 
 impl ReadPermit {
@@ -76,6 +79,8 @@ pub(crate) struct ReadOptions {
     pub(crate) committed_only: bool,
     /// Whether the client uses the pinned address.
     pub(crate) pinned: bool,
+    /// False if another node requests only the watermarks.
+    pub(crate) wants_records: bool,
     /// Whether followers may serve fetches (`chronik.fetch.from.followers`).
     pub(crate) fetch_from_followers: bool,
     /// `None` unless the client may be redirected to a preferred read replica (KIP-392).
@@ -188,7 +193,7 @@ impl ReadLimit {
 /// The result of [`admit`] for one partition.
 #[derive(Debug)]
 pub(crate) enum Admission {
-    /// The partition's result is already known: an error, or a redirect to a preferred read replica.
+    /// The partition's result is already known, and is an error.
     Finished(Box<PartitionData>),
     /// The topic's read consistency allows this read to skip the read gate.
     Ungated(ReadPermit),
@@ -271,7 +276,7 @@ impl Watermarks {
     }
 }
 
-/// Decides whether a fetch is rejected, redirected, served immediately or must wait, and enters the read gate
+/// Decides whether a fetch is rejected, served immediately or must wait, and enters the read gate
 /// in the last case. `must_serve` rules out a redirect.
 ///
 /// Only checks that do not depend on the end of the log are made here, because the replica may still be
@@ -293,26 +298,18 @@ pub(crate) fn admit(
             )));
         }
     };
-    let may_redirect =
-        spec.options.racks.as_ref().is_some_and(|racks| followers_in_rack(&view, racks).next().is_some());
+    let racks = spec.options.racks.as_ref();
+    let may_redirect = racks.is_some_and(|racks| followers_in_rack(&view, racks).next().is_some());
     let permit = ReadPermit {
         target: spec.target,
         role: view.role,
         gate_index: None,
         acknowledged: None,
         may_redirect,
+        redirect_to: racks.filter(|_| !must_serve).and_then(|racks| select_preferred_replica(&view, racks)),
     };
     if let Some(code) = find_rejection(spec, &view, permit) {
         return Admission::Finished(Box::new(error_with_leader_hint(spec, code, Some(&view))));
-    }
-    if let Some(replica) = spec
-        .options
-        .racks
-        .as_ref()
-        .filter(|_| !must_serve)
-        .and_then(|racks| select_preferred_replica(&view, racks))
-    {
-        return Admission::Finished(Box::new(redirect_data(spec.request.partition, replica)));
     }
     if is_injected(Mutant::OutOfRangeWhenBehind) && spec.request.fetch_offset > view.high_watermark.0 {
         return Admission::Finished(Box::new(error_with_leader_hint(
@@ -331,6 +328,7 @@ pub(crate) fn admit(
             spec.request.fetch_offset > view.high_watermark.0 && !is_injected(Mutant::LocalOutOfRangeUngated)
         }
     };
+    needs_gate |= permit.redirect_to.is_some() || !spec.options.wants_records;
     if is_injected(Mutant::CommittedReadsUngated) && spec.options.committed_only {
         needs_gate = false;
     }
@@ -341,7 +339,7 @@ pub(crate) fn admit(
     }
 }
 
-/// Builds the result of a fetch that did not pass the read gate: an error, or a redirect if `redirect_to` is set.
+/// Builds the result of a fetch that did not pass the read gate, which is the error `code`.
 /// Returns `None` if the partition can be read nevertheless.
 ///
 /// The result is never an empty success, which the consumer would interpret as having reached the end of the
@@ -350,8 +348,7 @@ pub(crate) fn result_after_gate_failure(
     host: &mut Host,
     spec: &FetchSpec,
     permit: ReadPermit,
-    error: GateErrorKind,
-    redirect_to: Option<NodeId>,
+    code: ErrorCode,
 ) -> Option<PartitionData> {
     let view = host.view(spec.target.key).ok();
     // The weaker modes may serve the records that have been applied in the meantime, and so may a fetch that has
@@ -359,6 +356,7 @@ pub(crate) fn result_after_gate_failure(
     let has_records =
         view.as_ref().is_some_and(|view| spec.request.fetch_offset < visible_end_offset(spec, view).0);
     if has_records
+        && spec.options.wants_records
         && (spec.target.consistency != ReadConsistency::Linearizable || permit.gate_index.is_some())
     {
         return None;
@@ -368,15 +366,7 @@ pub(crate) fn result_after_gate_failure(
     {
         return Some(data_with_watermarks(spec, view));
     }
-    if let Some(leader) = redirect_to {
-        host.report_failed_read(spec.target.key);
-        return Some(redirect_data(spec.request.partition, leader));
-    }
-    Some(error_with_leader_hint(
-        spec,
-        errors::from_fetch_gate_error(error, spec.options.version),
-        view.as_ref(),
-    ))
+    Some(error_with_leader_hint(spec, code, view.as_ref()))
 }
 
 /// Reads the partition and builds its result from a single [`ReadView`] of the replica.
@@ -399,18 +389,30 @@ pub(crate) fn read_partition(
         return final_result(error_with_leader_hint(spec, ErrorCode::UNKNOWN_LEADER_EPOCH, Some(&view)));
     }
     let (from, end) = (Offset(spec.request.fetch_offset), visible_end_offset(spec, &view));
-    if from >= end && permit.acknowledged.is_some() {
+    let omits_records = permit.redirect_to.is_some() || !spec.options.wants_records;
+    if (from >= end || omits_records) && permit.acknowledged.is_some() {
         // An empty result, a diverging epoch and OFFSET_OUT_OF_RANGE would all deny the acknowledged write.
-        let code = errors::from_fetch_gate_error(GateErrorKind::Behind, spec.options.version);
+        let code = errors::try_again(ApiKey::Fetch, spec.options.version);
         let data = error_data(spec.request.partition, code);
         return PartitionReadResult { is_final: false, reaches_end: true, ..final_result(data) };
+    }
+    if omits_records {
+        let data = if is_injected(Mutant::RedirectWithoutWatermarks) {
+            error_data(spec.request.partition, ErrorCode::NONE)
+        } else {
+            data_with_watermarks(spec, &view)
+        };
+        return final_result(PartitionData {
+            preferred_read_replica: permit.redirect_to.map_or(-1, |node| node.0),
+            ..data
+        });
     }
     if from > view.high_watermark
         && permit.gate_index.is_none()
         && !is_injected(Mutant::LocalOutOfRangeUngated)
     {
         // The replica that admitted the read without the gate has been replaced by one that is still catching up.
-        let code = errors::from_fetch_gate_error(GateErrorKind::Behind, spec.options.version);
+        let code = errors::try_again(ApiKey::Fetch, spec.options.version);
         return final_result(error_data(spec.request.partition, code));
     }
     if let Some(diverging) = find_diverging_epoch(host, spec) {
@@ -524,16 +526,6 @@ fn find_rejection(spec: &FetchSpec, view: &ReadView, permit: ReadPermit) -> Opti
         return Some(ErrorCode::NOT_LEADER_OR_FOLLOWER);
     }
     errors::check_gate_index_applied(permit.gate_index.unwrap_or_default(), view).err()
-}
-
-/// Builds a result that redirects the client to `replica` through `preferred_read_replica`. It has no records
-/// and no watermarks, so it does not need to pass the read gate.
-fn redirect_data(partition: i32, replica: NodeId) -> PartitionData {
-    PartitionData {
-        partition_index: partition,
-        preferred_read_replica: replica.0,
-        ..PartitionData::default()
-    }
 }
 
 /// Returns the offset below which the request's isolation level may read.

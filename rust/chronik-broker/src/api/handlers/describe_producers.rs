@@ -8,6 +8,7 @@
 //! Tests: tests/transactions.rs.
 
 use chronik_replica::{GateDeadline, GateError, GatePass, Host, Index};
+use chronik_wire::api::ApiKey;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::TopicNameOrId;
 use chronik_wire::messages::describe_producers::{
@@ -82,7 +83,10 @@ async fn read_after_gate(
 ) -> Result<Vec<ProducerState>, ErrorCode> {
     let not_hosted = ErrorCode::NOT_LEADER_OR_FOLLOWER;
     let gate = gate.await.map_err(|_| not_hosted)?;
-    let (hosts, to_code) = (&context.broker.hosts, errors::from_describe_producers_gate_error);
+    let hosts = &context.broker.hosts;
+    let to_code = |kind| {
+        errors::from_gate_error(kind, (ApiKey::DescribeProducers, context.version), context.retry_for(key))
+    };
     let pass = gate.await.map_err(|_| not_hosted)?.map_err(|error| to_code(error.kind))?;
     let deadline = GateDeadline::at(context.gate_deadline_ms());
     let pass = hosts.await_acknowledged(key, pass, deadline).await.map_err(to_code)?;

@@ -34,7 +34,8 @@
 //!
 //! A leader redirects a consumer that specifies its rack to a follower in that rack (KIP-392), except on the
 //! pinned address. A follower that cannot pass its gate redirects such a consumer back to the leader, if it
-//! knows one, and the leader then serves the consumer for a while.
+//! knows one, and the leader then serves the consumer for a while. Either redirect has watermarks that the leader's gate has
+//! confirmed, because aiokafka takes any others for the end of the log.
 //!
 //! On the pinned address, partitions that this node cannot serve are forwarded (see `fetch/request/forwarding`).
 //!

@@ -31,6 +31,7 @@ use chronik_log::FoundBatch;
 use chronik_metadata::ReadConsistency;
 use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::{GateDeadline, Host, Index};
+use chronik_wire::api::ApiKey;
 use chronik_wire::batch::{BatchView, find_first_record_since};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::TopicNameOrId;
@@ -156,7 +157,8 @@ async fn read_after_gate(
     }
     let pass = match gate.filter(|_| !is_injected(Mutant::ListOffsetsUngated)) {
         Some(gate) => {
-            let to_code = |kind| errors::from_list_offsets_gate_error(kind, version);
+            let to_code =
+                |kind| errors::from_gate_error(kind, (ApiKey::ListOffsets, version), context.retry_for(key));
             let pass = gate.await.map_err(|_| not_hosted)?.await.map_err(|_| not_hosted)?;
             let mut pass = pass.map_err(|error| to_code(error.kind))?;
             if !is_earliest(requested.timestamp) {

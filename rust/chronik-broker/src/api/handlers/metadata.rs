@@ -5,10 +5,11 @@
 //! creation is allowed, missing topics are created and the response is sent once they are usable. On the
 //! pinned address, the response lists only this node. A node with a stalled disk forwards the request.
 //!
-//! If the gate fails, the requested topics get LEADER_NOT_AVAILABLE, and the response lists the other brokers
-//! so that the client can try one of them. A request for all topics closes the connection instead, because
-//! the response has no field for that error. A client of the pinned address has no other broker, so it is still sent
-//! the known topics with consistency `tail` or `local`, whose history this node can serve.
+//! If the gate fails, the response lists the other brokers so that the client can try one of them. A known topic keeps its
+//! partitions, because a group would otherwise assign none of them, but they have no leader. An unknown topic gets
+//! LEADER_NOT_AVAILABLE. A request for all topics closes the connection instead, because the response has no field for that
+//! error. A client of the pinned address has no other broker, so it is still sent this node as the leader of the topics with
+//! consistency `tail` or `local`, whose history this node can serve.
 //!
 //! Versions:
 //!
@@ -29,6 +30,7 @@
 use std::collections::HashSet;
 
 use chronik_metadata::{ReadConsistency, Topic};
+use chronik_mutants::{Mutant, is_injected};
 use chronik_sorted::SortedMap;
 use chronik_wire::api::ApiKey;
 use chronik_wire::error_code::ErrorCode;
@@ -139,7 +141,7 @@ pub(crate) async fn handle(
     hide_unauthorized_topics(&context.permissions, &mut topics, by_id.as_deref());
     let controller = context.broker.controller.controller_node().await;
     let (brokers, controller_id) = context.broker.node.view.with(|view| {
-        add_partitions(&metadata, view, &mut topics);
+        add_partitions(&context, &metadata, view, &mut topics);
         (list_brokers(&metadata, view), metadata.controller_id(view, controller))
     });
     if context.version == 0 {
@@ -306,13 +308,8 @@ fn describe_requested_topic(
         RequestedTopic::Id(id) => (metadata.image.topic_by_id(*id), ErrorCode::UNKNOWN_TOPIC_ID),
         RequestedTopic::Invalid => (None, ErrorCode::INVALID_REQUEST),
     };
-    let allows_stale_reads = |topic| {
-        let broker = &context.broker;
-        let config = broker.topic_configs.get(&metadata.image, topic, &broker.node.config);
-        context.connection.pinned && config.read_consistency != ReadConsistency::Linearizable
-    };
     match found {
-        Some(topic) if metadata.has_passed_gate || allows_stale_reads(topic) => {
+        Some(topic) if metadata.has_passed_gate || !is_injected(Mutant::UnconfirmedTopicHasNoPartitions) => {
             describe_topic(context, request, topic)
         }
         _ => {
@@ -362,13 +359,26 @@ fn topic_error(
     MetadataResponseTopic { error_code, name, topic_id, topic_authorized_operations, ..Default::default() }
 }
 
-fn add_partitions(metadata: &MetadataView, view: &ClusterView, topics: &mut [MetadataResponseTopic]) {
+fn add_partitions(
+    context: &Context,
+    metadata: &MetadataView,
+    view: &ClusterView,
+    topics: &mut [MetadataResponseTopic],
+) {
     for described in topics.iter_mut().filter(|described| described.error_code.is_none()) {
         if let Some(topic) = metadata.image.topic_by_id(described.topic_id) {
-            let partitions = metadata.list_partitions(view, topic, 0, usize::MAX);
-            described.partitions = partitions.into_iter().map(MetadataResponsePartition::from).collect();
+            let has_leaders = metadata.has_passed_gate || allows_stale_reads(context, metadata, topic);
+            let describe =
+                |listed: ListedPartition| if has_leaders { listed } else { listed.without_leader() }.into();
+            described.partitions =
+                metadata.list_partitions(view, topic, 0, usize::MAX).into_iter().map(describe).collect();
         }
     }
+}
+
+fn allows_stale_reads(context: &Context, metadata: &MetadataView, topic: &Topic) -> bool {
+    let config = context.broker.topic_configs.get(&metadata.image, topic, &context.broker.node.config);
+    context.connection.pinned && config.read_consistency != ReadConsistency::Linearizable
 }
 
 fn list_brokers(metadata: &MetadataView, view: &ClusterView) -> Vec<MetadataResponseBroker> {

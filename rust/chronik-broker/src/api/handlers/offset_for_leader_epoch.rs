@@ -102,7 +102,13 @@ async fn read_after_gate(
     let gate_index = gate
         .await
         .map_err(|_| not_hosted)?
-        .map_err(|error| errors::from_leader_epoch_gate_error(error.kind))?
+        .map_err(|error| {
+            errors::from_gate_error(
+                error.kind,
+                (ApiKey::OffsetForLeaderEpoch, context.version),
+                context.retry_for(key),
+            )
+        })?
         .index;
     let requested = requested.clone();
     context

@@ -263,7 +263,9 @@ impl ActiveShareFetch {
             let Some((led, _)) = &part.leader else { continue };
             has_waited |= led.pass.acknowledged.is_some();
             let passed = self.context.broker.hosts.await_acknowledged(led.key, led.pass, self.gate_deadline);
-            part.error = passed.await.map_or_else(gate_error_code, |_| ErrorCode::NONE);
+            part.error = passed
+                .await
+                .map_or_else(|kind| gate_error_code(&self.context, led.key, kind), |_| ErrorCode::NONE);
         }
         if has_waited {
             self.acquire_records(parts).await;

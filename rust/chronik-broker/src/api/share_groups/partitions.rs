@@ -2,6 +2,7 @@
 //! for those that it does not lead.
 
 use chronik_replica::{GateDeadline, GateError, GateErrorKind, GatePass, Role, Ticket};
+use chronik_wire::api::ApiKey;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::TopicNameOrId;
 use chronik_wire::messages::common::{LeaderIdAndEpoch, NodeEndpoint};
@@ -14,10 +15,6 @@ use crate::shard::errors;
 use crate::shard::metadata::lookup::PartitionLookupError;
 use crate::state::hosts::{HostReply, Hosts};
 use crate::state::share_groups::sessions::SessionPartition;
-
-/// The Fetch version whose read gate error codes are used for share requests. Every share group client
-/// handles them.
-const FETCH_VERSION_FOR_GATE_ERRORS: i16 = 18;
 
 type EnteredGate = HostReply<Result<oneshot::Receiver<Result<GatePass, GateError>>, ErrorCode>>;
 
@@ -47,7 +44,7 @@ pub(crate) async fn confirm_leadership(
     let mut led = Vec::with_capacity(gates.len());
     for gate in gates {
         led.push(match gate {
-            Ok((key, gate)) => await_gate(&broker.hosts, key, gate).await,
+            Ok((key, gate)) => await_gate(context, key, gate).await,
             Err(PartitionLookupError::Unknown(code)) => Err(code),
             Err(PartitionLookupError::Unconfirmed) => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
         });
@@ -88,11 +85,6 @@ pub(crate) fn leader_hints(
     )
 }
 
-/// Returns the error code for a partition of a share request that failed at the read gate.
-pub(crate) fn gate_error_code(kind: GateErrorKind) -> ErrorCode {
-    errors::from_fetch_gate_error(kind, FETCH_VERSION_FOR_GATE_ERRORS)
-}
-
 fn enter_gate(hosts: &Hosts, key: PartitionKey, ticket: Ticket, deadline: GateDeadline) -> EnteredGate {
     hosts.run_on_host(key, move |host| {
         let view = host.view(key).map_err(|error| errors::from_replica_error(&error))?;
@@ -103,15 +95,24 @@ fn enter_gate(hosts: &Hosts, key: PartitionKey, ticket: Ticket, deadline: GateDe
     })
 }
 
-async fn await_gate(hosts: &Hosts, key: PartitionKey, gate: EnteredGate) -> Result<LedPartition, ErrorCode> {
+async fn await_gate(
+    context: &Context,
+    key: PartitionKey,
+    gate: EnteredGate,
+) -> Result<LedPartition, ErrorCode> {
     let not_leader = ErrorCode::NOT_LEADER_OR_FOLLOWER;
     let gate = gate.await.map_err(|_| not_leader)??;
     let passed = gate.await.map_err(|_| not_leader)?;
-    let pass = passed.map_err(|error| gate_error_code(error.kind))?;
-    let led = hosts.run_on_host(key, move |host| {
+    let pass = passed.map_err(|error| gate_error_code(context, key, error.kind))?;
+    let led = context.broker.hosts.run_on_host(key, move |host| {
         let view = host.view(key).map_err(|error| errors::from_replica_error(&error))?;
         let leads = view.role == Role::Leader && view.is_established_leader && !view.stopped;
         if leads { Ok(LedPartition { key, epoch: view.leader_epoch, pass }) } else { Err(not_leader) }
     });
     led.await.map_err(|_| not_leader)?
+}
+
+/// Returns the error code for a partition of a share request that failed at the read gate.
+pub(crate) fn gate_error_code(context: &Context, key: PartitionKey, kind: GateErrorKind) -> ErrorCode {
+    errors::from_gate_error(kind, (ApiKey::ShareFetch, context.version), context.retry_for(key))
 }

@@ -1,13 +1,12 @@
-//! Runs the history checker with its strictest options, and turns its anomalies into findings.
+//! Runs the history checker and turns its anomalies into findings.
 
-use chronik_history::{Anomaly, Call, CheckOptions, Event, History, Operation, Rule, check_with};
+use chronik_history::{Anomaly, CheckOptions, Event, History, Operation, Rule, check_with};
 
 use super::observations::Observations;
-use crate::finding::{Fact, Finding};
+use crate::finding::Finding;
 
-/// All anomalies are kept, so that those of a known fault cannot displace any other.
-const OPTIONS: CheckOptions =
-    CheckOptions { requires_all_watermarks: true, anomalies_kept_per_rule: usize::MAX };
+/// All anomalies are kept, so that excused ones cannot displace any other.
+const OPTIONS: CheckOptions = CheckOptions { anomalies_kept_per_rule: usize::MAX };
 
 impl Observations {
     /// Checks a history whose events are numbered by their position.
@@ -18,8 +17,7 @@ impl Observations {
             if anomaly.rule == Rule::Duplicate && self.is_retry_after_expiry(history, &events) {
                 return None;
             }
-            let facts = events.last().map(|event| self.facts_of_fetch(event)).unwrap_or_default();
-            Some(Finding::new(anomaly.rule.name(), anomaly.explanation).with_facts(facts))
+            Some(Finding::new(anomaly.rule.name(), anomaly.explanation))
         };
         let mut findings: Vec<_> =
             check_with(history, OPTIONS).anomalies.into_iter().filter_map(to_finding).collect();
@@ -40,19 +38,5 @@ impl Observations {
         let reported_ns = events.iter().filter_map(|event| event.returned_ns).max().unwrap_or(*invoked_ns);
         self.may_expire_within((reported_ns - invoked_ns) / 1_000_000)
             && history.events.iter().filter(is_attempt).count() > 1
-    }
-
-    fn facts_of_fetch(&self, event: &Event) -> Vec<Fact> {
-        let Operation::Fetch(Call { args, result: Some(result) }) = &event.operation else {
-            return Vec::new();
-        };
-        let is_empty = event.is_ok() && result.records.is_empty();
-        let watermarks = [result.hw, result.lso, result.log_start];
-        let facts = [
-            (Fact::RedirectWithoutWatermarks, result.preferred.is_some() && watermarks == [Some(-1); 3]),
-            (Fact::BelowReportedEnd, result.hw > Some(args.offset)),
-            (Fact::WaitedForMemory, self.fetches_without_memory.borrow().contains(&event.invoked_ns)),
-        ];
-        facts.into_iter().filter_map(|(fact, holds)| (is_empty && holds).then_some(fact)).collect()
     }
 }

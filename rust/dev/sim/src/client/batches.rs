@@ -23,8 +23,6 @@ const PADDED_ONE_IN: u64 = 20;
 /// The time without any fault after which a send must have ended, whatever its size and timeout, in microseconds. It
 /// covers an internal call that times out, and an election.
 const RECOVERY_US: u64 = 8_000_000;
-/// The time within which pipelined requests, and their responses, follow the first one, in microseconds.
-const FOLLOW_UP_US: u64 = 1_000_000;
 
 /// A batch of records to produce.
 pub(super) struct Batch {
@@ -150,15 +148,9 @@ impl Batch {
         let result = response.map(|response| {
             response.responses.into_iter().flat_map(|topic| topic.partition_responses).next()
         });
-        let has_timed_out = match &result {
-            Ok(result) => {
-                result.as_ref().is_some_and(|result| result.error_code == ErrorCode::REQUEST_TIMED_OUT)
-            }
-            Err(error) => *error == CallError::TimedOut,
-        };
         // A node can stop without closing its connections, which leaves the client to its own timeout.
         if result.is_ok() || !client.workload.env.was_impaired_since(node, pending.invoked_us) {
-            attempt.check_recovery(client, partition, pending.invoked_us, has_timed_out);
+            attempt.check_recovery(client, partition, pending.invoked_us);
         }
         let result = match result {
             Ok(result) => result,
@@ -195,25 +187,15 @@ impl Batch {
 
 impl Attempt {
     /// Reports a send that has just ended, if it was in flight for too long while the cluster had no fault.
-    fn check_recovery(self, client: &Client, partition: &TopicPartition, sent_us: u64, has_timed_out: bool) {
+    fn check_recovery(self, client: &Client, partition: &TopicPartition, sent_us: u64) {
         let (env, observations) = (&client.workload.env, &client.workload.observations);
         let now_us = env.now_us();
-        if has_timed_out {
-            client.send_timed_out_us.set(Some(now_us));
-        }
         let calm = env.calm_periods.borrow().longest_since(sent_us, now_us);
-        let Some((since_us, for_us)) =
+        let Some((_, for_us)) =
             calm.filter(|(_, for_us)| *for_us > observations.on_slowest_clock(RECOVERY_US))
         else {
             return;
         };
-        let follows_timeout =
-            client.send_timed_out_us.get().is_some_and(|at_us| now_us - at_us < FOLLOW_UP_US);
-        let facts = [
-            self.pinned.then_some(Fact::Pinned),
-            (sent_us < since_us + FOLLOW_UP_US).then_some(Fact::SentDuringFault),
-            follows_timeout.then_some(Fact::EndedWithTimeout),
-        ];
         let text = format!(
             "a send to {} at node {} took {} ms, of which {} ms were without any fault",
             partition.key,
@@ -221,7 +203,7 @@ impl Attempt {
             (now_us - sent_us) / 1_000,
             for_us / 1_000
         );
-        client.report("slow-recovery", facts.into_iter().flatten().collect(), &text);
+        client.report("slow-recovery", self.pinned.then_some(Fact::Pinned).into_iter().collect(), &text);
     }
 }
 

@@ -21,23 +21,15 @@ pub(super) enum Claim {
     NotDuplicated,
 }
 
-/// A ShareFetch request that may have acquired records without delivering them.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum FailedShareFetch {
-    /// The connection to the client failed. As in Kafka, that may count as a delivery.
-    ResponseLost,
-    /// The response arrived late and without records.
-    StalledAtPinnedAddress,
-}
-
 #[derive(Default)]
 struct PartitionDeliveries {
     /// The claims, each with the first value of its batch.
     claims: Vec<(Text, Claim)>,
     /// The values that a share consumer has received.
     shared: SortedSet<Text>,
-    /// The failed requests of share consumers, each with its end in microseconds.
-    failures: Vec<(u64, FailedShareFetch)>,
+    /// When the connections of share consumers failed during a fetch, in microseconds. As in Kafka, that may count as a
+    /// delivery.
+    lost_responses: Vec<u64>,
     /// The share-partition start offset, below which every record is acknowledged or archived.
     share_start: i64,
 }
@@ -63,13 +55,8 @@ impl Deliveries {
         self.of(partition).shared.extend(records.map(|record| record.value.clone()));
     }
 
-    pub(super) fn record_failure(
-        &mut self,
-        partition: &TopicPartition,
-        now_us: u64,
-        failure: FailedShareFetch,
-    ) {
-        self.of(partition).failures.push((now_us, failure));
+    pub(super) fn record_lost_response(&mut self, partition: &TopicPartition, now_us: u64) {
+        self.of(partition).lost_responses.push(now_us);
     }
 
     pub(super) fn record_share_start(&mut self, partition: &TopicPartition, offset: i64) {
@@ -81,7 +68,7 @@ impl Deliveries {
     pub(super) fn rewind(&mut self, now_us: u64, share_consumers: usize) {
         for partition in self.0.values_mut() {
             (partition.claims, partition.share_start) = (Vec::new(), 0);
-            partition.failures.extend(vec![(now_us, FailedShareFetch::ResponseLost); share_consumers]);
+            partition.lost_responses.extend(vec![now_us; share_consumers]);
         }
     }
 
@@ -162,26 +149,19 @@ impl PartitionDeliveries {
         let mut checked = SortedSet::new();
         for event in history.events.iter().filter(|event| self.share_start > 0 && event.key == *key) {
             let Operation::Send(Call { args, .. }) = &event.operation else { continue };
-            let count = |kind| {
-                let later = self.failures.iter().filter(|(at_us, _)| *at_us >= event.invoked_ns / 1_000);
-                later.filter(|(_, failure)| *failure == kind).count()
-            };
+            let lost = self.lost_responses.iter().filter(|at_us| **at_us >= event.invoked_ns / 1_000).count();
             for value in
                 args.values.iter().filter(|value| !self.shared.contains(*value) && checked.insert(*value))
             {
                 let Some(&offset) = log.offsets.get(value).and_then(SortedSet::first) else { continue };
-                let lost = count(FailedShareFetch::ResponseLost);
                 if !(log.start..self.share_start).contains(&offset) || lost >= delivery_limit {
                     continue;
                 }
-                let stalled = count(FailedShareFetch::StalledAtPinnedAddress);
                 let text = format!(
                     "the share group has passed {value:?} at offset {offset} of {key}, but no member received it; the \
-                     delivery limit is {delivery_limit}, {lost} responses were lost and {stalled} fetches stalled"
+                     delivery limit is {delivery_limit}, and {lost} responses were lost"
                 );
-                let facts =
-                    if stalled > 0 { vec![Fact::Pinned, Fact::ShareFetchStalled] } else { Vec::new() };
-                findings.push(Finding::new("undelivered", text).with_facts(facts));
+                findings.push(Finding::new("undelivered", text));
             }
         }
         findings
@@ -240,7 +220,7 @@ mod tests {
         // The first response was lost before the records were sent.
         for at_us in [1, 6, 7] {
             assert_eq!(violated_rules(&deliveries, 0, &["a", "b", "c"]), ["undelivered"]);
-            deliveries.record_failure(&partition(), at_us, FailedShareFetch::ResponseLost);
+            deliveries.record_lost_response(&partition(), at_us);
         }
         assert!(violated_rules(&deliveries, 0, &["a", "b", "c"]).is_empty());
     }

@@ -123,8 +123,6 @@ pub(crate) struct Client {
     connections: Connections,
     /// Each padded batch in flight holds a clone.
     padded_sends: Rc<()>,
-    /// When a send last timed out, at the broker or at the client, in microseconds.
-    send_timed_out_us: Cell<Option<u64>>,
 }
 
 impl Client {
@@ -140,7 +138,6 @@ impl Client {
             random: SharedRandom::new(random),
             connections,
             padded_sends: Rc::default(),
-            send_timed_out_us: Cell::new(None),
         }
     }
 

@@ -4,9 +4,8 @@
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
-use chronik_broker::limits::FORWARDED_FETCH_MEMORY_WAIT_MS;
 use chronik_history::{Event, History, Operation, Status, Text};
-use chronik_sorted::{SortedMap, SortedSet};
+use chronik_sorted::SortedMap;
 use chronik_wire::types::NodeId;
 
 use super::deliveries::Deliveries;
@@ -26,15 +25,11 @@ pub(crate) struct Observations {
     /// The rate of the slowest node clock, where 1,000 is simulated time. Timeouts on that node take
     /// correspondingly longer.
     slowest_clock_per_mille: u64,
-    /// The rate of the fastest node clock.
-    fastest_clock_per_mille: u64,
     /// The plan's `producer.id.expiration.ms`.
     producer_expiry_ms: Option<u64>,
     pub(super) share_delivery_limit: usize,
     history: RefCell<History>,
     pub(super) deliveries: RefCell<Deliveries>,
-    /// The invocation times of the fetches that may have waited in vain for memory.
-    pub(super) fetches_without_memory: RefCell<SortedSet<u64>>,
     /// The node that has acknowledged the latest writes at an ordinary address, by partition key.
     leaders: RefCell<SortedMap<Text, ObservedLeader>>,
     /// The highest end offset that any response has shown, by partition key.
@@ -61,7 +56,6 @@ pub(super) struct PendingOperation {
     event_index: usize,
     node: NodeId,
     pub(super) invoked_us: u64,
-    earlier_memory_waits: u64,
 }
 
 /// The state of the observations at the time of a cluster snapshot.
@@ -77,13 +71,11 @@ impl Observations {
         Observations {
             env: Rc::clone(env),
             slowest_clock_per_mille: plan.slowest_clock_per_mille(),
-            fastest_clock_per_mille: plan.clock_per_mille.iter().copied().fold(1_000, u64::max),
             producer_expiry_ms: plan.setting("producer.id.expiration.ms"),
             share_delivery_limit: plan
                 .setting("group.share.delivery.count.limit")
                 .unwrap_or(SHARE_DELIVERY_LIMIT),
             deliveries: RefCell::default(),
-            fetches_without_memory: RefCell::default(),
             leaders: RefCell::default(),
             history: RefCell::default(),
             observed_end_offsets: RefCell::default(),
@@ -111,7 +103,6 @@ impl Observations {
             event_index: self.history.borrow_mut().push(event),
             node,
             invoked_us: self.env.now_us(),
-            earlier_memory_waits: self.env.fetch_memory_waits(),
         }
     }
 
@@ -129,13 +120,6 @@ impl Observations {
         event.error = error;
         event.status = status;
         set_result(&mut event.operation);
-        let node_ms = (self.env.now_us() - pending.invoked_us) * self.fastest_clock_per_mille / 1_000_000;
-        // The fetch may have been forwarded, so the waits at every node count.
-        if node_ms + 1 >= FORWARDED_FETCH_MEMORY_WAIT_MS
-            && self.env.fetch_memory_waits() > pending.earlier_memory_waits
-        {
-            self.fetches_without_memory.borrow_mut().insert(event.invoked_ns);
-        }
         self.env.print_operation(|| chronik_history::describe(event));
     }
 

@@ -19,7 +19,6 @@ use chronik_wire::messages::share_fetch::{
 use chronik_wire::messages::share_group_heartbeat::ShareGroupHeartbeatRequest;
 use chronik_wire::types::NodeId;
 
-use super::deliveries::FailedShareFetch;
 use super::requests::{FETCH_BYTES, decode_visible_records};
 use super::route::{Route, WRITE_TIMEOUT_US};
 use super::{Client, TopicPartition};
@@ -36,8 +35,6 @@ const ACCEPT: i8 = 1;
 const RELEASE: i8 = 2;
 const RECORDS_MAX: i32 = 50;
 const WAIT_MS: u64 = 500;
-/// A fetch that returns nothing after this long has waited for more than its long poll, in microseconds.
-const STALLED_US: u64 = 4 * WAIT_MS * 1_000;
 const HEARTBEAT_INTERVAL_US: u64 = 3_000_000;
 /// The time for which a consumer reads its backlog at the end, so that the group passes the records that it has archived,
 /// in microseconds.
@@ -163,16 +160,13 @@ impl ShareConsumer {
         let request = self.build_fetch_request(epoch);
         let (client, partition) = (&self.client, &self.route.partition);
         let (env, deliveries) = (&client.workload.env, &client.workload.observations.deliveries);
-        let sent_us = env.now_us();
         let response =
             client.send_with_timeout(WRITE_TIMEOUT_US, node, client.is_pinned, FETCH_VERSION, &request).await;
-        let record_failure =
-            |failure| deliveries.borrow_mut().record_failure(partition, env.now_us(), failure);
         let response = match response {
             Ok(response) => response,
             Err(error) => {
                 if error != CallError::ConnectionRefused {
-                    record_failure(FailedShareFetch::ResponseLost);
+                    deliveries.borrow_mut().record_lost_response(partition, env.now_us());
                 }
                 self.route.is_stale = true;
                 return false;
@@ -181,9 +175,6 @@ impl ShareConsumer {
         self.session = response.error_code.is_none().then_some((node, epoch + 1));
         let data =
             response.responses.into_iter().flat_map(|topic| topic.partitions).next().unwrap_or_default();
-        if client.is_pinned && data.acquired_records.is_empty() && env.now_us() - sent_us > STALLED_US {
-            record_failure(FailedShareFetch::StalledAtPinnedAddress);
-        }
         let has_succeeded = response.error_code.is_none() && data.error_code.is_none();
         self.route.is_stale |= !has_succeeded;
         self.process(data);

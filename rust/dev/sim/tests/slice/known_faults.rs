@@ -27,3 +27,29 @@ fn known_faults_are_still_found() {
         assert_eq!(Some(finding.rule), plan.expected_rule, "{file}");
     }
 }
+
+/// The regression plans of these faults must still reach them.
+#[cfg(feature = "mutants")]
+#[test]
+fn scenarios_kill_their_mutants() {
+    use chronik_mutants::{Mutant, inject};
+
+    let plans = crate::read_plans("regressions");
+    for (mutant, file, rule) in [
+        (
+            Mutant::BatchFollowsFailedOne,
+            "leader-rejects-the-batch-behind-a-failed-one.toml",
+            "out-of-sequence",
+        ),
+        (Mutant::ForwardedBatchUnlinked, "forwarded-batch-overtakes-a-failed-one.toml", "out-of-sequence"),
+        (Mutant::LostCallUnnoticed, "lost-message-stalls-a-pinned-producer.toml", "slow-recovery"),
+        (Mutant::UnreceivedRecordsCount, "failed-forwarding-counts-as-a-delivery.toml", "undelivered"),
+        (Mutant::EmptyWithoutMemory, "fetch-without-memory-is-empty.toml", "false-empty"),
+        (Mutant::FormerLeaderKeepsClients, "former-leader-keeps-its-consumers.toml", "stuck-consumer"),
+    ] {
+        let (_, plan) = plans.iter().find(|(name, _)| name == file).expect("the plan exists");
+        let _injected = inject(mutant);
+        let finds = |seed| run(&Plan { seed, ..plan.clone() }, OutputMode::Quiet).find(rule).is_some();
+        assert!((plan.seed..plan.seed + SEEDS_MAX).any(finds), "{mutant:?} survived");
+    }
+}

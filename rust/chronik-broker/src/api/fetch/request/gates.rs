@@ -10,13 +10,16 @@ use std::task::{Context, Poll, Waker};
 
 use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::{GateDeadline, GateErrorKind, GateWait, Host, Role};
+use chronik_sorted::SortedMap;
+use chronik_wire::api::ApiKey;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{NodeId, PartitionKey};
 
 use super::ActiveFetch;
 use crate::api::fetch::partition_state::{FetchState, PartitionFetch};
-use crate::api::fetch::replica_steps::{self, FetchSpec};
+use crate::api::fetch::replica_steps::{self, FetchSpec, ReadPermit};
 use crate::limits;
+use crate::shard::errors;
 use crate::state::counters::increment;
 use crate::state::interception::faults::Faults;
 use crate::state::node_state::NodeState;
@@ -142,8 +145,8 @@ impl ActiveFetch {
     ///
     /// A client that chose this follower by its rack is redirected to the leader instead of getting the
     /// error. After an error, some clients (kafka-python, kafkajs) keep fetching from this node for as long
-    /// as Metadata lists it, which can be minutes if only its link to the leader is down. The redirect has no
-    /// watermarks. It is sent only after a timeout, so two nodes that disagree about the leader cannot bounce a
+    /// as Metadata lists it, which can be minutes if only its link to the leader is down. The redirect
+    /// is sent only after a timeout, so two nodes that disagree about the leader cannot bounce a
     /// client back and forth at network speed. The leader is notified, so that it serves the client for a while.
     pub(super) async fn finish_failed_gates(&mut self) {
         let node = &self.context.broker.node;
@@ -154,24 +157,42 @@ impl ActiveFetch {
             let timed_out = matches!(error, GateErrorKind::Behind | GateErrorKind::NoLeader);
             let chosen_by_rack = permit.role == Role::Follower && self.options.racks.is_some();
             let redirect_to = (timed_out && chosen_by_rack).then(|| remote_leader(node, key)).flatten();
+            let code = errors::from_gate_error(
+                error,
+                (ApiKey::Fetch, self.options.version),
+                self.context.retry_for(key),
+            );
             Some((
                 key,
-                (FetchSpec::new(permit.target, &part.request, &self.options), permit, error, redirect_to),
+                (FetchSpec::new(permit.target, &part.request, &self.options), permit, code, redirect_to),
             ))
         });
-        let finish = |host: &mut Host, (spec, permit, error, redirect_to)| {
-            replica_steps::result_after_gate_failure(host, &spec, permit, error, redirect_to)
-        };
+        let finish =
+            |host: &mut Host, (spec, permit, code, redirect_to): (_, ReadPermit, _, Option<NodeId>)| {
+                let result = replica_steps::result_after_gate_failure(host, &spec, permit, code)?;
+                if redirect_to.is_some() {
+                    host.report_failed_read(permit.target.key);
+                }
+                Some((result, redirect_to))
+            };
+        let mut redirects: SortedMap<NodeId, Vec<usize>> = SortedMap::new();
         for (position, result) in self.context.broker.hosts.run_per_shard(failed, finish).await {
             let part = &mut self.partitions[position];
             match result {
-                Ok(Some(data)) => {
+                Ok(Some((data, redirect_to))) => {
                     increment(&node.counters.fetches_refused_by_gate);
                     part.finish(data);
+                    redirect_to
+                        .into_iter()
+                        .for_each(|leader| redirects.entry(leader).or_default().push(position));
                 }
                 Ok(None) => part.skip_gate(),
                 Err(_) => part.fail(ErrorCode::NOT_LEADER_OR_FOLLOWER),
             }
+        }
+        if !redirects.is_empty() {
+            // Boxed, so that this rare case does not enlarge the future of every request.
+            Box::pin(self.redirect_to_leaders(redirects)).await;
         }
     }
 }

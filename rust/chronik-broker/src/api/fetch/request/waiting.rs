@@ -6,6 +6,8 @@
 
 use std::rc::Rc;
 
+use chronik_mutants::{Mutant, is_injected};
+use chronik_wire::api::ApiKey;
 use chronik_wire::types::PartitionKey;
 
 use super::ActiveFetch;
@@ -13,7 +15,7 @@ use super::gates::{all_gates, any_gate};
 use crate::api::fetch::partition_state::PartitionFetch;
 use crate::api::fetch::subscription::Event;
 use crate::limits;
-use crate::shard::response_memory;
+use crate::shard::{errors, response_memory};
 use crate::state::counters::increment;
 use crate::state::interception::faults::Faults;
 
@@ -68,7 +70,8 @@ impl ActiveFetch {
     }
 
     /// If the response is empty for lack of memory, waits until other responses are sent or their clients are
-    /// disconnected. Returns true if the partitions should be read again.
+    /// disconnected. Returns true if the partitions should be read again. Otherwise they get a retriable error, because
+    /// clients take an empty success for the end of the log.
     async fn wait_for_memory(&mut self) -> bool {
         if !self.partitions.iter().any(|part| part.lacks_memory) || self.record_bytes() > 0 {
             return false;
@@ -101,6 +104,9 @@ impl ActiveFetch {
                 return true;
             }
         }
+        let code = errors::try_again(ApiKey::Fetch, self.options.version);
+        let lacking = self.partitions.iter_mut().filter(|part| part.lacks_memory);
+        lacking.filter(|_| !is_injected(Mutant::EmptyWithoutMemory)).for_each(|part| part.fail(code));
         false
     }
 
