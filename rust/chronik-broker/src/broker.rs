@@ -160,9 +160,15 @@ impl Broker {
         dispatch::handle(Rc::clone(&self.parts), connection, frame)
     }
 
-    /// Records that a connection is open and has nothing more to read, so that its client has not given up any request yet.
-    pub fn on_client_present(&self, connection: &Connection) {
-        self.parts.node.fences.on_client_present(&connection.requester);
+    /// Must be called before the first request of a connection that has a socket.
+    pub fn on_connection_accepted(&self, connection: &Connection) {
+        self.parts.node.fences.on_connection_accepted(&connection.requester);
+    }
+
+    /// Records that a connection has nothing more to read. If `is_open` confirms that at this moment, its client has not
+    /// given up any request yet.
+    pub fn on_connection_drained(&self, connection: &Connection, is_open: &dyn Fn() -> bool) {
+        self.parts.node.fences.on_connection_drained(&connection.requester, is_open);
     }
 
     /// Ends the fetch sessions of a connection.

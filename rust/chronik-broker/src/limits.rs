@@ -138,6 +138,9 @@ pub const FORWARDS_REMEMBERED_MAX: usize = 4_096;
 /// Number of subjects whose last request a node remembers at least, and half of the most (see `state/fences`). A request
 /// that is older than all of these needs a new fence.
 pub const FENCED_SUBJECTS_MAX: usize = 7_000;
+/// The turns of its shard for which a request with a stale fence waits until its connection is found open. One is enough,
+/// unless the client sends more at that moment.
+pub const FENCE_RENEWAL_TURNS_MAX: usize = 8;
 /// Delay before a call to the controller or another node is resent if it got no response. Also the maximum
 /// backoff after a failed attempt to call the controller.
 pub const CALL_RESEND_MS: u64 = 500;

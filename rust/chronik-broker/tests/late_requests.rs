@@ -124,7 +124,8 @@ fn committed(cluster: &mut TestCluster) -> i64 {
 fn closed_connection(cluster: &mut TestCluster, node: NodeId) -> Connection {
     cluster.advance_ms(100);
     let connection = Connection::new(cluster.now_ms(), ([127, 0, 0, 1], 2).into(), true);
-    cluster.node(node).broker.on_client_present(&connection);
+    cluster.node(node).broker.on_connection_accepted(&connection);
+    cluster.node(node).broker.on_connection_drained(&connection, &|| true);
     connection.on_disconnect();
     connection
 }
@@ -303,6 +304,9 @@ fn a_commit_of_a_closed_connection_runs_unless_a_later_one_has() {
         cluster.run(first).unwrap();
         assert_eq!(committed(&mut cluster), 1);
         commit(&mut cluster, node, 100);
+        // The transport may not have read the close yet, but the kernel has it.
+        cluster.advance_ms(100);
+        cluster.node(node).broker.on_connection_drained(&closed, &|| false);
         cluster.run(second).unwrap();
         assert_eq!(committed(&mut cluster), 100);
     }

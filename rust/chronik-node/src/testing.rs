@@ -53,7 +53,9 @@ where
         idle_timeout: chronik_transport::limits::IDLE_TIMEOUT_UNLIMITED,
         frame_limits: FrameLimits::DEFAULT,
     };
-    serve(stream, service, Arc::new(IoCounters::default()), budget, connection_limits).await.to_string()
+    serve((stream, |_| true), service, Arc::new(IoCounters::default()), budget, connection_limits)
+        .await
+        .to_string()
 }
 
 /// Reads a peer's handshake and, if it names no target node, the admin request that follows. The error is the

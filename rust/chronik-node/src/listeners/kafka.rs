@@ -170,12 +170,27 @@ fn spawn_connection(
         };
         let mut stream = stream;
         let end_reason = match &security.tls {
-            None => connection::serve(&mut stream, service(None), counters, budget, connection_limits).await,
+            None => {
+                connection::serve(
+                    (&mut stream, |socket| connection::is_open_and_empty(socket)),
+                    service(None),
+                    counters,
+                    budget,
+                    connection_limits,
+                )
+                .await
+            }
             Some(tls) => match tls.accept(stream).await {
                 Ok((mut stream, certificate_principal)) => {
                     let service = service(certificate_principal.as_deref());
-                    let end_reason =
-                        connection::serve(&mut stream, service, counters, budget, connection_limits).await;
+                    let end_reason = connection::serve(
+                        (&mut stream, |tls| connection::is_open_and_empty(&tls.get_ref().0.socket)),
+                        service,
+                        counters,
+                        budget,
+                        connection_limits,
+                    )
+                    .await;
                     // Send the TLS close_notify alert. Without it, the client treats the closed socket as a
                     // truncation attack.
                     let _ = tokio::time::timeout(limits::TLS_SHUTDOWN_TIMEOUT, stream.shutdown()).await;

@@ -108,8 +108,11 @@ impl From<&ConnectionSettings> for PerConnectionLimits {
 }
 
 /// Serves one connection until it ends, and returns the reason.
+///
+/// `is_open` must ask the kernel whether the stream is open and has nothing to read. A read that is pending does not show
+/// that: tokio then only reports the result of its last `epoll_wait`, which is as old as the shard's turn.
 pub async fn serve<T, S, D>(
-    stream: T,
+    (stream, is_open): (T, fn(&T) -> bool),
     service: S,
     driver: D,
     budget: Rc<RequestBudget>,
@@ -123,6 +126,7 @@ where
     let (now, is_authenticated) = (driver.now(), service.is_authenticated());
     let mut session = Session {
         stream,
+        is_open,
         service,
         driver,
         share: BudgetShare::new(budget),
@@ -163,6 +167,7 @@ enum ReadState {
 
 struct Session<T, S, D> {
     stream: T,
+    is_open: fn(&T) -> bool,
     service: S,
     driver: D,
     share: BudgetShare,
@@ -359,9 +364,8 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service, D: Driver> Session<T, S, D> 
                 self.read_blocked_since = blocked_since.or(Some(self.now));
                 self.is_behind_client &= self.input.has_partial_frame();
                 self.report_backlog(self.is_behind_client || self.pipeline.has_waiting());
-                // Tokio also suspends the read of a task that has used up its turn, even if the client has gone.
-                if self.writable && tokio::task::coop::has_budget_remaining() {
-                    self.service.on_client_present();
+                if self.writable {
+                    self.service.on_drained(&|| (self.is_open)(&self.stream));
                 }
                 false
             }

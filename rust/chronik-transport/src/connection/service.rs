@@ -19,8 +19,8 @@ pub trait Service {
     }
     /// Returns a future that executes one request.
     fn execute(&self, frame: Bytes) -> RequestFuture;
-    /// Reports that the connection is open and has nothing more to read.
-    fn on_client_present(&self) {}
+    /// Reports that a read has found nothing. `is_open` checks whether the socket is still open and empty.
+    fn on_drained(&self, _is_open: &dyn Fn() -> bool) {}
     /// Reports whether the client has sent requests that the connection has not read or started yet.
     fn set_backlog(&self, _has_backlog: bool) {}
     /// Reports that the client has disconnected, so that its requests stop waiting.
@@ -37,7 +37,7 @@ pub struct BrokerService<F> {
 impl<F: Fn(&Rc<Connection>, &Bytes) -> G, G: 'static> BrokerService<F> {
     /// `observe` is called when a request starts. Its result is dropped when the request ends or is cancelled.
     pub fn new(broker: Rc<Broker>, connection: Connection, observe: F) -> BrokerService<F> {
-        broker.on_client_present(&connection);
+        broker.on_connection_accepted(&connection);
         BrokerService { broker, connection: Rc::new(connection), observe }
     }
 }
@@ -66,8 +66,8 @@ impl<F: Fn(&Rc<Connection>, &Bytes) -> G, G: 'static> Service for BrokerService<
         })
     }
 
-    fn on_client_present(&self) {
-        self.broker.on_client_present(&self.connection);
+    fn on_drained(&self, is_open: &dyn Fn() -> bool) {
+        self.broker.on_connection_drained(&self.connection, is_open);
     }
 
     fn set_backlog(&self, has_backlog: bool) {

@@ -101,10 +101,17 @@ impl Fences {
         }
     }
 
-    /// Records that a client is still connected.
-    pub(crate) fn on_client_present(&self, client: &Requester) {
-        let peers = Arc::clone(&self.peer_times.read());
-        client.set_known_times(KnownTimes { own: self.now().tick, peers });
+    pub(crate) fn on_connection_accepted(&self, client: &Requester) {
+        client.on_accepted();
+    }
+
+    /// Gives a client's next fences the current times, if `is_open` is true after they have been read.
+    pub(crate) fn on_connection_drained(&self, client: &Requester, is_open: &dyn Fn() -> bool) {
+        client.update_times(self.known_times(), is_open);
+    }
+
+    fn known_times(&self) -> KnownTimes {
+        KnownTimes { own: self.now().tick, peers: Arc::clone(&self.peer_times.read()) }
     }
 
     /// Returns the time for the fence of a request to `peer`.

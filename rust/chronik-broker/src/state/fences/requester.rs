@@ -1,12 +1,12 @@
 //! The sender of a request, from which its fence follows.
 //!
 //! A client sends no fence, but it closes its connection when it gives up. Whenever the transport has read everything from a
-//! connection and found it still open, the connection records the logical times that its node knows. These become the
-//! times in the fences of its requests. After a close they no longer advance, so the remaining requests still run, unless
-//! a later request has changed their subject first.
+//! connection, the connection takes the logical times that its node knows, and then asks the kernel whether it is still open.
+//! If so, these become the times in the fences of its requests. After a close they no longer advance, so the remaining
+//! requests still run, unless a later request has changed their subject first.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use chronik_mutants::{Mutant, is_injected};
 use chronik_sorted::SortedMap;
@@ -15,6 +15,7 @@ use parking_lot::Mutex;
 
 use super::subject::{Subject, Subjects, hash_of};
 use super::table::{Fence, LateRequest};
+use crate::limits;
 use crate::state::internal_rpc::message::{LogicalTime, RequestFence};
 
 /// Call ids count up from a random number, so the bits above these identify the sender's incarnation.
@@ -36,11 +37,12 @@ pub(crate) struct ClientPresence {
     connection: u64,
     /// `None` for a connection without a transport, which always counts as open.
     times: Mutex<Option<KnownTimes>>,
-    update_count: AtomicU64,
+    /// Whether a request waits for the next update of `times`.
+    awaits_update: AtomicBool,
 }
 
 /// The logical times that a node knew at one moment.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct KnownTimes {
     pub(super) own: u64,
     pub(super) peers: Arc<SortedMap<NodeId, LogicalTime>>,
@@ -98,10 +100,18 @@ impl Requester {
     /// which renews its fences itself.
     pub(crate) async fn renew_fence(&self) -> bool {
         let Requester::Client(client) = self else { return matches!(self, Requester::ThisNode) };
-        let count = client.update_count.load(Ordering::SeqCst);
-        // The task that runs a connection's requests reads from the connection before it polls them again.
-        tokio::task::yield_now().await;
-        client.update_count.load(Ordering::SeqCst) > count || self.known_times().is_none()
+        if self.known_times().is_none() {
+            return true;
+        }
+        client.awaits_update.store(true, Ordering::SeqCst);
+        for _ in 0..limits::FENCE_RENEWAL_TURNS_MAX {
+            // The task that runs a connection's requests reads from the connection before it polls them again.
+            tokio::task::yield_now().await;
+            if !client.awaits_update.load(Ordering::SeqCst) {
+                return true;
+            }
+        }
+        false
     }
 
     /// Returns the fence for a log on this node. A local sender needs no sequence numbers, because its requests reach
@@ -120,10 +130,23 @@ impl Requester {
         }
     }
 
-    pub(super) fn set_known_times(&self, times: KnownTimes) {
+    /// Starts a connection's times before every event, because the client may have gone before it was accepted.
+    pub(super) fn on_accepted(&self) {
         if let Requester::Client(client) = self {
-            *client.times.lock() = Some(times);
-            client.update_count.fetch_add(1, Ordering::SeqCst);
+            *client.times.lock() = Some(KnownTimes::default());
+        }
+    }
+
+    /// Records `times` if the connection is open. `is_open` takes a system call, which unchanged times do not need.
+    pub(super) fn update_times(&self, times: KnownTimes, is_open: &dyn Fn() -> bool) {
+        let Requester::Client(client) = self else { return };
+        let mut known = client.times.lock();
+        let is_same = known
+            .as_ref()
+            .is_some_and(|known| known.own == times.own && Arc::ptr_eq(&known.peers, &times.peers));
+        if is_same || is_open() {
+            *known = Some(times);
+            client.awaits_update.store(false, Ordering::SeqCst);
         }
     }
 

@@ -1,6 +1,8 @@
 //! Drives a client connection of `chronik_transport` with tokio's timers, and counts its traffic.
 
 use std::future::Future;
+use std::io::ErrorKind;
+use std::mem::MaybeUninit;
 use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -10,14 +12,16 @@ use std::time::Duration;
 use chronik_transport::connection::{
     self, DisconnectReason, Driver, PerConnectionLimits, RequestBudget, Service,
 };
+use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
 use tokio::time::{Instant, Sleep};
 
 use crate::telemetry::stats::IoCounters;
 
 /// Serves one connection until it ends, and returns the reason.
-pub(crate) async fn serve(
-    stream: impl AsyncRead + AsyncWrite + Unpin,
+pub(crate) async fn serve<T: AsyncRead + AsyncWrite + Unpin>(
+    stream: (T, fn(&T) -> bool),
     service: impl Service,
     counters: Arc<IoCounters>,
     budget: Rc<RequestBudget>,
@@ -31,6 +35,13 @@ pub(crate) async fn serve(
         counters.frames_refused.add(1);
     }
     reason
+}
+
+/// Whether the socket has nothing to read at this moment, not even the end of its stream.
+pub(crate) fn is_open_and_empty(socket: &TcpStream) -> bool {
+    SockRef::from(socket)
+        .peek(&mut [MaybeUninit::uninit()])
+        .is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
 }
 
 struct TokioDriver<'a> {

@@ -83,7 +83,7 @@ fn connect_with_budget(echo: &Echo, pipe_bytes: usize, budget: &Rc<RequestBudget
     let counters = Arc::new(IoCounters::default());
     let (service, io) = (echo.clone(), Arc::clone(&counters));
     tokio::task::spawn_local(async move {
-        let _ = sender.send(serve(far, service, io, budget, CONNECTION_LIMITS).await);
+        let _ = sender.send(serve((far, |_| true), service, io, budget, CONNECTION_LIMITS).await);
     });
     Client { pipe: near, ended, counters }
 }
@@ -329,4 +329,15 @@ fn partial_frames_count_toward_the_budget_and_time_out() {
         }
         assert!(started_at.elapsed() < 2 * limits::FRAME_TIMEOUT + Duration::from_secs(1));
     });
+}
+
+#[tokio::test]
+async fn a_close_is_seen_without_a_read() {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+    let (socket, _) = listener.accept().await.unwrap();
+    assert!(is_open_and_empty(&socket));
+    drop(client);
+    socket.readable().await.unwrap();
+    assert!(!is_open_and_empty(&socket));
 }

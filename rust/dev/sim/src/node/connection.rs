@@ -43,7 +43,8 @@ impl Node {
         };
         let service = BrokerService::new(broker, connection, watch);
         let driver = SimDriver { env: Rc::clone(&env), clock: Rc::clone(&self.clock), wakes_at_us: 0 };
-        let serving = serve(stream, service, driver, Rc::clone(&shard.budget), limits);
+        // A simulated read is pending only if the stream is open and empty.
+        let serving = serve((stream, |_| true), service, driver, Rc::clone(&shard.budget), limits);
         let task = async move {
             let reason = serving.await;
             if !matches!(reason, DisconnectReason::ByClient) {
