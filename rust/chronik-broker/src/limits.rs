@@ -138,6 +138,9 @@ pub const FORWARDS_REMEMBERED_MAX: usize = 4_096;
 /// Number of subjects whose last request a node remembers at least, and half of the most (see `state/fences`). A request
 /// that is older than all of these needs a new fence.
 pub const FENCED_SUBJECTS_MAX: usize = 7_000;
+/// The same for the producers and members whose newest connection a node remembers (see `state/fences/owners`). A connection
+/// that is older than all of these is closed when it serves another one.
+pub const FENCED_OWNERS_MAX: usize = 57_000;
 /// The turns of its shard for which a request with a stale fence waits until its connection is found open. One is enough,
 /// unless the client sends more at that moment.
 pub const FENCE_RENEWAL_TURNS_MAX: usize = 8;

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::pin::{Pin, pin};
 use std::rc::Rc;
 
-use chronik_broker::{Connection, NodeMessage, PeerMessage};
+use chronik_broker::{CloseReason, Connection, NodeMessage, PeerMessage};
 use chronik_coordinator::registry::{Command, Mode};
 use chronik_wire::api::Request;
 use chronik_wire::error_code::ErrorCode;
@@ -16,7 +16,8 @@ use chronik_wire::messages::offset_commit::*;
 use chronik_wire::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup};
 use chronik_wire::messages::read_share_group_state_summary as summary;
 use chronik_wire::messages::{
-    AddOffsetsToTxnRequest, DeleteGroupsRequest, DeleteTopicsRequest, EndTxnRequest,
+    AddOffsetsToTxnRequest, ConsumerGroupHeartbeatRequest, DeleteGroupsRequest, DeleteTopicsRequest,
+    EndTxnRequest,
 };
 use chronik_wire::types::{NodeId, PartitionKey};
 
@@ -120,14 +121,33 @@ fn committed(cluster: &mut TestCluster) -> i64 {
     response.groups[0].topics[0].partitions[0].committed_offset
 }
 
-/// Returns a connection to a pinned address that its client has just closed.
-fn closed_connection(cluster: &mut TestCluster, node: NodeId) -> Connection {
+/// Returns a connection to a pinned address that is newer than all others.
+fn open_connection(cluster: &mut TestCluster, node: NodeId) -> Connection {
     cluster.advance_ms(100);
     let connection = Connection::new(cluster.now_ms(), ([127, 0, 0, 1], 2).into(), true);
     cluster.node(node).broker.on_connection_accepted(&connection);
     cluster.node(node).broker.on_connection_drained(&connection, &|| true);
+    connection
+}
+
+/// Returns a connection to a pinned address that its client has just closed.
+fn closed_connection(cluster: &mut TestCluster, node: NodeId) -> Connection {
+    let connection = open_connection(cluster, node);
     connection.on_disconnect();
     connection
+}
+
+/// Sends a request on a connection that its node takes for open.
+fn call_on<R: Request>(
+    cluster: &mut TestCluster,
+    (node, connection): &(NodeId, Connection),
+    version: i16,
+    request: &R,
+) -> Result<R::Response, CloseReason> {
+    cluster.advance_ms(100);
+    cluster.node(*node).broker.on_connection_drained(connection, &|| true);
+    let pending = cluster.start_request_on(connection, *node, version, request);
+    Ok(cluster.run(pending)?.expect("a response"))
 }
 
 fn commit_transaction_request(producer: &Producer) -> EndTxnRequest {
@@ -186,6 +206,67 @@ fn a_late_end_txn_does_not_end_the_next_transaction() {
     open_transaction(&mut cluster, &mut producer);
     let end = abandon(&mut cluster, 3, &commit_transaction_request(&producer));
     assert_next_transaction_aborts(&mut cluster, producer, end);
+}
+
+#[test]
+fn an_end_txn_that_is_delayed_before_its_node_does_not_end_the_next_transaction() {
+    for (old_node, new_node, moves) in
+        [(ONE, ONE, false), (TWO, TWO, false), (TWO, THREE, false), (ONE, THREE, true)]
+    {
+        let mut cluster = start();
+        let mut producer = cluster.init_producer();
+        let end = commit_transaction_request(&producer);
+        let old = (old_node, open_connection(&mut cluster, old_node));
+        open_transaction(&mut cluster, &mut producer);
+        if moves {
+            lead(&mut cluster, TRANSACTIONS, THREE);
+        }
+        let new = (new_node, open_connection(&mut cluster, new_node));
+        assert_eq!(call_on(&mut cluster, &new, 3, &end).unwrap().error_code, ErrorCode::NONE);
+        lead(&mut cluster, TRANSACTIONS, ONE);
+        open_transaction(&mut cluster, &mut producer);
+        assert_eq!(call_on(&mut cluster, &old, 3, &end), Err(CloseReason::Superseded));
+        assert_eq!(cluster.end_transaction(&producer, false), ErrorCode::NONE);
+        assert!(cluster.stable_state_at_every_node(0).iter().all(|(_, aborted)| *aborted == 1));
+    }
+}
+
+#[test]
+fn a_members_newer_connection_closes_the_older_one() {
+    for node in [ONE, TWO] {
+        let mut cluster = start();
+        let [old, new] = [(); 2].map(|()| (node, open_connection(&mut cluster, node)));
+        let join = ConsumerGroupHeartbeatRequest {
+            group_id: "g".to_owned(),
+            member_id: "m".to_owned(),
+            rebalance_timeout_ms: 10_000,
+            subscribed_topic_names: Some(vec!["t".to_owned()]),
+            topic_partitions: Some(Vec::new()),
+            ..Default::default()
+        };
+        let epoch = call_on(&mut cluster, &old, 1, &join).unwrap().member_epoch;
+        let commit = |offset| OffsetCommitRequest {
+            member_id: "m".to_owned(),
+            generation_id_or_member_epoch: epoch,
+            ..commit_request(offset)
+        };
+        call_on(&mut cluster, &new, 9, &commit(100)).unwrap();
+        assert_eq!(call_on(&mut cluster, &old, 9, &commit(3)), Err(CloseReason::Superseded));
+        assert_eq!(committed(&mut cluster), 100);
+    }
+}
+
+#[test]
+fn a_connection_that_is_older_than_the_first_coordinator_stays_open() {
+    let mut cluster = start();
+    let old = (TWO, open_connection(&mut cluster, TWO));
+    lead(&mut cluster, TRANSACTIONS, THREE);
+    let request = chronik_wire::messages::InitProducerIdRequest {
+        transactional_id: Some(TRANSACTIONAL_ID.to_owned()),
+        transaction_timeout_ms: 10_000,
+        ..Default::default()
+    };
+    assert_eq!(call_on(&mut cluster, &old, 4, &request).unwrap().error_code, ErrorCode::NONE);
 }
 
 #[test]
@@ -519,6 +600,11 @@ fn scenarios_kill_their_mutants() {
     kills(Mutant::StaleRequestRuns, a_late_commit_does_not_replace_one_that_took_another_route);
     kills(Mutant::FenceOutlivesLeader, a_late_commit_does_not_replace_one_that_another_leader_stored);
     kills(Mutant::ClosedConnectionRenewsFence, a_commit_of_a_closed_connection_runs_unless_a_later_one_has);
+    kills(
+        Mutant::OlderConnectionUnfenced,
+        an_end_txn_that_is_delayed_before_its_node_does_not_end_the_next_transaction,
+    );
+    kills(Mutant::OlderConnectionUnfenced, a_members_newer_connection_closes_the_older_one);
     kills(Mutant::MarkerUnfenced, a_late_marker_does_not_end_the_next_transaction);
     kills(Mutant::MarkerUnfenced, late_offsets_of_an_aborted_transaction_do_not_join_the_next_one);
     kills(Mutant::BatchUnfenced, a_late_batch_is_not_appended_after_a_later_one);

@@ -100,6 +100,14 @@ fn node_messages() -> Vec<NodeMessage> {
         },
         CallProbe { call_id },
         CallEnded { call_id },
+        ForwardRequest {
+            call_id,
+            fence: Some(fence(Some(309))),
+            order: Some(ForwardedOrder::Connection { accepted_at: time }),
+            client: None,
+            frame: PAYLOAD,
+        },
+        Superseded { call_id, time },
     ]
 }
 

@@ -431,6 +431,9 @@ MissingVoterHibernates = "missing-voter-hibernates",
     /// A forwarded share fetch counts as a delivery although its response is lost between the nodes. Caught by: a first
     /// delivery whose count is 2.
     UnreceivedRecordsCount = "unreceived-records-count",
+    /// A producer's or member's newer connection does not fence the older ones. Caught by: a late EndTxn that ends the next
+    /// transaction.
+    OlderConnectionUnfenced = "older-connection-unfenced",
     /// A late command changes the Schema Registry. Caught by: a setting that goes back.
     RegistryWriteUnfenced = "registry-write-unfenced",
     /// A late command changes the metadata. Caught by: the deletion of a topic that was created again.
@@ -550,6 +553,7 @@ impl Mutant {
                 | Mutant::TransactionRequestUnfenced
                 | Mutant::ShareStateUnfenced
                 | Mutant::ShareAliasReused
+                | Mutant::OlderConnectionUnfenced
                 | Mutant::UnreceivedRecordsCount
                 | Mutant::RegistryWriteUnfenced
                 | Mutant::ControllerCommandUnfenced

@@ -196,6 +196,9 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
         }),
         Err(reason) => Err(reason),
     };
+    if connection.requester.is_superseded() {
+        encoded = Err(CloseReason::Superseded);
+    }
     if let (Some(hold), Ok((response, error))) = (hold, &mut encoded) {
         let (response, error) = (response.take(), *error);
         encoded = Box::pin(hold.after_serving(response)).await.map(|response| (response, error));

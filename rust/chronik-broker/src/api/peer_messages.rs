@@ -48,7 +48,7 @@ pub(crate) fn dispatch_node_message(broker: &Rc<BrokerParts>, from: NodeId, mess
             cluster.on_leadership_announcement(from, incarnation, from_version, to_version, &changes);
         }
         NodeMessage::ControllerCall { call_id, fence, command } => {
-            let requester = node.fences.on_call(from, call_id, Some(fence));
+            let requester = node.fences.on_call(from, call_id, Some(fence), None);
             runtime.spawn(Box::pin(Rc::clone(controller).handle_call(from, call_id, requester, command)));
         }
         NodeMessage::AwaitTopics { call_id, applied, topics } => {
@@ -98,7 +98,7 @@ pub(crate) fn dispatch_node_message(broker: &Rc<BrokerParts>, from: NodeId, mess
         }
         NodeMessage::RegistryWrite { call_id, fence, command } => {
             if peers.is_first_delivery(from, call_id) {
-                let requester = node.fences.on_call(from, call_id, Some(fence));
+                let requester = node.fences.on_call(from, call_id, Some(fence), None);
                 runtime.spawn(Box::pin(
                     Rc::clone(&broker.schemas).serve_write(from, call_id, requester, command),
                 ));
@@ -107,6 +107,10 @@ pub(crate) fn dispatch_node_message(broker: &Rc<BrokerParts>, from: NodeId, mess
         NodeMessage::StaleFence { call_id, time } => {
             node.fences.on_peer_time(from, time);
             node.rpc.calls.complete(call_id, CallResponse::StaleFence);
+        }
+        NodeMessage::Superseded { call_id, time } => {
+            node.fences.on_peer_time(from, time);
+            node.rpc.calls.complete(call_id, CallResponse::Superseded);
         }
         NodeMessage::CallProbe { call_id } => peers.on_probe(from, call_id),
         NodeMessage::CallEnded { call_id } => node.rpc.calls.end(call_id),

@@ -229,6 +229,11 @@ pub enum CloseReason {
     /// The client has disconnected, so the request ended without a response. Its later requests still run.
     #[error("the client closed the connection")]
     Abandoned,
+    /// See `state::fences`. A client that is still there connects again and retries.
+    #[error(
+        "the producer or group member has a newer connection, or its coordinator has moved; connect again"
+    )]
+    Superseded,
     /// An interception drops the response of a request that was served.
     #[error("the test dropped the response")]
     ResponseDropped,

@@ -8,9 +8,11 @@ use chronik_coordinator::share::ShareCoordinator;
 use chronik_coordinator::transactions::TransactionCoordinator;
 use chronik_replica::VerificationGuard;
 use chronik_sorted::SortedMap;
-use chronik_wire::types::{LeaderEpoch, PartitionKey};
+use chronik_wire::types::PartitionKey;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
+
+use crate::state::fences::CoordinatorTerm;
 
 /// A request in a coordinator's inbox.
 pub(crate) struct QueuedRequest<K: Coordinator> {
@@ -36,8 +38,7 @@ pub(crate) struct VerifiedTransaction {
 pub(crate) struct ActiveCoordinators<K: Coordinator>(Mutex<SortedMap<PartitionKey, Inbox<K>>>);
 
 struct Inbox<K: Coordinator> {
-    /// The leader epoch in which the coordinator is active.
-    epoch: LeaderEpoch,
+    term: CoordinatorTerm,
     sender: mpsc::Sender<QueuedRequest<K>>,
 }
 
@@ -51,10 +52,10 @@ impl<K: Coordinator> ActiveCoordinators<K> {
     pub(crate) fn register(
         &self,
         key: PartitionKey,
-        epoch: LeaderEpoch,
+        term: CoordinatorTerm,
         sender: mpsc::Sender<QueuedRequest<K>>,
     ) {
-        self.0.lock().insert(key, Inbox { epoch, sender });
+        self.0.lock().insert(key, Inbox { term, sender });
     }
 
     /// Stops a coordinator by dropping its sender. The coordinator exits when it finds its inbox closed.
@@ -66,17 +67,17 @@ impl<K: Coordinator> ActiveCoordinators<K> {
         self.0.lock().get(&key).map(|inbox| inbox.sender.clone())
     }
 
-    /// Queues a request if `admit` accepts it for the coordinator's epoch, and otherwise returns it. No other request can
+    /// Queues a request if `admit` accepts it for the coordinator's term, and otherwise returns it. No other request can
     /// come between the two steps. The request is dropped if the coordinator is not active or is overloaded.
     pub(crate) fn enqueue_if(
         &self,
         key: PartitionKey,
         request: QueuedRequest<K>,
-        admit: &dyn Fn(LeaderEpoch) -> bool,
+        admit: &dyn Fn(CoordinatorTerm) -> bool,
     ) -> Option<QueuedRequest<K>> {
         let inboxes = self.0.lock();
         let inbox = inboxes.get(&key)?;
-        if !admit(inbox.epoch) {
+        if !admit(inbox.term) {
             return Some(request);
         }
         let _ = inbox.sender.try_send(request);

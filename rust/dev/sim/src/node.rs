@@ -131,7 +131,6 @@ impl Node {
             Arc::clone(params.broker_counters),
             Arc::clone(&no_wake),
         );
-        if plan.memory_limit_mib.is_some() {}
         let inboxes: Vec<Arc<Inbox>> = (0..shard_count).map(|_| Arc::default()).collect();
         let client_memory = ClientMemory::new(Arc::clone(&host.memory));
         let mut shards = Vec::new();

@@ -43,7 +43,6 @@ use chronik_wire::api::ApiKey;
 use chronik_wire::batch::{BatchHeader, BatchView, into_mutable};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::{ErrorResponse, RequestedTopics, TopicNameOrId};
-use chronik_wire::level::Level;
 use chronik_wire::messages::common::LeaderIdAndEpoch;
 use chronik_wire::messages::produce::{
     PartitionProduceResponse, ProduceRequest, ProduceResponse, TopicProduceResponse,
@@ -149,7 +148,7 @@ pub(crate) async fn handle(mut context: Context, request: ProduceRequest) -> Han
         transaction: ProduceTransaction::from_request(&request, version),
         faults,
         links_forwarded_batches: context.connection.pinned
-            && context.broker.node.membership.active_level() >= Level::V9,
+            && context.broker.peers.calls.has_ordered_forwarding(),
     };
     let (partitions, mut records) = flatten_partitions(request, version);
     if partitions.len() > limits::REQUEST_PARTITIONS_MAX {

@@ -181,7 +181,7 @@ impl CoordinatorFinder {
         requester: &Requester,
     ) -> Option<oneshot::Receiver<K::Reply>> {
         let subjects = K::SUBJECTS(&request);
-        let admit = |epoch| self.fences.admit_to_coordinator((key, epoch), requester, &subjects).is_ok();
+        let admit = |term| self.fences.admit_to_coordinator((key, term), requester, &subjects).is_ok();
         let (reply, reply_receiver) = oneshot::channel();
         let mut queued = QueuedRequest { request, verified, reply };
         while let Some(rejected) = K::active(&self.active).enqueue_if(key, queued, &admit) {

@@ -44,6 +44,7 @@ use crate::state::backup_pause::CommitGuard;
 use crate::state::cluster_clock::ClusterClock;
 use crate::state::coordinators::{QueuedRequest, VerifiedTransaction};
 use crate::state::counters::increment;
+use crate::state::fences::CoordinatorTerm;
 use crate::state::runtime::{random_u128, run_in_task, sleep_until_clock};
 
 /// The base sequence of a batch without sequence numbers.
@@ -238,7 +239,8 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
             shard.sample_clocks_and_random(),
         );
         let (sender, inbox) = mpsc::channel(limits::COORDINATOR_REQUESTS_QUEUED_MAX);
-        K::active(&shard.active).register(key, epoch, sender);
+        let term = CoordinatorTerm { epoch, has_history: view.high_watermark.0 > 0 };
+        K::active(&shard.active).register(key, term, sender);
         // Wakes the requests that wait for this coordinator to start.
         shard.view.notify();
         Some(CoordinatorRunner {

@@ -19,8 +19,8 @@ use crate::shard::context::ShardContext;
 use crate::state::cluster::node_membership::NodeMembership;
 use crate::state::cluster::shared_view::SharedView;
 use crate::state::cluster::view::ClusterView;
-use crate::state::fences::Fences;
 use crate::state::fences::requester::Requester;
+use crate::state::fences::{Fences, LateRequest};
 use crate::state::internal_rpc::calls::{Call, CallResponse};
 use crate::state::internal_rpc::message::{LogicalTime, NodeMessage, RequestFence};
 use crate::state::internal_rpc::node_rpc::NodeRpc;
@@ -112,6 +112,11 @@ impl PeerCalls {
         }
     }
 
+    /// Whether the cluster level has probes and `ForwardedOrder`.
+    pub(crate) fn has_ordered_forwarding(&self) -> bool {
+        self.membership.active_level() >= Level::V9
+    }
+
     /// Sends a message immediately. The future yields `None` if the result is unknown.
     pub(crate) fn call(
         &self,
@@ -181,6 +186,10 @@ impl PeerCalls {
                 Some(CallResponse::StaleFence) if requester.renew_fence().await => {
                     time = self.fences.time_of(node, requester);
                 }
+                Some(CallResponse::Superseded) => {
+                    requester.on_rejected(LateRequest::Superseded);
+                    return None;
+                }
                 None if sequence.is_some() && self.runtime.now_ms() < deadline_ms => {
                     has_copies = true;
                     route.next_hop =
@@ -227,10 +236,7 @@ impl PeerCalls {
             is_forwarded = matches!(message, NodeMessage::ForwardRequest { .. });
             message
         })?;
-        if is_forwarded
-            && self.membership.active_level() >= Level::V9
-            && !is_injected(Mutant::LostCallUnnoticed)
-        {
+        if is_forwarded && self.has_ordered_forwarding() && !is_injected(Mutant::LostCallUnnoticed) {
             call.probe_ms = self.runtime.now_ms() + limits::CALL_PROBE_MS;
         }
         Some(call)
@@ -265,7 +271,7 @@ impl PeerCalls {
         }
     }
 
-    /// Sends the reply to a peer's call, or this node's logical time if the call's fence was stale. Returns the node to which
+    /// Sends the reply to a peer's call, or this node's logical time if the call's fence was too old. Returns the node to which
     /// it goes first.
     pub(crate) fn reply(
         &self,
@@ -274,8 +280,12 @@ impl PeerCalls {
         requester: &Requester,
         reply: NodeMessage,
     ) -> NodeId {
-        let stale = || NodeMessage::StaleFence { call_id, time: self.fences.now() };
-        self.rpc.send_on_current_route(to, if requester.was_stale() { stale() } else { reply })
+        let reply = match requester.rejection() {
+            Some(LateRequest::Stale) => NodeMessage::StaleFence { call_id, time: self.fences.now() },
+            Some(LateRequest::Superseded) => NodeMessage::Superseded { call_id, time: self.fences.now() },
+            Some(LateRequest::Overtaken) | None => reply,
+        };
+        self.rpc.send_on_current_route(to, reply)
     }
 
     /// Responds to the probe of a call that is not being served. `replied_via` is the route of the call's reply.

@@ -78,8 +78,12 @@ impl PeerRequests {
         (version, request): (i16, &Q),
         deadline_ms: u64,
     ) -> impl Future<Output = Option<Q::Response>> + use<Q> {
+        let accepted_at = callee.requester().and_then(|requester| requester.accepted_at(callee.node()));
+        let order = accepted_at
+            .filter(|_| self.calls.has_ordered_forwarding())
+            .map(|accepted_at| ForwardedOrder::Connection { accepted_at });
         let response = encode_request_frame(version, origin.client_id, request)
-            .map(|frame| self.call_with_frame(callee, origin.client, None, frame, deadline_ms));
+            .map(|frame| self.call_with_frame(callee, origin.client, order, frame, deadline_ms));
         async move { decode_call_response::<Q>(response?.await?, version) }
     }
 
@@ -176,12 +180,16 @@ impl PeerRequests {
             return;
         }
         self.served.borrow_mut().on_started((from, call_id));
-        let requester = self.calls.fences.on_call(from, call_id, fence);
-        let mut connection = Connection::for_forwarded_request(client);
-        connection.requester = requester.clone();
-        if let Some(ForwardedOrder::Batch { id, previous }) = order {
-            connection.forwarded_order = Some(self.served.borrow_mut().link_batch(id, previous));
+        let (mut connection, mut accepted_at) = (Connection::for_forwarded_request(client), None);
+        match order {
+            Some(ForwardedOrder::Batch { id, previous }) => {
+                connection.forwarded_order = Some(self.served.borrow_mut().link_batch(id, previous));
+            }
+            Some(ForwardedOrder::Connection { accepted_at: time }) => accepted_at = Some(time),
+            None => {}
         }
+        let requester = self.calls.fences.on_call(from, call_id, fence, accepted_at);
+        connection.requester = requester.clone();
         let remote = fence.and_then(|fence| Some((from, fence.connection?)));
         if let Some(remote) = remote {
             let mut orders = self.write_orders.borrow_mut();

@@ -18,7 +18,8 @@
 //! Whatever a sender does after giving up reaches the log after the fence's time, so one of the three applies. A sender
 //! that is still waiting renews a stale fence and sends the request again, which costs one round trip. It does so only
 //! if it has no other copy of the request without a response, because that copy may have been admitted. Each client
-//! connection is a sender of its own, and counts as waiting only while it is open ([`requester`]).
+//! connection is a sender of its own, and counts as waiting only while it is open ([`requester`]). Its close can be
+//! late too, so a producer's or member's newer connection also fences the older ones ([`owners`]).
 //!
 //! The leader checks the fence in the same step in which it queues the request for its log, so requests are applied in
 //! the order of their checks. Nothing is stored on disk, because of condition 3.
@@ -46,6 +47,7 @@
 //!
 //! `shard/internal_rpc/peer_calls` sends and retries these requests.
 
+mod owners;
 pub(crate) mod requester;
 pub(crate) mod subject;
 mod table;
@@ -65,6 +67,14 @@ use self::table::FenceTable;
 pub(crate) use self::table::LateRequest;
 use crate::state::hosts::Hosts;
 use crate::state::internal_rpc::message::{LogicalTime, RequestFence};
+
+/// The leadership in which a coordinator is active.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct CoordinatorTerm {
+    pub(crate) epoch: LeaderEpoch,
+    /// Whether earlier coordinators have written to the log.
+    pub(crate) has_history: bool,
+}
 
 /// A node's logical time, the requests that it has admitted, and what it knows of its peers' times.
 pub(crate) struct Fences {
@@ -102,7 +112,7 @@ impl Fences {
     }
 
     pub(crate) fn on_connection_accepted(&self, client: &Requester) {
-        client.on_accepted();
+        client.on_accepted(self.known_times());
     }
 
     /// Gives a client's next fences the current times, if `is_open` is true after they have been read.
@@ -121,11 +131,18 @@ impl Fences {
     }
 
     /// Returns the requester of a call that has just arrived from another node.
-    pub(crate) fn on_call(&self, from: NodeId, call_id: u64, fence: Option<RequestFence>) -> Requester {
+    pub(crate) fn on_call(
+        &self,
+        from: NodeId,
+        call_id: u64,
+        fence: Option<RequestFence>,
+        accepted_at: Option<LogicalTime>,
+    ) -> Requester {
         Requester::peer(
             from,
             call_id,
             fence,
+            accepted_at,
             LogicalTime { incarnation: self.incarnation, tick: self.advance() },
         )
     }
@@ -142,14 +159,14 @@ impl Fences {
         }
     }
 
-    /// Checks the fence of a request to the coordinator that is active in `epoch`.
+    /// Checks the fence of a request to the coordinator that is active in `term`.
     pub(crate) fn admit_to_coordinator(
         &self,
-        (log, epoch): (PartitionKey, LeaderEpoch),
+        (log, term): (PartitionKey, CoordinatorTerm),
         requester: &Requester,
         subjects: &Subjects,
     ) -> Result<(), LateRequest> {
-        self.admit(log, term_of(epoch), requester, subjects)
+        self.admit((log, term_of(term.epoch)), term.has_history, requester, subjects)
     }
 
     /// Checks the fence of a request that the caller passes to `host` in the same step. A replica that is not the leader
@@ -161,7 +178,7 @@ impl Fences {
         subjects: &Subjects,
     ) -> Result<(), LateRequest> {
         let leader = host.replica(log).filter(|replica| replica.is_leader());
-        leader.map_or(Ok(()), |leader| self.admit(log, leader.term(), requester, subjects))
+        leader.map_or(Ok(()), |leader| self.admit((log, leader.term()), true, requester, subjects))
     }
 
     /// Runs `change` on the replica's shard unless the request is late. A stale fence is renewed if possible.
@@ -189,8 +206,8 @@ impl Fences {
 
     fn admit(
         &self,
-        log: PartitionKey,
-        term: Term,
+        leadership: (PartitionKey, Term),
+        has_history: bool,
         requester: &Requester,
         subjects: &Subjects,
     ) -> Result<(), LateRequest> {
@@ -198,7 +215,7 @@ impl Fences {
             return Ok(());
         }
         let mut table = self.table.lock();
-        let admitted = table.admit((log, term), requester.fence(), subjects, self.advance());
+        let admitted = table.admit(leadership, has_history, requester.fence(), subjects, self.advance());
         admitted.inspect_err(|cause| requester.on_rejected(*cause))
     }
 }

@@ -5,14 +5,15 @@
 //! If so, these become the times in the fences of its requests. After a close they no longer advance, so the remaining
 //! requests still run, unless a later request has changed their subject first.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use chronik_mutants::{Mutant, is_injected};
 use chronik_sorted::SortedMap;
 use chronik_wire::types::NodeId;
 use parking_lot::Mutex;
 
+use super::owners::ClientConnection;
 use super::subject::{Subject, Subjects, hash_of};
 use super::table::{Fence, LateRequest};
 use crate::limits;
@@ -39,6 +40,9 @@ pub(crate) struct ClientPresence {
     times: Mutex<Option<KnownTimes>>,
     /// Whether a request waits for the next update of `times`.
     awaits_update: AtomicBool,
+    /// The times when the connection was accepted.
+    accepted_at: OnceLock<KnownTimes>,
+    is_superseded: AtomicBool,
 }
 
 /// The logical times that a node knew at one moment.
@@ -54,7 +58,7 @@ pub(crate) struct PeerCall {
     from: NodeId,
     connection: Option<u64>,
     fence: Fence,
-    was_stale: AtomicBool,
+    rejection: Mutex<Option<LateRequest>>,
 }
 
 impl Requester {
@@ -66,18 +70,25 @@ impl Requester {
         from: NodeId,
         call_id: u64,
         fence: Option<RequestFence>,
+        accepted_at: Option<LogicalTime>,
         now: LogicalTime,
     ) -> Requester {
         let (connection, sequence) =
             fence.map_or((None, call_id), |fence| (fence.connection, fence.sequence));
-        let awaited_at = match fence {
-            Some(RequestFence { time, .. }) if time.incarnation == now.incarnation => time.tick,
-            Some(_) => 0,
-            None => u64::MAX,
+        let tick_of = |time: LogicalTime| if time.incarnation == now.incarnation { time.tick } else { 0 };
+        let node = hash_of((from, sequence >> CALL_COUNTER_BITS));
+        let fence = Fence {
+            sender: hash_of((node, connection)),
+            sequence,
+            arrived_at: now.tick,
+            awaited_at: fence.map_or(u64::MAX, |fence| tick_of(fence.time)),
+            connection: connection.zip(accepted_at).map(|(id, time)| ClientConnection {
+                node,
+                id,
+                accepted_at: tick_of(time),
+            }),
         };
-        let sender = hash_of((from, sequence >> CALL_COUNTER_BITS, connection));
-        let fence = Fence { sender, sequence, arrived_at: now.tick, awaited_at };
-        Requester::Peer(Arc::new(PeerCall { from, connection, fence, was_stale: AtomicBool::new(false) }))
+        Requester::Peer(Arc::new(PeerCall { from, connection, fence, rejection: Mutex::default() }))
     }
 
     /// Returns the id of a client's connection to this node.
@@ -91,17 +102,28 @@ impl Requester {
         Some(Subject::Batches(call.from, call.connection).into())
     }
 
-    /// Whether this is a peer's call, and a log has rejected its fence as stale.
-    pub(crate) fn was_stale(&self) -> bool {
-        matches!(self, Requester::Peer(call) if call.was_stale.load(Ordering::SeqCst))
+    /// Returns why a log has rejected this call of a peer, unless its handler reports that itself.
+    pub(crate) fn rejection(&self) -> Option<LateRequest> {
+        if let Requester::Peer(call) = self { *call.rejection.lock() } else { None }
+    }
+
+    /// Whether this is a client's connection that a newer one has fenced.
+    pub(crate) fn is_superseded(&self) -> bool {
+        matches!(self, Requester::Client(client) if client.is_superseded.load(Ordering::SeqCst))
+    }
+
+    /// Returns the time of `peer` that this node knew when it accepted the client's connection.
+    pub(crate) fn accepted_at(&self, peer: NodeId) -> Option<LogicalTime> {
+        let Requester::Client(client) = self else { return None };
+        Some(client.accepted_at.get()?.peers.get(&peer).copied().unwrap_or_default())
     }
 
     /// Gives the requester's next fence the current times. Returns false if the requester may have given up, or is a peer,
     /// which renews its fences itself.
     pub(crate) async fn renew_fence(&self) -> bool {
         let Requester::Client(client) = self else { return matches!(self, Requester::ThisNode) };
-        if self.known_times().is_none() {
-            return true;
+        if self.known_times().is_none() || self.is_superseded() {
+            return !self.is_superseded();
         }
         client.awaits_update.store(true, Ordering::SeqCst);
         for _ in 0..limits::FENCE_RENEWAL_TURNS_MAX {
@@ -121,18 +143,33 @@ impl Requester {
             return call.fence;
         }
         let awaited_at = self.known_times().map_or(u64::MAX, |times| times.own);
-        Fence { sender: hash_of(self.connection()), sequence: 0, arrived_at: 0, awaited_at }
+        let connection = match self {
+            Requester::Client(client) => client.accepted_at.get().map(|times| ClientConnection {
+                node: 0,
+                id: client.connection,
+                accepted_at: times.own,
+            }),
+            _ => None,
+        };
+        Fence { sender: hash_of(self.connection()), sequence: 0, arrived_at: 0, awaited_at, connection }
     }
 
-    pub(super) fn on_rejected(&self, cause: LateRequest) {
-        if let (Requester::Peer(call), LateRequest::Stale) = (self, cause) {
-            call.was_stale.store(true, Ordering::SeqCst);
+    pub(crate) fn on_rejected(&self, cause: LateRequest) {
+        match (self, cause) {
+            (Requester::Peer(call), LateRequest::Stale | LateRequest::Superseded) => {
+                *call.rejection.lock() = Some(cause)
+            }
+            (Requester::Client(client), LateRequest::Superseded) => {
+                client.is_superseded.store(true, Ordering::SeqCst)
+            }
+            _ => {}
         }
     }
 
-    /// Starts a connection's times before every event, because the client may have gone before it was accepted.
-    pub(super) fn on_accepted(&self) {
+    pub(super) fn on_accepted(&self, times: KnownTimes) {
         if let Requester::Client(client) = self {
+            client.accepted_at.get_or_init(|| times);
+            // The client may have gone before its connection was accepted.
             *client.times.lock() = Some(KnownTimes::default());
         }
     }

@@ -74,6 +74,20 @@ impl Subject<'_> {
     }
 }
 
+/// A client, and the requests that it sends on one connection at a time (see `owners`).
+#[derive(Clone, Copy, Hash)]
+pub(super) enum Owner<'a> {
+    /// InitProducerId for a transactional id.
+    NewProducer(&'a str),
+    /// The requests within the transactions of a transactional id and a producer id.
+    Producer(&'a str, i64),
+    /// The JoinGroup and SyncGroup requests of a member, by its member id or its instance id. franz-go has a separate
+    /// connection for them.
+    Joining { group: &'a str, id: &'a str },
+    /// The commits of a member, its LeaveGroup requests and its heartbeats in the newer protocols.
+    Member { group: &'a str, id: &'a str },
+}
+
 /// The hashes of a request's subjects. A collision only causes a needless rejection, which the sender retries.
 #[derive(Default)]
 pub(crate) struct Subjects {
@@ -82,6 +96,8 @@ pub(crate) struct Subjects {
     pub(super) preconditions: SmallVec<u64, 2>,
     /// A subject that the request changes, but in any order with other such requests.
     pub(super) shared: Option<u64>,
+    /// The owners of the request, each with its producer epoch or 0.
+    pub(super) owners: SmallVec<(u64, i16), 2>,
 }
 
 impl<'a> FromIterator<Subject<'a>> for Subjects {
@@ -100,7 +116,7 @@ impl From<Subject<'_>> for Subjects {
 impl Subjects {
     /// Whether the request needs no fence.
     pub(super) fn is_empty(&self) -> bool {
-        self.changed.is_empty() && self.preconditions.is_empty()
+        self.changed.is_empty() && self.preconditions.is_empty() && self.owners.is_empty()
     }
 
     fn fenced_by(mut self, subject: Subject<'_>) -> Subjects {
@@ -110,6 +126,15 @@ impl Subjects {
 
     fn sharing(self, subject: Subject<'_>) -> Subjects {
         Subjects { shared: Some(hash_of(subject)), ..self }
+    }
+
+    fn owned_by(mut self, owner: Owner<'_>, epoch: i16) -> Subjects {
+        // A client without a member id cannot be told apart from others.
+        let is_anonymous = matches!(owner, Owner::Joining { id: "", .. } | Owner::Member { id: "", .. });
+        if !is_anonymous && !is_injected(Mutant::OlderConnectionUnfenced) {
+            self.owners.push((hash_of(owner), epoch));
+        }
+        self
     }
 
     /// `offsets` counts only for a client without membership.
@@ -122,7 +147,41 @@ impl Subjects {
         changed.fenced_by(Subject::Group(group)).sharing(Subject::GroupOffsets(group))
     }
 
-    pub(crate) fn of_group_request(GroupRequest { call, caller }: &GroupRequest) -> Subjects {
+    pub(crate) fn of_group_request(request: &GroupRequest) -> Subjects {
+        let subjects = Subjects::changed_in_group(request);
+        let member = |group, id| Owner::Member { group, id };
+        let joining = |group, id| Owner::Joining { group, id };
+        match &request.call {
+            GroupCall::OffsetCommit(commit) => {
+                subjects.owned_by(member(&commit.group_id, &commit.member_id), 0)
+            }
+            // Several producers may commit for one member.
+            GroupCall::TxnOffsetCommit(commit) => subjects.owned_by(
+                Owner::Producer(&commit.transactional_id, commit.producer_id),
+                commit.producer_epoch,
+            ),
+            GroupCall::Join(join) => subjects
+                .owned_by(joining(&join.group_id, &join.member_id), 0)
+                .owned_by(joining(&join.group_id, join.group_instance_id.as_deref().unwrap_or_default()), 0),
+            GroupCall::Sync(sync) => subjects.owned_by(joining(&sync.group_id, &sync.member_id), 0),
+            GroupCall::Leave(leave) => {
+                (leave.members.iter().map(|left| &left.member_id).chain([&leave.member_id]))
+                    .fold(subjects, |subjects, id| subjects.owned_by(member(&leave.group_id, id), 0))
+            }
+            GroupCall::ConsumerHeartbeat(request) => {
+                subjects.owned_by(member(&request.group_id, &request.member_id), 0)
+            }
+            GroupCall::ShareHeartbeat(request) => {
+                subjects.owned_by(member(&request.group_id, &request.member_id), 0)
+            }
+            GroupCall::StreamsHeartbeat { request, .. } => {
+                subjects.owned_by(member(&request.group_id, &request.member_id), 0)
+            }
+            _ => subjects,
+        }
+    }
+
+    fn changed_in_group(GroupRequest { call, caller }: &GroupRequest) -> Subjects {
         let offset = |group, topic, partition| Subject::Offset {
             group,
             client_id: &caller.client_id,
@@ -197,12 +256,24 @@ impl Subjects {
     }
 
     pub(crate) fn of_transaction_request(request: &TransactionRequest) -> Subjects {
-        match request {
-            TransactionRequest::AddPartitions { version: LEADERS_ADD_PARTITIONS_FROM.., .. }
+        let Some(id) = request.transactional_id() else { return Subjects::default() };
+        let (owner, epoch) = match request {
+            TransactionRequest::InitProducerId { .. } => (Owner::NewProducer(id), 0),
+            TransactionRequest::AddPartitions { transaction, version: ..LEADERS_ADD_PARTITIONS_FROM } => {
+                (Owner::Producer(id, transaction.producer_id), transaction.producer_epoch)
+            }
+            TransactionRequest::AddOffsets { request, .. } => {
+                (Owner::Producer(id, request.producer_id), request.producer_epoch)
+            }
+            TransactionRequest::EndTxn { request, .. } => {
+                (Owner::Producer(id, request.producer_id), request.producer_epoch)
+            }
+            TransactionRequest::AddPartitions { .. }
             | TransactionRequest::Describe { .. }
-            | TransactionRequest::MarkersWritten { .. } => Subjects::default(),
-            _ => request.transactional_id().map(Subject::Transaction).into_iter().collect(),
-        }
+            | TransactionRequest::List(_)
+            | TransactionRequest::MarkersWritten { .. } => return Subjects::default(),
+        };
+        Subjects::from(Subject::Transaction(id)).owned_by(owner, epoch)
     }
 
     pub(crate) fn of_share_request(ShareRequest { key, call }: &ShareRequest) -> Subjects {

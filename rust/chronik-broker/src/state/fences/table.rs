@@ -7,6 +7,7 @@ use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::Term;
 use chronik_wire::types::PartitionKey;
 
+use super::owners::{ClientConnection, OwnerTable};
 use super::subject::{Subjects, hash_of};
 use crate::limits;
 
@@ -17,6 +18,8 @@ pub(crate) enum LateRequest {
     Overtaken,
     /// The sender may have given up. Otherwise it can send the request again with a newer time.
     Stale,
+    /// The client may have continued on a newer connection, so this one must close.
+    Superseded,
 }
 
 /// A fence as its receiver checks it.
@@ -29,6 +32,8 @@ pub(super) struct Fence {
     pub(super) arrived_at: u64,
     /// A time at which the sender was still waiting.
     pub(super) awaited_at: u64,
+    /// `None` unless the sender is a client with a socket.
+    pub(super) connection: Option<ClientConnection>,
 }
 
 impl Fence {
@@ -56,6 +61,7 @@ pub(super) struct FenceTable {
     recent_since: u64,
     /// A subject that is in neither map may have changed up to this time.
     forgotten_until: u64,
+    owners: OwnerTable,
 }
 
 impl FenceTable {
@@ -72,15 +78,28 @@ impl FenceTable {
         self.leaderships.remove(&log);
     }
 
-    /// Checks a request to the log that this node leads in the given term, and records it if it passes.
+    /// Checks a request to the log that this node leads in the given term, and records it if it passes. `has_history` is
+    /// whether earlier leaders have written to the log.
     pub(super) fn admit(
         &mut self,
         (log, term): (PartitionKey, Term),
+        has_history: bool,
         fence: Fence,
         subjects: &Subjects,
         now: u64,
     ) -> Result<(), LateRequest> {
         let key_of = |subject: &u64| hash_of((log, subject));
+        let leader_since = self.leader_since(log, term, now);
+        let owners = || {
+            subjects
+                .owners
+                .iter()
+                .filter_map(|(owner, epoch)| Some(((key_of(owner), *epoch), fence.connection?)))
+        };
+        let unknown_until = if has_history { leader_since } else { 0 };
+        if owners().any(|(owner, connection)| self.owners.is_superseded(owner, connection, unknown_until)) {
+            return Err(LateRequest::Superseded);
+        }
         for key in subjects.changed.iter().chain(&subjects.preconditions).map(key_of) {
             if self.is_overtaken(key, fence) && !is_injected(Mutant::OvertakenRequestRuns) {
                 return Err(LateRequest::Overtaken);
@@ -89,10 +108,10 @@ impl FenceTable {
                 return Err(LateRequest::Stale);
             }
         }
-        let leader_since = self.leader_since(log, term, now);
         if fence.awaited_at < leader_since && !is_injected(Mutant::FenceOutlivesLeader) {
             return Err(LateRequest::Stale);
         }
+        owners().for_each(|(owner, connection)| self.owners.record(owner, connection, now));
         subjects.changed.iter().for_each(|subject| self.record(key_of(subject), fence, now));
         subjects.shared.iter().for_each(|subject| self.record(key_of(subject), fence.never_stale(), now));
         Ok(())
@@ -143,11 +162,12 @@ mod tests {
         producer: i64,
         now: u64,
     ) -> Result<(), LateRequest> {
-        let fence = Fence { sender: from.0, sequence: from.1, awaited_at: from.2, arrived_at: now };
+        let fence =
+            Fence { sender: from.0, sequence: from.1, awaited_at: from.2, arrived_at: now, connection: None };
         let leadership = (PartitionKey::META, Term(1));
         // The leadership begins before every request.
         table.leader_since(leadership.0, leadership.1, 0);
-        table.admit(leadership, fence, &Subject::Markers(producer).into(), now)
+        table.admit(leadership, true, fence, &Subject::Markers(producer).into(), now)
     }
 
     #[test]

@@ -25,6 +25,8 @@ pub(crate) enum CallResponse {
     Rejected,
     /// The node did not execute the call, because the time in its fence is too old.
     StaleFence,
+    /// The node did not execute the call, because its client may have a newer connection.
+    Superseded,
     /// The call was not sent, because `PENDING_CALLS_MAX` calls are in flight.
     Unsent,
 }

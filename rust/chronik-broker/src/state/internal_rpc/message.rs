@@ -272,6 +272,14 @@ pub enum NodeMessage {
         /// The sender's logical time.
         time: LogicalTime,
     },
+    /// The response to a call with `ForwardedOrder::Connection` that was not executed, because its client may have a newer
+    /// connection.
+    Superseded {
+        /// The id from the request.
+        call_id: u64,
+        /// The sender's logical time.
+        time: LogicalTime,
+    },
     /// Follows a `ForwardRequest` that has no response yet, on the same route. Sent from cluster level 9 on.
     CallProbe { call_id: u64 },
     /// The response to `CallProbe` if the sender is not serving the call. It follows the call's response, if there is one,
@@ -311,10 +319,16 @@ pub enum ForwardedOrder {
         /// The id of the batch before it, unless the sender knows that it is stored.
         previous: Option<u64>,
     },
+    /// Any other request of a client (see `state::fences`).
+    Connection {
+        /// The receiver's time that the sender knew when it accepted the client's connection.
+        accepted_at: LogicalTime,
+    },
 }
 
 coded_enum!(ForwardedOrder, "forwarded order" {
     0 => Batch { id, previous },
+    1 => Connection { accepted_at },
 });
 
 /// What keeps a live node from working normally.
@@ -379,6 +393,7 @@ coded_enum!(NodeMessage, "node message" {
     75 => ForwardRequest { call_id, fence as Present, order as Present, client, frame as Rest },
     76 => CallProbe { call_id },
     77 => CallEnded { call_id },
+    78 => Superseded { call_id, time },
 });
 
 impl Coded for PeerMessage {
@@ -476,6 +491,7 @@ impl NodeMessage {
             NodeMessage::ForwardRequest { .. }
                 | NodeMessage::ForwardReply { .. }
                 | NodeMessage::StaleFence { .. }
+                | NodeMessage::Superseded { .. }
                 | NodeMessage::CallProbe { .. }
                 | NodeMessage::CallEnded { .. }
                 | NodeMessage::LeadershipRequest

@@ -41,7 +41,6 @@ mod users;
 mod wide;
 mod workload;
 
-use std::cell::Cell;
 use std::rc::Rc;
 
 use chronik_history::{Consistency, Operation, Status, Text};
