@@ -55,8 +55,6 @@ ROWS = {
     "Decompressed batch": "wire MAX_STREAMED_BYTES",
     "Decompressed record in a topic with schema validation": "wire MAX_DECOMPRESSED_BYTES",
     "Segment": "log SEGMENT_BYTES_MAX",
-    "Batches waiting to be appended": "replica APPENDS_QUEUED_MAX",
-    "Bytes waiting to be appended": "replica APPEND_BYTES_QUEUED_MAX",
     "Idempotent producers": "replica PRODUCERS_MAX",
     "Open transactions": "replica OPEN_TRANSACTIONS_MAX",
     "Aborted transactions in the retained log": "replica ABORTED_TRANSACTIONS_MAX",

@@ -230,7 +230,7 @@ def test_later_batch_does_not_overtake_one_that_could_not_be_validated(apart):
         cluster.isolate(home)
         batches = [encode_batch([values[n]], producer_id=7, producer_epoch=0, base_sequence=n) for n in (0, 1)]
         codes = [connection.produce("orders", batch=batch, timeout_ms=200).error_code for batch in batches]
-    assert codes == [KafkaError.NOT_ENOUGH_REPLICAS, KafkaError.OUT_OF_ORDER_SEQUENCE_NUMBER]
+    assert codes == [KafkaError.NOT_ENOUGH_REPLICAS] * 2
 
 
 def test_unreachable_registry_causes_a_retriable_error(apart):

@@ -29,7 +29,7 @@ enum Effect {
 }
 
 /// Every limit. `docs/reference/limits.md` explains them.
-const LIMITS: [(&str, Effect); 29] = [
+const LIMITS: [(&str, Effect); 28] = [
     ("compaction_space", Effect::Postpones),
     ("connections", Effect::Rejects),
     ("coordinator_memory", Effect::Rejects),
@@ -49,7 +49,6 @@ const LIMITS: [(&str, Effect); 29] = [
     ("partition_transactions", Effect::Rejects),
     ("peer_calls", Effect::Delays),
     ("peer_queue", Effect::Delays),
-    ("pending_appends", Effect::Delays),
     ("producer_evictions", Effect::None),
     ("producers", Effect::Rejects),
     ("quota_buckets", Effect::None),

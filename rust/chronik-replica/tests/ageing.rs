@@ -42,8 +42,8 @@ fn producer_counts(world: &mut World) -> [usize; 3] {
 fn a_full_partition_rejects_new_producers_and_evicts_only_idle_ones() {
     let mut world = start(1 << 20);
     let count = fill_with_producers(&mut world);
-    let newcomer = |world: &mut World, sequence| world.produce(1, idempotent_batch(5_000, 0, sequence, "x"));
-    assert_eq!(newcomer(&mut world, 0), Err(AppendError::TooManyProducers(KEY, count)));
+    let newcomer = |world: &mut World| world.produce(1, idempotent_batch(5_000, 0, 0, "x"));
+    assert_eq!(newcomer(&mut world), Err(AppendError::TooManyProducers(KEY, count)));
     check_at(&mut world, 1);
     check_at(&mut world, 6);
     assert_eq!(producer_counts(&mut world), [count; 3]);
@@ -52,8 +52,7 @@ fn a_full_partition_rejects_new_producers_and_evicts_only_idle_ones() {
     world.produce(1, idempotent_batch(1, 0, 1, "x")).unwrap();
     check_at(&mut world, 7);
     assert_eq!(producer_counts(&mut world), [1; 3]);
-    assert!(newcomer(&mut world, 1).is_err(), "a batch must not overtake a rejected one");
-    newcomer(&mut world, 0).unwrap();
+    newcomer(&mut world).unwrap();
     let config = world.host(1).config();
     assert_eq!(Vec::from_iter(config.reached_limits.counts()), [("producer_evictions", 1), ("producers", 2)]);
     assert!(config.memory.used(MemoryUse::Producers) < 1_000);

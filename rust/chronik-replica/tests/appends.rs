@@ -354,11 +354,18 @@ fn an_unknown_producer_may_start_at_any_sequence_but_not_skip_a_rejected_batch()
     world.host(1).set_topic_settings(KEY, with_min_isr(3));
     world.isolate_and_notify(3);
     world.tick_until("too few in sync", |world| world.view(1).in_sync.len() == 2);
-    let rejected = world.produce(1, idempotent_batch(9, 0, 5, "5"));
-    assert_eq!(rejected, Err(AppendError::NotEnoughReplicas { in_sync: 2, required: 3 }));
+    let mut previous = None;
+    let mut send_next = |world: &mut World, sequence| {
+        let own = BatchStatus::default();
+        let order = Some(BatchOrder { previous: previous.replace(own.clone()), own });
+        let (batch, condition) = (idempotent_batch(9, 0, sequence, "v"), AppendCondition::Unconditional);
+        let request = AppendRequest { batch, acks: Acks::All, condition, deadline_ms: NO_DEADLINE, order };
+        let mut response = world.host(1).submit(KEY, request);
+        world.wait_for_response(&mut response)
+    };
+    assert_eq!(send_next(&mut world, 5), Err(AppendError::NotEnoughReplicas { in_sync: 2, required: 3 }));
     world.host(1).set_topic_settings(KEY, with_min_isr(1));
-    let early = world.produce(1, idempotent_batch(9, 0, 6, "6"));
-    assert_eq!(early, Err(AppendError::OutOfOrderSequence { producer: 9, first: 6, last: -1 }));
+    assert_eq!(send_next(&mut world, 6), Err(AppendError::EarlierBatchFailed));
     assert_eq!(world.produce(1, idempotent_batch(9, 0, 5, "5")), appended_at(1));
     assert_eq!(world.produce(1, idempotent_batch(9, 0, 6, "6")), appended_at(2));
 }

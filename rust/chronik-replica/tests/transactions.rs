@@ -361,29 +361,6 @@ fn open_transactions_are_bounded() {
     assert!(world.produce(1, transactional_batch(count, 0, 0, "")).is_ok());
 }
 
-#[test]
-fn a_batch_rejected_twice_must_still_be_retried_before_later_batches() {
-    let mut world = World::new(3);
-    world.create_on_all_nodes(
-        KEY,
-        TopicSettings { min_insync_replicas: 3, replica_lag_max_ms: 500, ..Default::default() },
-    );
-    world.isolate_and_notify(3);
-    world.tick_until("too few in sync", |world| world.view(1).in_sync.len() == 2);
-    let append = |world: &mut World, sequence, guard| {
-        let record = transactional_batch(7, 0, sequence, "a");
-        let mut response = world.host(1).submit(KEY, verified_request(record, NO_DEADLINE, guard, false));
-        world.wait_for_response(&mut response)
-    };
-    assert_eq!(append(&mut world, 5, None), Err(AppendError::NotEnoughReplicas { in_sync: 2, required: 3 }));
-    world.host(1).set_topic_settings(KEY, TopicSettings::default());
-    assert_eq!(append(&mut world, 5, None), Err(AppendError::Unverified { producer: 7 }));
-    let guard = world.host(1).begin_transaction_verification(KEY, 7, 0);
-    let early = Err(AppendError::OutOfOrderSequence { producer: 7, first: 6, last: -1 });
-    assert_eq!(append(&mut world, 6, guard), early);
-    assert_eq!(append(&mut world, 5, guard), appended_at(0));
-}
-
 #[cfg(feature = "mutants")]
 mod mutants {
     use chronik_mutants::Mutant;

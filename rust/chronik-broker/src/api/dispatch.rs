@@ -196,7 +196,8 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
         }),
         Err(reason) => Err(reason),
     };
-    if connection.requester.is_superseded() {
+    // The responses to earlier batches are still sent, because their retries could be duplicates.
+    if connection.requester.is_superseded() && api.key != ApiKey::Produce {
         encoded = Err(CloseReason::Superseded);
     }
     if let (Some(hold), Ok((response, error))) = (hold, &mut encoded) {

@@ -172,9 +172,13 @@ pub(crate) async fn handle(mut context: Context, request: ProduceRequest) -> Han
     )| {
         let (context, streams, position) = (&context, &batches.streams, position.clone());
         async move {
+            // After a sequence error of its own, the replica rejects the later batches by itself.
+            let is_rejected_here = matches!(batch_state, PendingBatch::Rejected(_));
+            let is_retried = |code: &ErrorCode| {
+                code.is_retriable() || (is_rejected_here && position.is_retried_after(*code))
+            };
             let result = finish_append(context, (streams, &position), partition, batch_state).await;
-            streams
-                .finish(&position, Some(result.error_code).filter(|code| position.is_retried_after(*code)));
+            streams.finish(&position, Some(result.error_code).filter(is_retried));
             (topic, result)
         }
     };
@@ -573,9 +577,6 @@ async fn finish_append(
         }
         Err(error) => {
             increment(&counters.batches_refused);
-            if matches!(error, AppendError::Overloaded(_)) {
-                context.broker.node.config.reached_limits.record("pending_appends", &error);
-            }
             let code = match error {
                 AppendError::EarlierBatchFailed => streams.error_behind_failure(position),
                 _ => errors::from_append_error(&error),
