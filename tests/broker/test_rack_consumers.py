@@ -160,16 +160,17 @@ def test_restarted_follower_serves_rack_consumers_again(chronik_cluster, topic, 
 def test_follower_redirects_rack_aware_client_to_leader_when_read_gate_fails(chronik_cluster, topic):
     """The follower redirects to the leader because kafka-python would keep retrying at the follower after an error.
 
-    The response carries no watermarks, so it makes no claim about the end of the log.
+    The response has the watermarks of the leader, which the follower gets through the third node.
     """
     leader, follower = chronik_cluster.leader(topic), chronik_cluster.followers(topic)[0]
     write(chronik_cluster, topic, [b"a"])
     assert fetch_at(follower, topic, rack=follower.rack).values == [b"a"]
     chronik_cluster.cut(leader, follower)
-    redirect = fetch_at(follower, topic, 1, rack=follower.rack, wait_ms=250)
+    responses = (fetch_at(follower, topic, 1, rack=follower.rack, wait_ms=250) for _ in range(40))
+    redirect = next(response for response in responses if response.error_code not in RETRIABLE)
     assert (redirect.error_code, redirect.preferred_read_replica, redirect.values) == (0, leader.id, [])
     watermarks = (redirect.high_watermark, redirect.last_stable_offset, redirect.log_start_offset)
-    assert watermarks == (-1, -1, -1)
+    assert watermarks == (1, 1, 0)
     assert fetch_at(follower, topic, 1, wait_ms=250).error_code in RETRIABLE
     write(chronik_cluster, topic, [b"b"])
     assert fetch_at(leader, topic, 1, rack=follower.rack).values == [b"b"]

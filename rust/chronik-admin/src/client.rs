@@ -120,7 +120,15 @@ impl<'a> Client<'a> {
             let topic = found.filter(|topic| topic.error_code != ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
             let topic = topic.ok_or_else(|| Error::UnknownTopic(name.to_owned()))?;
             let remedy = (topic.error_code == ErrorCode::INVALID_TOPIC_EXCEPTION).then_some(TOPIC_NAME_RULE);
-            check_code(topic.error_code, &format!("looking up topic '{name}'"), remedy)?;
+            // A node that cannot confirm its metadata lists no controller and no leaders.
+            let is_unconfirmed =
+                client.controller < 0 && topic.partitions.iter().all(|listed| listed.leader_id < 0);
+            let code = topic
+                .partitions
+                .first()
+                .filter(|_| is_unconfirmed)
+                .map_or(topic.error_code, |listed| listed.error_code);
+            check_code(code, &format!("looking up topic '{name}'"), remedy)?;
             Ok(topic)
         })
     }

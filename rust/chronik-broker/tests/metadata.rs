@@ -267,6 +267,27 @@ fn a_dead_node_is_dropped_and_its_replicas_are_offline() {
 }
 
 #[test]
+fn a_replica_that_sends_but_receives_nothing_is_listed_as_offline() {
+    let mut cluster = TestCluster::start(3, &Options::default());
+    cluster.create_topic("t", 1, &[]);
+    cluster.cut_link(NodeId(1), NodeId(3));
+    cluster.cut_link(NodeId(2), NodeId(3));
+    cluster.advance_ms(3_000);
+    let response = cluster.call(NodeId(1), VERSION, &topics_request(&["t"], false));
+    assert_eq!(response.topics[0].partitions[0].offline_replicas, [3]);
+}
+
+#[test]
+fn a_restarted_node_without_a_quorum_reports_no_topic_as_empty() {
+    let mut cluster = TestCluster::start(3, &Options::default());
+    cluster.create_topic("t", 1, &[]);
+    (1..=3).for_each(|node| cluster.kill(NodeId(node)));
+    cluster.restart(NodeId(1));
+    let pending = cluster.start_request(NodeId(1), false, VERSION, &topics_request(&["t", "absent"], false));
+    assert!(matches!(cluster.run(pending), Err(CloseReason::CannotRespond(_))));
+}
+
+#[test]
 fn isolated_node_lists_the_other_brokers_and_known_partitions_without_leaders() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 1, &[]);

@@ -3,7 +3,6 @@
 import contextlib
 import math
 import selectors
-import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
@@ -45,6 +44,7 @@ class Brokers:
         self._connections: dict[str, BrokerConnection] = {}
         # The addresses whose last request has failed, with the monotonic time of the failure.
         self._failed_addresses: dict[str, float] = {}
+        self._last_asked: str | None = None
 
     def close(self) -> None:
         """Closes the connections."""
@@ -81,7 +81,7 @@ class Brokers:
         except KafkaError:
             raise
         except BaseException:
-            self._failed_addresses[address] = time.monotonic()
+            self._failed_addresses[address] = clock.monotonic()
             if address in self._connections:
                 self._connections.pop(address).close()
             raise
@@ -118,6 +118,7 @@ class Brokers:
         failures = []
         known = dict.fromkeys([*self._connections, *self.settings.servers, *map(self.address, self.nodes)])
         for address in sorted(known, key=lambda address: self._failed_addresses.get(address, -math.inf)):
+            self._last_asked = address
             try:
                 with self.connection_to(address) as connection:
                     return exchange(connection)
@@ -165,14 +166,13 @@ class Brokers:
     def metadata(self, topics: Iterable[str] | None = None, *, create: bool = False) -> FieldDict:
         """Requests the metadata of the given topics, or of all topics, and updates ``nodes`` and ``controller``."""
         requested = None if topics is None else [{"name": topic} for topic in topics]
-        fields = {"topics": requested, "allow_auto_topic_creation": create}
-        used, response = self.call_any(lambda connection: (connection, connection.request("Metadata", **fields)))
+        response = self.request_any("Metadata", topics=requested, allow_auto_topic_creation=create)
         self.nodes = {broker["node_id"]: broker for broker in response["brokers"]} or self.nodes
         self.controller = response["controller_id"]
         if self.controller < 0:
             # The broker may be cut off from the others, so the next attempt asks another one.
-            failed = (address for address, connection in self._connections.items() if connection is used)
-            self._failed_addresses.update(dict.fromkeys(failed, time.monotonic()))
+            if self._last_asked:
+                self._failed_addresses[self._last_asked] = clock.monotonic()
             for topic in response["topics"]:
                 if topic["partitions"] and all(partition["leader_id"] < 0 for partition in topic["partitions"]):
                     raise_for_error(topic["partitions"][0]["error_code"], f"looking up topic {topic['name']!r}")

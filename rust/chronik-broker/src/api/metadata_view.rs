@@ -193,7 +193,7 @@ impl MetadataView {
             offline: assignment
                 .replicas
                 .iter()
-                .filter(|node| !view.is_reachable(**node))
+                .filter(|node| !view.is_online(**node))
                 .map(|node| node.0)
                 .chain(vacancies())
                 .collect(),

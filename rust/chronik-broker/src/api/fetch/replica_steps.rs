@@ -36,6 +36,9 @@ use super::preferred_replica::{RackInfo, followers_in_rack, select_preferred_rep
 use crate::shard::errors;
 use crate::shard::response_memory;
 
+/// The `max_bytes` with which another node requests only watermarks. Release 0.8 adds one batch.
+pub(crate) const WATERMARKS_ONLY: i32 = -1;
+
 /// A requested partition that was found in the metadata.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct FetchTarget {

@@ -8,7 +8,8 @@
 //! If the gate fails, the response lists the other brokers so that the client can try one of them. A known topic keeps its
 //! partitions, because a group would otherwise assign none of them, but they have no leader. An unknown topic gets
 //! LEADER_NOT_AVAILABLE. A request for all topics closes the connection instead, because the response has no field for that
-//! error. A client of the pinned address has no other broker, so it is still sent this node as the leader of the topics with
+//! error. So does a request for an unknown topic after a restart, when the node may not have replayed the topic's creation.
+//! A client of the pinned address has no other broker, so it is still sent this node as the leader of the topics with
 //! consistency `tail` or `local`, whose history this node can serve.
 //!
 //! Versions:
@@ -123,6 +124,15 @@ pub(crate) async fn handle(
             results.collect()
         }
     };
+    let is_unknown = |topic: &MetadataResponseTopic| topic.error_code == ErrorCode::LEADER_NOT_AVAILABLE;
+    if !metadata.has_passed_gate
+        && !context.broker.node.membership.has_caught_up()
+        && topics.iter().any(is_unknown)
+    {
+        return Err(CloseReason::CannotRespond(
+            "this node has not loaded its topics since it started; use another node",
+        ));
+    }
     if faults.has_errors() {
         // Inject errors only into topics. The brokers stay in the response, because the client needs them to
         // retry.

@@ -72,7 +72,7 @@ impl Cluster {
     pub(crate) fn on_peer_condition(&self, from: NodeId, condition: NodeCondition) {
         self.disk.on_peer_latency(from, condition.disk_latency_ms);
         let is_stuck = condition.is_isolated || self.disk.is_stall(condition.disk_latency_ms);
-        if self.view.with(|view| view.set_condition(from, is_stuck, condition.needs_detour)) {
+        if self.view.with(|view| view.set_condition(from, is_stuck, condition)) {
             self.view.notify();
         }
     }

@@ -23,6 +23,7 @@ use chronik_wire::types::{LeaderEpoch, NodeId, PartitionKey};
 
 use crate::limits;
 use crate::state::internal_rpc::level_report::LevelReport;
+use crate::state::internal_rpc::message::NodeCondition;
 
 /// The leadership of a partition, as announced by its leader.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -66,6 +67,8 @@ struct PeerState {
     holds_level: bool,
     /// Whether the peer's last heartbeat showed that it cannot apply new metadata.
     is_stuck: bool,
+    /// Whether the peer's last heartbeat reported that it receives nothing from other nodes.
+    is_isolated: bool,
     /// Whether the peer's last heartbeat reported that it needs a detour to some node.
     needs_detour: bool,
     /// The last incarnation that has announced its shutdown.
@@ -172,15 +175,21 @@ impl ClusterView {
     }
 
     /// Records the condition in a heartbeat from `peer`. Returns whether it has become stuck since the last one.
-    pub(crate) fn set_condition(&mut self, peer: NodeId, is_stuck: bool, needs_detour: bool) -> bool {
+    pub(crate) fn set_condition(&mut self, peer: NodeId, is_stuck: bool, condition: NodeCondition) -> bool {
         let entry = self.peers.entry(peer).or_default();
-        entry.needs_detour = needs_detour;
+        (entry.needs_detour, entry.is_isolated) = (condition.needs_detour, condition.is_isolated);
         !std::mem::replace(&mut entry.is_stuck, is_stuck) && is_stuck
     }
 
     /// Whether `peer` is alive and can apply new metadata, which takes a working disk and messages from other nodes.
     pub(crate) fn is_following_metadata(&self, peer: NodeId) -> bool {
         self.is_alive(peer) && self.peers.get(&peer).is_some_and(|peer| !peer.is_stuck)
+    }
+
+    /// Whether `node` is reachable and receives messages. Otherwise it can neither serve nor redirect a consumer, and
+    /// kafka-python leaves a follower only if it is listed as offline.
+    pub(crate) fn is_online(&self, node: NodeId) -> bool {
+        self.is_reachable(node) && !self.peers.get(&node).is_some_and(|peer| peer.is_isolated)
     }
 
     /// Whether no peer is alive.
@@ -524,7 +533,11 @@ mod tests {
     fn a_lasting_detour_makes_all_peers_without_one_better_connected() {
         let mut view = ClusterView::new(NodeId(1), (2..=6).map(NodeId));
         (2..=4).for_each(|peer| _ = view.on_heartbeat(NodeId(peer), 1, 0, 0));
-        view.set_condition(NodeId(3), false, true);
+        view.set_condition(
+            NodeId(3),
+            false,
+            NodeCondition { needs_detour: true, ..NodeCondition::default() },
+        );
         view.on_detour_probe(NodeId(5), NodeId(4), 1, 0, 100);
         assert_eq!(view.better_connected_peers(99), []);
         assert_eq!(view.better_connected_peers(100), [NodeId(4), NodeId(2)]);

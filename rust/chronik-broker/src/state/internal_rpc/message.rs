@@ -370,7 +370,8 @@ coded_enum!(NodeMessage, "node message" {
     11 => VoterStatusReply { incarnation, directory, members as AtMost<IDENTITY_MEMBERS_MAX>, levels },
     12 => QuorumStatusRequest { call_id, applied },
     13 => QuorumStatusReply { call_id, has_reached_target },
-    14 if fence.is_none() => ForwardRequest { call_id, fence as Absent, order as Absent, client as Present, frame as Rest },
+    14 if fence.is_none() =>
+        ForwardRequest { call_id, fence as Absent, order as Absent, client as Present, frame as Rest },
     17 => DiskHistory { incarnation, directory, lineage },
     18 => DiskHistoryReply { incarnation, checked, missing },
     19 => RegistryRead { call_id, from },
@@ -385,7 +386,8 @@ coded_enum!(NodeMessage, "node message" {
     45 => DetourProbe { incarnation, leadership_version, is_response },
     60 => ClockRequest { call_id },
     61 => Stopping { incarnation },
-    70 if order.is_none() => ForwardRequest { call_id, fence as Present, order as Absent, client, frame as Rest },
+    70 if order.is_none() =>
+        ForwardRequest { call_id, fence as Present, order as Absent, client, frame as Rest },
     71 => ControllerCall { call_id, fence, command as Rest<NODE_MESSAGE_BYTES_MAX> },
     72 => RegistryWrite { call_id, fence, command as Rest },
     73 => StaleFence { call_id, time },

@@ -16,7 +16,7 @@ use tokio::sync::oneshot;
 
 use super::ActiveFetch;
 use crate::api::fetch::partition_state::PartitionFetch;
-use crate::api::fetch::replica_steps::{FetchSpec, Watermarks, error_data};
+use crate::api::fetch::replica_steps::{FetchSpec, WATERMARKS_ONLY, Watermarks, error_data};
 use crate::api::fetch::subscription::ForwardedPoll;
 use crate::limits;
 use crate::shard::{errors, response_memory};
@@ -24,8 +24,6 @@ use crate::state::runtime::timeout_at;
 
 /// The Fetch version that is used for forwarding. It identifies topics by id.
 const FORWARD_VERSION: i16 = 16;
-/// The `max_bytes` with which another node requests only watermarks. Release 0.8 adds one batch.
-pub(super) const WATERMARKS_ONLY: i32 = -1;
 
 impl ActiveFetch {
     /// Sends the `Resolved` partitions that this node cannot serve to other nodes.

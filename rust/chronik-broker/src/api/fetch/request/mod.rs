@@ -80,7 +80,7 @@ impl ActiveFetch {
                 committed_only: request.isolation_level == READ_COMMITTED,
                 pinned: context.connection.pinned,
                 wants_records: !context.connection.is_forwarded
-                    || request.max_bytes != forwarding::WATERMARKS_ONLY,
+                    || request.max_bytes != replica_steps::WATERMARKS_ONLY,
                 fetch_from_followers: config.fetch_from_followers,
                 racks: rack_info_for_redirect(&context, &request.rack_id),
             },
