@@ -13,7 +13,9 @@ use chronik_wire::messages::delete_records::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic,
 };
 use chronik_wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
-use chronik_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
+use chronik_wire::messages::metadata::{
+    MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseTopic,
+};
 use chronik_wire::types::{NodeId, TopicId};
 
 use super::batches::ValueGenerator;
@@ -357,8 +359,8 @@ impl Admin {
             ..MetadataRequest::default()
         };
         let response = self.client.send_request(node, false, METADATA_VERSION, &request).await.ok()?;
-        let topic = response.topics.into_iter().next()?;
-        (topic.topic_id != TopicId::ZERO).then_some(topic.topic_id)
+        let topic = first_topic(response)?;
+        topic.error_code.is_none().then_some(topic.topic_id)
     }
 
     /// Requests a topic's metadata from `node`, randomly by name or by ID, and records whether the node knows
@@ -378,7 +380,7 @@ impl Admin {
             ..MetadataRequest::default()
         };
         let response = self.client.send_request(node, false, METADATA_VERSION, &request).await.ok();
-        let Some(topic) = response.and_then(|response| response.topics.into_iter().next()) else {
+        let Some(topic) = response.and_then(first_topic) else {
             self.client.record_completion(&pending, 0, Status::Info, |_| ());
             return;
         };
@@ -397,4 +399,14 @@ impl Admin {
             },
         );
     }
+}
+
+/// Returns the first topic of a response. A node that cannot confirm its metadata lists no controller and no leaders, which
+/// counts as an error of the topic.
+fn first_topic(response: MetadataResponse) -> Option<MetadataResponseTopic> {
+    let mut topic = response.topics.into_iter().next()?;
+    if response.controller_id < 0 && topic.partitions.iter().all(|listed| listed.leader_id < 0) {
+        topic.error_code = topic.partitions.first().map_or(topic.error_code, |listed| listed.error_code);
+    }
+    Some(topic)
 }

@@ -178,7 +178,7 @@ impl Batch {
             observations.record_acknowledged_batch();
             observations.record_end_offset(partition, base_offset + self.values.len() as i64);
             if !pinned {
-                observations.record_leader(partition, node);
+                observations.record_leader(partition, node, pending.invoked_us);
             }
         }
         Ok(base_offset)

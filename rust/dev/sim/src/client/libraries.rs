@@ -36,7 +36,8 @@ pub(super) enum ProduceReaction {
 pub(super) enum FetchReaction {
     /// Fetches again from the same node.
     Retry,
-    /// Refreshes the metadata, but stays at a preferred read replica unless the leader has changed.
+    /// Refreshes the metadata, but stays at a preferred read replica unless the leader has changed or the replica is
+    /// no longer listed as online.
     Refresh,
     /// Returns from a preferred read replica to the cached leader.
     ReturnToLeader,
@@ -223,3 +224,32 @@ pub(super) static LIBRARIES: [Library; 3] = [
         ),
     },
 ];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_manual_has_the_same_reactions() {
+        let manual = include_str!("../../../../../docs/reference/kafka-apis.md");
+        let rows = manual.lines().map(|line| line.split('|').map(str::trim).collect::<Vec<_>>());
+        let rows: Vec<_> =
+            rows.filter(|row| row.len() == 9 && ["Produce", "Fetch"].contains(&row[1])).collect();
+        assert!(!rows.is_empty());
+        for row in rows {
+            let is_named =
+                |code: &&E| code.to_string().starts_with(&format!("{} ", row[3].trim_matches('`')));
+            let code = *E::ALL.iter().find(is_named).unwrap();
+            for (library, documented) in LIBRARIES.iter().zip(&row[4..]) {
+                let reaction = match (row[1], library.on_produce_error(code), library.on_fetch_error(code)) {
+                    ("Produce", ProduceReaction::Refresh, _)
+                    | ("Fetch", _, FetchReaction::Refresh | FetchReaction::RefreshAndReturn) => "refreshes",
+                    ("Produce", ProduceReaction::Retry, _)
+                    | ("Fetch", _, FetchReaction::Retry | FetchReaction::ReturnToLeader) => "retries",
+                    _ => "fails",
+                };
+                assert_eq!(reaction, *documented, "{} after {code}", library.name);
+            }
+        }
+    }
+}

@@ -61,6 +61,7 @@ impl LibraryConsumer {
     async fn refresh(&mut self, is_rebalancing: bool) {
         let (library, earlier_leader) = (self.library, self.route.leader);
         self.route.is_stale |= is_rebalancing;
+        let is_refreshed = self.route.is_stale;
         if let Err((code, node)) = self.route.refresh(&self.client, library.forgets_partitions).await
             && (library.forgets_partitions || is_rebalancing)
         {
@@ -70,7 +71,9 @@ impl LibraryConsumer {
             );
             self.client.report("lost-partitions", vec![Fact::Error(code)], &text);
         }
-        self.preferred = self.preferred.filter(|_| self.route.leader == earlier_leader);
+        self.preferred = self.preferred.filter(|node| {
+            self.route.leader == earlier_leader && (!is_refreshed || self.route.online.contains(node))
+        });
     }
 
     /// Sends one request. Returns whether it succeeded.

@@ -166,8 +166,11 @@ impl LibraryProducer<'_> {
                         client_timeout_us: WRITE_TIMEOUT_US,
                     };
                     let result = pending.batch.send_once(client, &queue.route.partition, attempt).await;
-                    if result.is_err() {
-                        client.sleep(self.latency_us).await;
+                    if let Err(code) = result {
+                        // A client notices a failed connection before it opens the next one.
+                        if code != ErrorCode::NETWORK_EXCEPTION {
+                            client.sleep(self.latency_us).await;
+                        }
                         has_failed.set(true);
                     }
                     Some((index, result.map(drop)))

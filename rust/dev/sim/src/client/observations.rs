@@ -149,9 +149,9 @@ impl Observations {
         self.producer_expiry_ms.is_some_and(|expiry_ms| idle_ms >= expiry_ms)
     }
 
-    /// Records that a node has acknowledged a write at its ordinary address.
-    pub(super) fn record_leader(&self, partition: &TopicPartition, node: NodeId) {
-        let until_us = self.env.now_us();
+    /// Records that a node has acknowledged a write at its ordinary address. That shows only that the node led the partition
+    /// after the write was sent at `until_us`, because a pause may have delayed the response.
+    pub(super) fn record_leader(&self, partition: &TopicPartition, node: NodeId, until_us: u64) {
         let earlier = self.latest_leader(partition).filter(|earlier| earlier.node == node);
         let since_us = earlier.map_or(until_us, |earlier| earlier.since_us);
         self.leaders.borrow_mut().insert(partition.key.clone(), ObservedLeader { node, since_us, until_us });

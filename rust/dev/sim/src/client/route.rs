@@ -32,6 +32,8 @@ impl Client {
 pub(super) struct Route {
     pub(super) partition: TopicPartition,
     pub(super) leader: Option<NodeId>,
+    /// The replicas that the last response listed as online.
+    pub(super) online: Vec<NodeId>,
     /// Whether a response has listed the partition.
     was_listed: bool,
     pub(super) is_stale: bool,
@@ -39,7 +41,7 @@ pub(super) struct Route {
 
 impl Route {
     pub(super) fn new(partition: TopicPartition) -> Route {
-        Route { partition, leader: None, was_listed: false, is_stale: true }
+        Route { partition, leader: None, online: Vec::new(), was_listed: false, is_stale: true }
     }
 
     /// Refreshes the metadata if it is stale. `forgets_partitions` is that of the [`Library`].
@@ -66,6 +68,11 @@ impl Route {
             return if self.was_listed { Err((topic.error_code, node)) } else { Ok(()) };
         };
         self.leader = (listed.leader_id > 0).then_some(NodeId(listed.leader_id));
+        let is_online = |node: &&i32| {
+            !listed.offline_replicas.contains(node)
+                && response.brokers.iter().any(|broker| broker.node_id == **node)
+        };
+        self.online = listed.replica_nodes.iter().filter(is_online).copied().map(NodeId).collect();
         (self.was_listed, self.is_stale) = (true, self.leader.is_none());
         Ok(())
     }
