@@ -6,7 +6,7 @@ import pytest
 
 from tests.tools.chaos.applications.checks import Finding, Violation, check
 from tests.tools.chaos.applications.injection import Injector
-from tests.tools.chaos.applications.known import known_fault_of
+from tests.tools.chaos.applications.known import KnownFault
 from tests.tools.chaos.applications.plan import LIBRARIES, Address, Kind, Role, draw_plan
 from tests.tools.chaos.applications.workload import EVENTS, FLOOD, ORDERS, SCRATCH
 
@@ -160,14 +160,16 @@ def test_only_a_timeout_may_fence_a_transactional_producer(kind, expected):
 
 
 def test_a_known_fault_explains_a_finding_only_under_its_conditions():
-    def fault_of(address, kind):
-        return known_fault_of(
+    fault = KnownFault("a fault", [Violation.LOST], addresses=[Address.PINNED], faults=[Kind.CUT])
+
+    def explains(address, kind):
+        return fault.explains(
             Finding(Violation.LOST, "", "confluent-kafka", Role.IDEMPOTENT, address, frozenset([kind]))
         )
 
-    assert fault_of(Address.PINNED, Kind.CUT)
-    assert not fault_of(Address.ORDINARY, Kind.CUT)
-    assert not fault_of(Address.PINNED, Kind.SLOW_DISKS)
+    assert explains(Address.PINNED, Kind.CUT)
+    assert not explains(Address.ORDINARY, Kind.CUT)
+    assert not explains(Address.PINNED, Kind.SLOW_DISKS)
 
 
 def test_seeds_repeat_their_plans_and_together_cover_every_choice():

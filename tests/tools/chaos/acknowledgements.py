@@ -42,7 +42,7 @@ class Stored(NamedTuple):
 
 
 class Kind(StrEnum):
-    """A kind of difference. All but the `ARTEFACTS` and the `EXPECTED_FAILURES` fail a run."""
+    """A kind of difference. All but the `ARTEFACTS` fail a run."""
 
     DIVERGED = "broker: replicas differ from each other"
     LOST = "broker: acknowledged record is missing"
@@ -57,8 +57,6 @@ class Kind(StrEnum):
 
 
 ARTEFACTS = frozenset({Kind.OFFSET_NOT_RECEIVED})
-# A known fault: a batch behind a retriable error gets OUT_OF_ORDER_SEQUENCE_NUMBER, so librdkafka begins an epoch.
-EXPECTED_FAILURES = frozenset({Kind.RESENT})
 
 
 class Difference(NamedTuple):

@@ -19,7 +19,7 @@ from tests.support.polling import poll_slowly
 from tests.support.ports import free_ports
 from tests.support.servers import kill_all, server_cluster
 
-from .acknowledgements import ARTEFACTS, EXPECTED_FAILURES, Kind, Stored, compare, find_inferred_successes
+from .acknowledgements import ARTEFACTS, Kind, Stored, compare, find_inferred_successes
 from .producer import ReportingProducer, timestamp
 from .run import RunResult
 
@@ -181,9 +181,8 @@ class ReassignmentRun:
         (self._folder / DIFFERENCES_FILE).write_text(json.dumps(by_kind, indent=1))
         for kind, found in by_kind.items():
             partitions = len({difference["partition"] for difference in found})
-            messages = self._result.notes if kind in ARTEFACTS | EXPECTED_FAILURES else self._result.problems
-            label = f"expected failure: {kind.value}" if kind in EXPECTED_FAILURES else kind.value
-            messages.append(f"{label}: {len(found)} differences in {partitions} partitions, first {found[0]}")
+            messages = self._result.notes if kind in ARTEFACTS else self._result.problems
+            messages.append(f"{kind.value}: {len(found)} differences in {partitions} partitions, first {found[0]}")
 
     def _read_partitions(self) -> Iterator[tuple[int, dict[int, list[Stored]]]]:
         """Yields each partition with the records of its readable replicas, and saves those records."""
