@@ -252,6 +252,11 @@ fn a_members_newer_connection_closes_the_older_one() {
         };
         call_on(&mut cluster, &new, 9, &commit(100)).unwrap();
         assert_eq!(call_on(&mut cluster, &old, 9, &commit(3)), Err(CloseReason::Superseded));
+        // The next coordinator cannot rule out a newer connection, which matters only for a commit.
+        lead(&mut cluster, OFFSETS, THREE);
+        let heartbeat = ConsumerGroupHeartbeatRequest { member_epoch: epoch, ..join.clone() };
+        assert_eq!(call_on(&mut cluster, &new, 1, &heartbeat).unwrap().error_code, ErrorCode::NONE);
+        assert_eq!(call_on(&mut cluster, &new, 9, &commit(3)), Err(CloseReason::Superseded));
         assert_eq!(committed(&mut cluster), 100);
     }
 }

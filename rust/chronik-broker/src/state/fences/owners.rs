@@ -7,8 +7,9 @@
 //! using it connects again, which makes its connection the newest.
 //!
 //! The connections of one node are ordered by their ids. A connection of another node is newer if it was accepted after the
-//! coordinator first saw the last one. A coordinator knows nothing of earlier terms, so it also rejects the connections that
-//! are older than its own term.
+//! coordinator first saw the last one. A coordinator knows nothing of earlier terms, so it also rejects commits and
+//! transactional requests on connections that are older than its own term. It admits changes of membership, because Sarama
+//! ends its consumer when a connection closes during a rebalance.
 
 use std::collections::HashMap;
 
@@ -48,21 +49,21 @@ impl OwnerTable {
     }
 
     /// Whether the owner may have used a newer connection. `unknown_until` is the time up to which other coordinators may
-    /// have served it.
+    /// have served it. If it is `None`, only a known connection counts.
     pub(super) fn is_superseded(
         &self,
         (owner, epoch): (u64, i16),
         connection: ClientConnection,
-        unknown_until: u64,
+        unknown_until: Option<u64>,
     ) -> bool {
         let is_older = match self.newest(owner) {
             // The producer epoch already orders these requests, and a fenced producer must get its error.
             Some(newest) if newest.epoch != epoch => false,
             Some(newest) if newest.node == connection.node => connection.id < newest.id,
             Some(newest) => connection.accepted_at < newest.first_seen_at,
-            None => connection.accepted_at < self.forgotten_until,
+            None => unknown_until.is_some() && connection.accepted_at < self.forgotten_until,
         };
-        is_older || connection.accepted_at < unknown_until
+        is_older || unknown_until.is_some_and(|until| connection.accepted_at < until)
     }
 
     /// Records a request that has been admitted.
@@ -88,7 +89,7 @@ mod tests {
     /// Admits a request of one owner at `now`, from the connection `(node, id, accepted_at)`.
     fn admit(table: &mut OwnerTable, (node, id, accepted_at): (u64, u64, u64), epoch: i16, now: u64) -> bool {
         let connection = ClientConnection { node, id, accepted_at };
-        let is_admitted = !table.is_superseded((0, epoch), connection, 0);
+        let is_admitted = !table.is_superseded((0, epoch), connection, Some(0));
         if is_admitted {
             table.record((0, epoch), connection, now);
         }
@@ -123,6 +124,6 @@ mod tests {
             .for_each(|now| table.record((now, 0), ClientConnection { node: 1, id: 2, accepted_at: 0 }, now));
         assert!(table.recent.len() + table.older.len() <= 2 * limits::FENCED_OWNERS_MAX);
         let older = ClientConnection { node: 1, id: 1, accepted_at: 0 };
-        assert!((1..count).all(|owner| table.is_superseded((owner, 0), older, 0)));
+        assert!((1..count).all(|owner| table.is_superseded((owner, 0), older, Some(0))));
     }
 }

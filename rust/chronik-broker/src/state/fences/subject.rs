@@ -98,6 +98,8 @@ pub(crate) struct Subjects {
     pub(super) shared: Option<u64>,
     /// The owners of the request, each with its producer epoch or 0.
     pub(super) owners: SmallVec<(u64, i16), 2>,
+    /// Whether the request only changes a membership, so that running late costs no more than a rebalance.
+    pub(super) is_membership: bool,
 }
 
 impl<'a> FromIterator<Subject<'a>> for Subjects {
@@ -148,7 +150,9 @@ impl Subjects {
     }
 
     pub(crate) fn of_group_request(request: &GroupRequest) -> Subjects {
-        let subjects = Subjects::changed_in_group(request);
+        let is_membership =
+            !matches!(request.call, GroupCall::OffsetCommit(_) | GroupCall::TxnOffsetCommit(_));
+        let subjects = Subjects { is_membership, ..Subjects::changed_in_group(request) };
         let member = |group, id| Owner::Member { group, id };
         let joining = |group, id| Owner::Joining { group, id };
         match &request.call {

@@ -96,7 +96,7 @@ impl FenceTable {
                 .iter()
                 .filter_map(|(owner, epoch)| Some(((key_of(owner), *epoch), fence.connection?)))
         };
-        let unknown_until = if has_history { leader_since } else { 0 };
+        let unknown_until = (!subjects.is_membership).then_some(if has_history { leader_since } else { 0 });
         if owners().any(|(owner, connection)| self.owners.is_superseded(owner, connection, unknown_until)) {
             return Err(LateRequest::Superseded);
         }
