@@ -282,6 +282,9 @@ impl ShareLeader {
                 if reply.is_closed() {
                     return;
                 }
+                if awaited_receipt.is_some() {
+                    self.receipts.confirm(&request.member, None);
+                }
                 // This time precedes the acquisition, so the receipt is awaited no longer than the locks last.
                 let now_ms = self.leaders.runtime.coordinator_clock_ms();
                 let mut acquired = self.read_and_acquire(&request, bytes_max).await;

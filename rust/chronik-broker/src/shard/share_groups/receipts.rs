@@ -18,7 +18,6 @@ struct Acquisition {
 pub(super) struct AwaitedReceipts(SortedMap<Arc<str>, Acquisition>);
 
 impl AwaitedReceipts {
-    /// The member's earlier acquisition counts as confirmed, because its session has continued.
     pub(super) fn insert(
         &mut self,
         member: Arc<str>,
