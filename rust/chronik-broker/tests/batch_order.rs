@@ -160,6 +160,18 @@ fn a_response_that_is_only_late_is_awaited() {
 }
 
 #[test]
+fn with_acks_0_a_lost_batch_costs_no_later_one() {
+    let (mut cluster, connection) = (start(), new_connection(true));
+    let [mut first, second] = ["0", "1"].map(|value| {
+        let request = produce_request("t", 0, single_record(value), 0, 1_000);
+        Box::pin(cluster.start_request_on(&connection, TWO, PRODUCE_VERSION, &request))
+    });
+    detain_call(&mut cluster, first.as_mut());
+    cluster.run_all(vec![first, second]);
+    assert_eq!(stored(&mut cluster), ["1"]);
+}
+
+#[test]
 fn forwarded_batches_share_one_round_trip() {
     for is_idempotent in [true, false] {
         let (mut cluster, producer) = (start(), Producer::at(TWO, is_idempotent));

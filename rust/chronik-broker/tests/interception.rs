@@ -183,12 +183,13 @@ fn batches_in_flight_do_not_overtake_the_retry_after_any_retriable_error() {
             add_interception(&options, reject_once(code));
             let connection = new_connection(pinned);
             let first_attempt = pipeline(&mut cluster, &connection, node, ("orders", producer), 0..3);
-            // These batches were not appended.
-            let later_error = if code == ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND {
-                ErrorCode::NOT_ENOUGH_REPLICAS
-            } else {
-                code
-            };
+            // These batches are intact, and were not appended.
+            let later_error =
+                if matches!(code, ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND | ErrorCode::CORRUPT_MESSAGE) {
+                    ErrorCode::NOT_ENOUGH_REPLICAS
+                } else {
+                    code
+                };
             assert_eq!(first_attempt, [code, later_error, later_error]);
             let retry = pipeline(&mut cluster, &connection, node, ("orders", producer), 0..3);
             assert_eq!(retry, [ErrorCode::NONE; 3], "{code}");

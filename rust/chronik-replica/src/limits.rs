@@ -28,7 +28,8 @@ pub const PROPOSALS_IN_FLIGHT_MAX: usize = 16 * 1024;
 /// allowed.
 pub const PROPOSAL_BYTES_IN_FLIGHT_MAX: usize = 64 * 1024 * 1024;
 /// The bytes that wait to be proposed in a partition, above which it drops the batches whose callers have gone. The other
-/// batches are never rejected. They count toward the request memory of their connections, which stop reading at its limit.
+/// batches are never rejected. They count toward the request memory of the nodes that have received them, whose connections
+/// stop reading at its limit.
 pub const ABANDONED_APPEND_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// Maximum number of replicas that a host processes in one turn, in addition to the metadata group. The

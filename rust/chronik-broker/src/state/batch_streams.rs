@@ -6,7 +6,7 @@
 //! the links, and decides where the retries begin:
 //!
 //! - An idempotent producer begins them with a batch whose sequence number is not above the previous one.
-//! - Any other producer may have begun them with the first request that this node receives after it has sent the error.
+//! - Any other producer may have begun them with the first request that this node receives after it has sent the first error.
 //!   If the connection has a backlog at that time, its requests were sent earlier too.
 //!
 //! A stream exists only while it has a batch in flight or a failure that the client has not retried. It ends with the
@@ -168,8 +168,7 @@ impl StreamRequest<'_> {
     /// Removes a batch that will not be retried from its stream, so that the next one follows its predecessor. The caller
     /// must hold the connection's write order.
     pub(crate) fn skip(&self, batch: &StreamPosition) {
-        // A batch that is already linked to this one, such as a forwarded one, sees this state instead.
-        batch.order.own.set(batch.order.previous_state());
+        batch.order.skip();
         if let Some(stream) = self.streams.0.lock().streams.get_mut(&batch.stream)
             && stream.last.as_ref().is_some_and(|last| last.number == batch.number)
         {
@@ -182,7 +181,11 @@ impl StreamRequest<'_> {
     pub(crate) fn error_behind_failure(&self, batch: &StreamPosition) -> ErrorCode {
         match self.streams.0.lock().streams.get(&batch.stream).and_then(|stream| stream.failure) {
             Some(Failure { code, .. })
-                if code.is_retriable() && code != ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND =>
+                if code.is_retriable()
+                    && !matches!(
+                        code,
+                        ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND | ErrorCode::CORRUPT_MESSAGE
+                    ) =>
             {
                 code
             }

@@ -124,6 +124,10 @@ pub(crate) async fn handle(mut context: Context, request: ProduceRequest) -> Han
     } else {
         Some(context.connection.lock_write_order().await)
     };
+    if context.connection.requester.is_superseded() {
+        // The connection closes ahead of this response, so the client would send a stored batch again.
+        return Err(CloseReason::Superseded);
+    }
     context.arrived_ms = context.arrived_ms.max(context.connection.delay_ended_ms());
     let faults = intercept(&mut context, ApiKey::Produce, &|image| {
         Subject::from_request(image, &request, &RequestedTopics::NoTopics)
@@ -245,6 +249,10 @@ async fn start_appends(
     for ((topic, partition), batch) in partitions.iter().zip(&*records) {
         let mut position = batches.streams.push(topic, *partition, batch.as_deref());
         position.order = context.connection.forwarded_order.clone().unwrap_or(position.order);
+        if options.acks == Acks::None {
+            // The client retries nothing, so a failure that passed from batch to batch would never end.
+            (position.previous_number, position.order.previous) = (None, None);
+        }
         batches.positions.push(position);
     }
     let (mut deferred, mut cost) = (Vec::new(), 0);

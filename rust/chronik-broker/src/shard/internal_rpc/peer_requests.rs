@@ -4,13 +4,14 @@
 //! never forwards it again, because two nodes that each consider the other the leader would otherwise forward
 //! it endlessly.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
+use chronik_replica::MemoryUse;
 use chronik_sorted::SortedMap;
-use chronik_wire::api::Request;
+use chronik_wire::api::{ApiKey, Request};
 use chronik_wire::codec::Writer;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::header::{RequestHeader, decode_response};
@@ -21,7 +22,9 @@ use tokio::sync::Mutex;
 use super::peer_calls::{Callee, PeerCalls};
 use super::served_calls::ServedCalls;
 use crate::shard::context::ShardContext;
+use crate::state::config::BrokerConfig;
 use crate::state::connection::Connection;
+use crate::state::fences::requester::Requester;
 use crate::state::internal_rpc::calls::CallResponse;
 use crate::state::internal_rpc::message::{
     ForwardedClient, ForwardedOrder, NodeMessage, PeerMessage, RequestFence,
@@ -48,11 +51,13 @@ pub(crate) struct RequestOrigin {
 
 /// Sends Kafka requests to other nodes, and serves those received from them.
 pub(crate) struct PeerRequests {
-    node_id: NodeId,
+    config: Arc<BrokerConfig>,
     pub(crate) calls: PeerCalls,
     runtime: Rc<dyn Runtime>,
     local_handler: LocalRequestHandler,
     served: RefCell<ServedCalls>,
+    /// The size of the forwarded Produce requests that are being served.
+    produce_bytes: Cell<usize>,
     /// The write order of each connection of another node that has a request in progress here.
     write_orders: RefCell<SortedMap<RemoteConnection, Weak<Mutex<()>>>>,
 }
@@ -60,11 +65,12 @@ pub(crate) struct PeerRequests {
 impl PeerRequests {
     pub(crate) fn new(context: &ShardContext, local_handler: LocalRequestHandler) -> PeerRequests {
         PeerRequests {
-            node_id: context.node.config.node,
+            config: Arc::clone(&context.node.config),
             calls: PeerCalls::new(context),
             runtime: Rc::clone(&context.runtime),
             local_handler,
             served: RefCell::default(),
+            produce_bytes: Cell::new(0),
             write_orders: RefCell::default(),
         }
     }
@@ -107,7 +113,7 @@ impl PeerRequests {
         frame: Bytes,
         deadline_ms: u64,
     ) -> LocalFuture<Option<CallResponse>> {
-        if callee.node() == self.node_id {
+        if callee.node() == self.config.node {
             let served = (self.local_handler)(Connection::for_forwarded_request(client), frame);
             let runtime = Rc::clone(&self.runtime);
             return Box::pin(async move {
@@ -166,6 +172,19 @@ impl PeerRequests {
         }
     }
 
+    /// Other nodes cannot be made to wait, so their batches fail beyond the share of memory for requests. That is twice what
+    /// one node holds for the complete requests of its own clients.
+    fn admit_produce_bytes(&self, bytes: usize) -> bool {
+        let fits = bytes == 0 || self.produce_bytes.get() < self.config.memory.share(MemoryUse::Requests);
+        if fits {
+            self.produce_bytes.update(|held| held + bytes);
+        } else {
+            let message = "rejecting a forwarded batch for lack of memory; write to the leaders, or raise --memory-limit";
+            self.config.reached_limits.record("request_memory", message);
+        }
+        fits
+    }
+
     /// Serves a request that another node has forwarded. The writes of one client connection keep their order.
     pub(crate) fn on_forwarded_request(
         self: &Rc<Self>,
@@ -177,6 +196,13 @@ impl PeerRequests {
         frame: Bytes,
     ) {
         if !self.is_first_delivery(from, call_id) {
+            return;
+        }
+        let produce_bytes =
+            if frame.starts_with(&(ApiKey::Produce as i16).to_be_bytes()) { frame.len() } else { 0 };
+        if !self.admit_produce_bytes(produce_bytes) {
+            let reply = NodeMessage::ForwardReply { call_id, frame: None };
+            self.calls.reply(from, call_id, &Requester::ThisNode, reply);
             return;
         }
         self.served.borrow_mut().on_started((from, call_id));
@@ -199,6 +225,7 @@ impl PeerRequests {
         let (this, served) = (Rc::clone(self), (self.local_handler)(connection, frame));
         self.runtime.spawn(Box::pin(async move {
             let frame = served.await;
+            this.produce_bytes.update(|bytes| bytes - produce_bytes);
             let via =
                 this.calls.reply(from, call_id, &requester, NodeMessage::ForwardReply { call_id, frame });
             this.served.borrow_mut().on_replied((from, call_id), via);

@@ -16,7 +16,8 @@ pub(super) struct ServedCalls {
     /// The last calls, each with the node to which its reply went first.
     recent: SortedMap<CallKey, Option<NodeId>>,
     arrival_order: VecDeque<CallKey>,
-    /// The requests that are being served. Their senders have at most [`limits::PENDING_CALLS_MAX`] each.
+    /// The requests that are being served. Each ends by its deadline, and a sender awaits at most
+    /// [`limits::PENDING_CALLS_MAX`] at a time.
     running: SortedSet<CallKey>,
     /// The batches that no later one has followed yet, by id. When this has [`limits::FORWARDED_BATCHES_MAX`] of them, it
     /// replaces `older_batches`.

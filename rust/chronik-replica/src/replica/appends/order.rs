@@ -7,8 +7,8 @@
 //! Each batch therefore names the batch before it. The leader rejects a batch whose predecessor is missing, unless the
 //! batch's sequence number proves that the predecessor is in the log.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use chronik_mutants::{Mutant, is_injected};
 
@@ -25,16 +25,27 @@ pub enum BatchState {
 
 /// The state of a batch, shared by its request, its replica and the next batch. It begins as [`BatchState::Missing`].
 #[derive(Clone, Debug, Default)]
-pub struct BatchStatus(Arc<AtomicU8>);
+pub struct BatchStatus(Arc<SharedState>);
+
+#[derive(Debug, Default)]
+struct SharedState {
+    state: AtomicU8,
+    /// The batch that stands in for this one. It has no stand-in itself.
+    stand_in: OnceLock<BatchStatus>,
+}
 
 impl BatchStatus {
     pub fn get(&self) -> BatchState {
-        [BatchState::Missing, BatchState::Pending, BatchState::Stored]
-            [usize::from(self.0.load(Ordering::Acquire))]
+        let state = self.resolve().0.state.load(Ordering::Acquire);
+        [BatchState::Missing, BatchState::Pending, BatchState::Stored][usize::from(state)]
     }
 
     pub fn set(&self, state: BatchState) {
-        self.0.store(state as u8, Ordering::Release);
+        self.0.state.store(state as u8, Ordering::Release);
+    }
+
+    fn resolve(&self) -> &BatchStatus {
+        self.0.stand_in.get().unwrap_or(self)
     }
 }
 
@@ -47,6 +58,14 @@ pub struct BatchOrder {
 }
 
 impl BatchOrder {
+    /// Lets the next batch follow the previous one, because this one has failed and will not be retried.
+    pub fn skip(&self) {
+        match &self.previous {
+            Some(previous) => drop(self.own.0.stand_in.set(previous.resolve().clone())),
+            None => self.own.set(BatchState::Stored),
+        }
+    }
+
     /// Returns the state of the previous batch, which counts as stored if there is none.
     pub fn previous_state(&self) -> BatchState {
         let previous = self.previous.as_ref().filter(|_| !is_injected(Mutant::BatchFollowsFailedOne));
