@@ -11,19 +11,17 @@ use chronik_wire::api::ApiKey;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::fetch::{FetchRequest, FetchResponse, FetchTopic, PartitionData};
 use chronik_wire::types::{NodeId, PartitionIndex, PartitionKey};
-use futures_util::future::join_all;
 use tokio::sync::oneshot;
 
 use super::ActiveFetch;
 use crate::api::fetch::partition_state::PartitionFetch;
-use crate::api::fetch::replica_steps::{FetchSpec, WATERMARKS_ONLY, Watermarks, error_data};
+use crate::api::fetch::replica_steps::{FetchSpec, error_data};
 use crate::api::fetch::subscription::ForwardedPoll;
 use crate::limits;
 use crate::shard::{errors, response_memory};
-use crate::state::runtime::timeout_at;
 
 /// The Fetch version that is used for forwarding. It identifies topics by id.
-const FORWARD_VERSION: i16 = 16;
+pub(super) const FORWARD_VERSION: i16 = 16;
 
 impl ActiveFetch {
     /// Sends the `Resolved` partitions that this node cannot serve to other nodes.
@@ -101,44 +99,6 @@ impl ActiveFetch {
         }
     }
 
-    /// Replaces the errors of the partitions at `positions` with redirects to their leaders. A success needs confirmed
-    /// watermarks, so the error stays unless the leader reports them in time.
-    pub(super) async fn redirect_to_leaders(&mut self, positions: SortedMap<NodeId, Vec<usize>>) {
-        let broker = &self.context.broker;
-        let deadline_ms =
-            broker.runtime.now_ms() + limits::GATE_WAIT_MS_MIN + broker.node.statuses.longest_round_trip_ms();
-        let topic = |position: &usize| {
-            let part = &self.partitions[*position];
-            Some(FetchTopic {
-                topic_id: part.key()?.topic,
-                partitions: vec![part.request.clone()],
-                ..FetchTopic::default()
-            })
-        };
-        let responses = join_all(positions.iter().map(|(leader, positions)| {
-            let topics = positions.iter().filter_map(topic).collect();
-            let request = FetchRequest { max_bytes: WATERMARKS_ONLY, topics, ..FetchRequest::default() };
-            timeout_at(
-                &*broker.runtime,
-                deadline_ms,
-                self.context.forward_read(*leader, FORWARD_VERSION, &request, deadline_ms),
-            )
-        }));
-        let confirmed: SortedMap<_, _> =
-            responses.await.into_iter().flatten().flatten().flat_map(results).collect();
-        for (leader, positions) in positions {
-            for position in positions {
-                let part = &mut self.partitions[position];
-                if let Some(data) =
-                    part.key().and_then(|key| confirmed.get(&key)).filter(|data| data.error_code.is_none())
-                {
-                    let data = Watermarks::of(data).to_data(part.request.partition, &self.options);
-                    part.finish(PartitionData { preferred_read_replica: leader.0, ..data });
-                }
-            }
-        }
-    }
-
     /// Builds a request for each node that serves some of the selected partitions. It does not wait for records.
     fn requests_by_node(&self, selects: impl Fn(&PartitionFetch) -> bool) -> SortedMap<NodeId, FetchRequest> {
         // A power of two rarely changes, so a long poll can still be reused.
@@ -163,7 +123,7 @@ impl ActiveFetch {
     }
 }
 
-fn results(response: FetchResponse) -> impl Iterator<Item = (PartitionKey, PartitionData)> {
+pub(super) fn results(response: FetchResponse) -> impl Iterator<Item = (PartitionKey, PartitionData)> {
     response.responses.into_iter().flat_map(|topic| {
         let key = move |data: &PartitionData| {
             PartitionKey::new(topic.topic_id, PartitionIndex(data.partition_index))

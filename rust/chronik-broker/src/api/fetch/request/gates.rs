@@ -9,11 +9,10 @@ use std::future::poll_fn;
 use std::task::{Context, Poll, Waker};
 
 use chronik_mutants::{Mutant, is_injected};
-use chronik_replica::{GateDeadline, GateErrorKind, GateWait, Host, Role};
-use chronik_sorted::SortedMap;
+use chronik_replica::{GateDeadline, GateWait, Host};
 use chronik_wire::api::ApiKey;
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::types::{NodeId, PartitionKey};
+use chronik_wire::types::NodeId;
 
 use super::ActiveFetch;
 use crate::api::fetch::partition_state::{FetchState, PartitionFetch};
@@ -22,7 +21,6 @@ use crate::limits;
 use crate::shard::errors;
 use crate::state::counters::increment;
 use crate::state::interception::faults::Faults;
-use crate::state::node_state::NodeState;
 
 impl ActiveFetch {
     /// Lists the witnesses that must confirm the partitions that are still quiet.
@@ -95,6 +93,9 @@ impl ActiveFetch {
         if now_ms >= self.gate_deadline.at_ms + limits::GATE_GRACE_MS {
             self.partitions.iter_mut().for_each(PartitionFetch::give_up_at_gate);
         }
+        if self.watermark_calls.is_empty() {
+            self.request_watermarks();
+        }
         let GateDeadline { at_ms, if_silent_ms } = self.straggler_deadline();
         let due_ms = match self.most_promising_wait().await {
             Some(GateWait::Response) => {
@@ -143,20 +144,12 @@ impl ActiveFetch {
 
     /// Builds the results of the `GateFailed` partitions.
     ///
-    /// A client that chose this follower by its rack is redirected to the leader instead of getting the
-    /// error. After an error, some clients (kafka-python, kafkajs) keep fetching from this node for as long
-    /// as Metadata lists it, which can be minutes if only its link to the leader is down. The redirect
-    /// is sent only after a timeout, so two nodes that disagree about the leader cannot bounce a
-    /// client back and forth at network speed. The leader is notified, so that it serves the client for a while.
+    /// The leader is notified of a consumer that is redirected to it, so that it serves that consumer for a while.
     pub(super) async fn finish_failed_gates(&mut self) {
-        let node = &self.context.broker.node;
         let failed = self.select_partitions(|part| {
             let FetchState::GateFailed { permit, error } = *part.state() else { return None };
             let key = permit.target.key;
-            // The other error kinds, a stopped or removed replica, are reported without a wait.
-            let timed_out = matches!(error, GateErrorKind::Behind | GateErrorKind::NoLeader);
-            let chosen_by_rack = permit.role == Role::Follower && self.options.racks.is_some();
-            let redirect_to = (timed_out && chosen_by_rack).then(|| remote_leader(node, key)).flatten();
+            let redirect_to = self.redirect_target(part);
             let code = errors::from_gate_error(
                 error,
                 (ApiKey::Fetch, self.options.version),
@@ -167,6 +160,10 @@ impl ActiveFetch {
                 (FetchSpec::new(permit.target, &part.request, &self.options), permit, code, redirect_to),
             ))
         });
+        if failed.iter().any(|(.., (.., redirect_to))| redirect_to.is_some()) {
+            // An earlier request may have been lost with the link.
+            self.request_watermarks();
+        }
         let finish =
             |host: &mut Host, (spec, permit, code, redirect_to): (_, ReadPermit, _, Option<NodeId>)| {
                 let result = replica_steps::result_after_gate_failure(host, &spec, permit, code)?;
@@ -175,16 +172,14 @@ impl ActiveFetch {
                 }
                 Some((result, redirect_to))
             };
-        let mut redirects: SortedMap<NodeId, Vec<usize>> = SortedMap::new();
+        let mut redirects = Vec::new();
         for (position, result) in self.context.broker.hosts.run_per_shard(failed, finish).await {
             let part = &mut self.partitions[position];
             match result {
                 Ok(Some((data, redirect_to))) => {
-                    increment(&node.counters.fetches_refused_by_gate);
+                    increment(&self.context.broker.node.counters.fetches_refused_by_gate);
                     part.finish(data);
-                    redirect_to
-                        .into_iter()
-                        .for_each(|leader| redirects.entry(leader).or_default().push(position));
+                    redirects.extend(redirect_to.map(|leader| (position, leader)));
                 }
                 Ok(None) => part.skip_gate(),
                 Err(_) => part.fail(ErrorCode::NOT_LEADER_OR_FOLLOWER),
@@ -216,10 +211,4 @@ pub(super) async fn any_gate(partitions: &mut [PartitionFetch]) {
 /// Takes the responses of the gates, and returns their number.
 fn poll_gates(partitions: &mut [PartitionFetch], task: &mut Context<'_>) -> usize {
     partitions.iter_mut().map(|part| usize::from(part.is_waiting_at_gate() && part.poll_gate(task))).sum()
-}
-
-/// Returns the leader of the partition if it is known and is another node.
-fn remote_leader(node: &NodeState, key: PartitionKey) -> Option<NodeId> {
-    let leader = node.with_cluster_view(|view| view.leadership(key).and_then(|known| known.leader));
-    leader.filter(|leader| *leader != node.config.node)
 }

@@ -5,6 +5,7 @@
 mod forwarding;
 mod gates;
 mod reads;
+mod redirects;
 mod response;
 mod stragglers;
 mod waiting;
@@ -16,7 +17,7 @@ use std::sync::Arc;
 use chronik_metadata::ReadConsistency;
 use chronik_replica::{Charge, GateDeadline, Host, Ticket, Witnesses};
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::messages::fetch::FetchRequest;
+use chronik_wire::messages::fetch::{FetchRequest, FetchResponse};
 use chronik_wire::types::PartitionKey;
 
 use self::stragglers::Stragglers;
@@ -56,6 +57,8 @@ pub(crate) struct ActiveFetch {
     /// The wait of the `Unresolved` partitions at the metadata read gate. It returns whether the gate has opened.
     metadata_gate: Option<LocalFuture<bool>>,
     stragglers: Stragglers,
+    /// The requests for the leaders' watermarks (see `redirects`).
+    watermark_calls: Vec<LocalFuture<Option<FetchResponse>>>,
     gate_deadline: GateDeadline,
     long_poll_deadline_ms: u64,
 }
@@ -92,6 +95,7 @@ impl ActiveFetch {
             unconfirmed: Vec::new(),
             metadata_gate: None,
             stragglers: Stragglers::new(context.arrived_ms),
+            watermark_calls: Vec::new(),
             gate_deadline: context.fetch_gate_deadline(wait_ms),
             long_poll_deadline_ms: context.arrived_ms + wait_ms,
             context,
