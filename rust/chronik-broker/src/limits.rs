@@ -83,6 +83,9 @@ pub const GATE_GRACE_MS: u64 = 500;
 /// Maximum bytes of records that a forwarded fetch requests from one node. Other forwarded requests queue behind its
 /// response.
 pub const FORWARDED_FETCH_BYTES_MAX: usize = 4 << 20;
+/// The time after its `max_wait_ms` in which a share fetch at a pinned address may still acquire records. franz-go discards a
+/// response that is 5 s late, and the records would count as delivered.
+pub const SHARE_FETCH_LATE_MS_MAX: u64 = 4_000;
 /// How often failures can halve the size of a forwarded share fetch. A response always has at least one batch.
 pub const FORWARDED_FETCH_HALVINGS_MAX: u32 = 8;
 /// Maximum wait of a forwarded long poll, which cannot be cancelled. It is repeated while the client waits.
@@ -139,7 +142,7 @@ pub const FORWARDS_REMEMBERED_MAX: usize = 4_096;
 /// that is older than all of these needs a new fence.
 pub const FENCED_SUBJECTS_MAX: usize = 7_000;
 /// The same for the producers and members whose newest connection a node remembers (see `state/fences/owners`). A connection
-/// that is older than all of these is closed when it serves another one.
+/// that is older than all of these must be proven again.
 pub const FENCED_OWNERS_MAX: usize = 57_000;
 /// The turns of its shard for which a request with a stale fence waits until its connection is found open. One is enough,
 /// unless the client sends more at that moment.

@@ -386,12 +386,17 @@ impl ActiveShareFetch {
                     next
                 }
             };
+            if runtime.now_ms() >= self.acquisition_deadline_ms() {
+                break;
+            }
             let results = self.acquire_at(*node, partitions).await;
             let has_records = results.iter().any(|part| !part.acquired.ranges.is_empty());
             let has_error = results.iter().any(|part| part.error != ErrorCode::NONE);
             parts.extend(results.into_iter().map(|part| (part.partition, part)));
-            if has_records {
+            if has_records || has_error {
                 share.with_forwarding(&self.member, |forwarding| forwarding.last_source.replace(*node));
+            }
+            if has_records {
                 break;
             } else if has_error {
                 // A late failure keeps the client from retrying in a tight loop.
@@ -408,11 +413,19 @@ impl ActiveShareFetch {
         ShareFetchResult { parts: parts.into_values().collect(), quota: self.quota }
     }
 
+    fn acquisition_deadline_ms(&self) -> u64 {
+        self.long_poll_deadline_ms + limits::SHARE_FETCH_LATE_MS_MAX
+    }
+
     /// Returns a fetch of local partitions with the same limits, whose deadlines count from now.
     fn local_step(&self, wait_ms: u64) -> ActiveShareFetch {
         let context = Context { arrived_ms: self.context.broker.runtime.now_ms(), ..self.context.clone() };
+        let gate_deadline = context.fetch_gate_deadline(wait_ms);
         ActiveShareFetch {
-            gate_deadline: context.fetch_gate_deadline(wait_ms),
+            gate_deadline: GateDeadline {
+                at_ms: gate_deadline.at_ms.min(self.acquisition_deadline_ms()),
+                ..gate_deadline
+            },
             long_poll_deadline_ms: context.arrived_ms + wait_ms,
             context,
             member: self.member.clone(),
@@ -450,7 +463,10 @@ impl ActiveShareFetch {
             },
             ..ShareFetchRequest::default()
         };
-        let Some(response) = RemoteLeader { context, member, node }.acquire(partitions, request).await else {
+        let Some(response) = RemoteLeader { context, member, node }
+            .acquire(partitions, request, self.acquisition_deadline_ms())
+            .await
+        else {
             let failed = |partition| SharePartitionFetch::new(partition, ErrorCode::NOT_LEADER_OR_FOLLOWER);
             return partitions.iter().copied().map(failed).collect();
         };

@@ -111,22 +111,24 @@ pub(crate) struct RemoteLeader<'a> {
 }
 
 impl RemoteLeader<'_> {
-    /// Acquires the available records within the limits of `request`. Returns `None` if the request fails as a whole.
+    /// Acquires the available records within the limits of `request`. Returns `None` if the request fails as a whole, or has
+    /// no response by `deadline_ms`.
     pub(crate) async fn acquire(
         &self,
         partitions: &[SessionPartition],
         request: ShareFetchRequest,
+        deadline_ms: u64,
     ) -> Option<ShareFetchResponse> {
         if self.alias().is_none() {
-            self.open_session().await?;
+            timeout_at(&*self.context.broker.runtime, deadline_ms, self.open_session()).await??;
         }
         let (alias, share_session_epoch) = self.begin_request()?;
         let share = &self.context.broker.node.share;
         let halvings = share.with_forwarding(self.member, |forwarding| Some(forwarding.halvings))?;
         let max_bytes = (request.max_bytes >> halvings).max(1);
-        let response = self
-            .fetch(&alias, partitions, ShareFetchRequest { share_session_epoch, max_bytes, ..request })
-            .await;
+        let response =
+            self.fetch(&alias, partitions, ShareFetchRequest { share_session_epoch, max_bytes, ..request });
+        let response = timeout_at(&*self.context.broker.runtime, deadline_ms, response).await.flatten();
         let halvings = match &response {
             Some(response) if self.send_receipt(&alias, share_session_epoch, response) => {
                 halvings.saturating_sub(1)

@@ -48,7 +48,7 @@ struct Session {
 #[derive(Debug, Default)]
 pub(crate) struct Forwarding {
     pub(crate) sessions: SortedMap<NodeId, ForwardedSession>,
-    /// The node that returned the member's last records.
+    /// The node that last returned records or an error. The next request begins with the node after it.
     pub(crate) last_source: Option<NodeId>,
     /// How often the size of a forwarded fetch is halved, because earlier ones have failed.
     pub(crate) halvings: u32,
