@@ -168,7 +168,8 @@ impl Broker {
     /// Records that a connection has nothing more to read. If `is_open` confirms that at this moment, its client has not
     /// given up any request yet.
     pub fn on_connection_drained(&self, connection: &Connection, is_open: &dyn Fn() -> bool) {
-        self.parts.node.fences.on_connection_drained(&connection.requester, is_open);
+        let is_settled = connection.requester.is_unproven() && connection.has_passed_on_all_requests();
+        self.parts.node.fences.on_connection_drained(&connection.requester, is_settled, is_open);
     }
 
     /// Ends the fetch sessions of a connection.

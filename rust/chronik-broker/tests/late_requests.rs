@@ -30,6 +30,7 @@ pub(crate) const TWO: NodeId = NodeId(2);
 pub(crate) const THREE: NodeId = NodeId(3);
 const OFFSETS: &str = "__consumer_offsets";
 const TRANSACTIONS: &str = "__transaction_state";
+const LOADING: ErrorCode = ErrorCode::COORDINATOR_LOAD_IN_PROGRESS;
 const COMMIT_VERSION: i16 = 8;
 
 fn start_with(start: fn(i32, &Options) -> TestCluster) -> TestCluster {
@@ -225,7 +226,8 @@ fn an_end_txn_that_is_delayed_before_its_node_does_not_end_the_next_transaction(
         assert_eq!(call_on(&mut cluster, &new, 3, &end).unwrap().error_code, ErrorCode::NONE);
         lead(&mut cluster, TRANSACTIONS, ONE);
         open_transaction(&mut cluster, &mut producer);
-        assert_eq!(call_on(&mut cluster, &old, 3, &end), Err(CloseReason::Superseded));
+        let late = call_on(&mut cluster, &old, 3, &end).map(|response| response.error_code);
+        assert_eq!(late, if moves { Ok(LOADING) } else { Err(CloseReason::Superseded) });
         assert_eq!(cluster.end_transaction(&producer, false), ErrorCode::NONE);
         assert!(cluster.stable_state_at_every_node(0).iter().all(|(_, aborted)| *aborted == 1));
     }
@@ -256,8 +258,13 @@ fn a_members_newer_connection_closes_the_older_one() {
         lead(&mut cluster, OFFSETS, THREE);
         let heartbeat = ConsumerGroupHeartbeatRequest { member_epoch: epoch, ..join.clone() };
         assert_eq!(call_on(&mut cluster, &new, 1, &heartbeat).unwrap().error_code, ErrorCode::NONE);
-        assert_eq!(call_on(&mut cluster, &new, 9, &commit(3)), Err(CloseReason::Superseded));
-        assert_eq!(committed(&mut cluster), 100);
+        let code_of = |response: OffsetCommitResponse| response.topics[0].partitions[0].error_code;
+        let pipelined = [3, 4].map(|offset| cluster.start_request_on(&new.1, node, 9, &commit(offset)));
+        let codes =
+            cluster.run_all(pipelined.into()).into_iter().map(|response| code_of(response.unwrap().unwrap()));
+        assert_eq!((Vec::from_iter(codes), committed(&mut cluster)), (vec![LOADING; 2], 100));
+        // The connection is still open after those responses.
+        assert_eq!(call_on(&mut cluster, &new, 9, &commit(101)).map(code_of), Ok(ErrorCode::NONE));
     }
 }
 

@@ -103,11 +103,12 @@ fn node_messages() -> Vec<NodeMessage> {
         ForwardRequest {
             call_id,
             fence: Some(fence(Some(309))),
-            order: Some(ForwardedOrder::Connection { accepted_at: time }),
+            order: Some(ForwardedOrder::Connection { accepted_at: time, proven_at: time }),
             client: None,
             frame: PAYLOAD,
         },
         Superseded { call_id, time },
+        Unproven { call_id, time },
     ]
 }
 

@@ -144,7 +144,8 @@ impl Context {
     ) -> K::Reply {
         match self.await_local_coordinator::<K>(name).await {
             Ok(key) => {
-                let error_reply = K::error_reply(&request, ErrorCode::NOT_COORDINATOR);
+                let error_replies = [ErrorCode::NOT_COORDINATOR, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS]
+                    .map(|code| K::error_reply(&request, code));
                 let reply = async {
                     let requester = &self.connection.requester;
                     let reply = self.broker.coordinators.submit::<K>(key, request, verified, requester).await;
@@ -152,7 +153,12 @@ impl Context {
                     reply?.await.ok()
                 };
                 let reply = timeout_at(&*self.broker.runtime, self.coordinator_deadline_ms(), reply).await;
-                reply.flatten().unwrap_or(error_reply)
+                let [not_coordinator, loading] = error_replies;
+                reply.flatten().unwrap_or(if self.connection.requester.is_unproven() {
+                    loading
+                } else {
+                    not_coordinator
+                })
             }
             Err(error) => {
                 increment(&self.broker.node.counters.coordinator_refusals);
@@ -358,7 +364,13 @@ impl Context {
         };
         let response = self.forward_to_coordinator(Leader::of(key, node), request).await;
         response.or_else(|| {
-            Some(request.clone().error_response(self.version, ErrorCode::COORDINATOR_NOT_AVAILABLE))
+            let is_unproven = self.connection.requester.is_unproven();
+            let code = if is_unproven {
+                ErrorCode::COORDINATOR_LOAD_IN_PROGRESS
+            } else {
+                ErrorCode::COORDINATOR_NOT_AVAILABLE
+            };
+            Some(request.clone().error_response(self.version, code))
         })
     }
 }

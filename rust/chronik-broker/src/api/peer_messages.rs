@@ -112,6 +112,10 @@ pub(crate) fn dispatch_node_message(broker: &Rc<BrokerParts>, from: NodeId, mess
             node.fences.on_peer_time(from, time);
             node.rpc.calls.complete(call_id, CallResponse::Superseded);
         }
+        NodeMessage::Unproven { call_id, time } => {
+            node.fences.on_peer_time(from, time);
+            node.rpc.calls.complete(call_id, CallResponse::Unproven);
+        }
         NodeMessage::CallProbe { call_id } => peers.on_probe(from, call_id),
         NodeMessage::CallEnded { call_id } => node.rpc.calls.end(call_id),
         NodeMessage::AwaitTopicsReply { call_id } => node.rpc.calls.complete(call_id, CallResponse::Done),

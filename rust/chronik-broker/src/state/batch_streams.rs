@@ -111,6 +111,10 @@ impl BatchStreams {
             has_backlog.then(|| state.answered_before_backlog.unwrap_or(state.answered));
     }
 
+    pub(crate) fn has_backlog(&self) -> bool {
+        self.0.lock().answered_before_backlog.is_some()
+    }
+
     /// Whether so many failed batches await their retry that the connection must close.
     pub(crate) fn is_full(&self) -> bool {
         self.0.lock().idle_count > limits::FAILED_STREAMS_MAX

@@ -135,6 +135,11 @@ impl Connection {
         self.streams.set_backlog(has_backlog);
     }
 
+    /// Whether no request waits to start, and no commit waits to reach its coordinator.
+    pub(crate) fn has_passed_on_all_requests(&self) -> bool {
+        !self.streams.has_backlog() && self.write_order.try_lock().is_ok()
+    }
+
     /// Completes once the client has closed the connection.
     pub(crate) async fn disconnected(&self) {
         let _ = self.is_disconnected.subscribe().wait_for(|is_disconnected| *is_disconnected).await;
@@ -230,9 +235,7 @@ pub enum CloseReason {
     #[error("the client closed the connection")]
     Abandoned,
     /// See `state::fences`. A client that is still there connects again and retries.
-    #[error(
-        "the producer or group member has a newer connection, or its coordinator has moved; connect again"
-    )]
+    #[error("the producer or group member has a newer connection; connect again")]
     Superseded,
     /// An interception drops the response of a request that was served.
     #[error("the test dropped the response")]

@@ -190,6 +190,10 @@ impl PeerCalls {
                     requester.on_rejected(LateRequest::Superseded);
                     return None;
                 }
+                Some(CallResponse::Unproven) => {
+                    requester.on_rejected(LateRequest::Unproven);
+                    return None;
+                }
                 None if sequence.is_some() && self.runtime.now_ms() < deadline_ms => {
                     has_copies = true;
                     route.next_hop =
@@ -283,6 +287,7 @@ impl PeerCalls {
         let reply = match requester.rejection() {
             Some(LateRequest::Stale) => NodeMessage::StaleFence { call_id, time: self.fences.now() },
             Some(LateRequest::Superseded) => NodeMessage::Superseded { call_id, time: self.fences.now() },
+            Some(LateRequest::Unproven) => NodeMessage::Unproven { call_id, time: self.fences.now() },
             Some(LateRequest::Overtaken) | None => reply,
         };
         self.rpc.send_on_current_route(to, reply)

@@ -84,10 +84,8 @@ impl PeerRequests {
         (version, request): (i16, &Q),
         deadline_ms: u64,
     ) -> impl Future<Output = Option<Q::Response>> + use<Q> {
-        let accepted_at = callee.requester().and_then(|requester| requester.accepted_at(callee.node()));
-        let order = accepted_at
-            .filter(|_| self.calls.has_ordered_forwarding())
-            .map(|accepted_at| ForwardedOrder::Connection { accepted_at });
+        let requester = callee.requester().filter(|_| self.calls.has_ordered_forwarding());
+        let order = requester.and_then(|requester| requester.forwarded_order(callee.node()));
         let response = encode_request_frame(version, origin.client_id, request)
             .map(|frame| self.call_with_frame(callee, origin.client, order, frame, deadline_ms));
         async move { decode_call_response::<Q>(response?.await?, version) }
@@ -206,15 +204,11 @@ impl PeerRequests {
             return;
         }
         self.served.borrow_mut().on_started((from, call_id));
-        let (mut connection, mut accepted_at) = (Connection::for_forwarded_request(client), None);
-        match order {
-            Some(ForwardedOrder::Batch { id, previous }) => {
-                connection.forwarded_order = Some(self.served.borrow_mut().link_batch(id, previous));
-            }
-            Some(ForwardedOrder::Connection { accepted_at: time }) => accepted_at = Some(time),
-            None => {}
+        let mut connection = Connection::for_forwarded_request(client);
+        if let Some(ForwardedOrder::Batch { id, previous }) = order {
+            connection.forwarded_order = Some(self.served.borrow_mut().link_batch(id, previous));
         }
-        let requester = self.calls.fences.on_call(from, call_id, fence, accepted_at);
+        let requester = self.calls.fences.on_call(from, call_id, fence, order);
         connection.requester = requester.clone();
         let remote = fence.and_then(|fence| Some((from, fence.connection?)));
         if let Some(remote) = remote {

@@ -66,7 +66,7 @@ use self::subject::Subjects;
 use self::table::FenceTable;
 pub(crate) use self::table::LateRequest;
 use crate::state::hosts::Hosts;
-use crate::state::internal_rpc::message::{LogicalTime, RequestFence};
+use crate::state::internal_rpc::message::{ForwardedOrder, LogicalTime, RequestFence};
 
 /// The leadership in which a coordinator is active.
 #[derive(Debug, Clone, Copy)]
@@ -115,9 +115,15 @@ impl Fences {
         client.on_accepted(self.known_times());
     }
 
-    /// Gives a client's next fences the current times, if `is_open` is true after they have been read.
-    pub(crate) fn on_connection_drained(&self, client: &Requester, is_open: &dyn Fn() -> bool) {
-        client.update_times(self.known_times(), is_open);
+    /// Gives a client's next fences the current times, if `is_open` is true after they have been read. `is_settled` is
+    /// whether the coordinators have seen every request that the connection has received.
+    pub(crate) fn on_connection_drained(
+        &self,
+        client: &Requester,
+        is_settled: bool,
+        is_open: &dyn Fn() -> bool,
+    ) {
+        client.update_times(self.known_times(), is_settled, is_open);
     }
 
     fn known_times(&self) -> KnownTimes {
@@ -136,13 +142,13 @@ impl Fences {
         from: NodeId,
         call_id: u64,
         fence: Option<RequestFence>,
-        accepted_at: Option<LogicalTime>,
+        order: Option<ForwardedOrder>,
     ) -> Requester {
         Requester::peer(
             from,
             call_id,
             fence,
-            accepted_at,
+            order,
             LogicalTime { incarnation: self.incarnation, tick: self.advance() },
         )
     }

@@ -7,9 +7,12 @@
 //! using it connects again, which makes its connection the newest.
 //!
 //! The connections of one node are ordered by their ids. A connection of another node is newer if it was accepted after the
-//! coordinator first saw the last one. A coordinator knows nothing of earlier terms, so it also rejects commits and
-//! transactional requests on connections that are older than its own term. It admits changes of membership, because Sarama
-//! ends its consumer when a connection closes during a rebalance.
+//! coordinator first saw the last one.
+//!
+//! A coordinator knows nothing of earlier terms, so a connection from before its own is *unproven*. Closing all of these would
+//! disturb every client after an election: librdkafka then waits for seconds, and Sarama ends its consumer. Instead, the commits
+//! and transactional requests that are on such a connection get COORDINATOR_LOAD_IN_PROGRESS. If the connection is still open
+//! after that, it counts as proven, and the client's retry succeeds.
 
 use std::collections::HashMap;
 
@@ -23,6 +26,8 @@ pub(super) struct ClientConnection {
     pub(super) id: u64,
     /// A logical time of the coordinator's node that is not after the connection was accepted.
     pub(super) accepted_at: u64,
+    /// The same for the moment when the connection was last proven, or else accepted.
+    pub(super) proven_at: u64,
 }
 
 #[derive(Clone, Copy)]
@@ -48,22 +53,23 @@ impl OwnerTable {
         self.recent.get(&owner).or_else(|| self.older.get(&owner)).copied()
     }
 
-    /// Whether the owner may have used a newer connection. `unknown_until` is the time up to which other coordinators may
-    /// have served it. If it is `None`, only a known connection counts.
-    pub(super) fn is_superseded(
-        &self,
-        (owner, epoch): (u64, i16),
-        connection: ClientConnection,
-        unknown_until: Option<u64>,
-    ) -> bool {
-        let is_older = match self.newest(owner) {
-            // The producer epoch already orders these requests, and a fenced producer must get its error.
-            Some(newest) if newest.epoch != epoch => false,
-            Some(newest) if newest.node == connection.node => connection.id < newest.id,
-            Some(newest) => connection.accepted_at < newest.first_seen_at,
-            None => unknown_until.is_some() && connection.accepted_at < self.forgotten_until,
-        };
-        is_older || unknown_until.is_some_and(|until| connection.accepted_at < until)
+    /// Whether the owner has used a connection that may be newer.
+    pub(super) fn is_superseded(&self, (owner, epoch): (u64, i16), connection: ClientConnection) -> bool {
+        // A different producer epoch already orders the requests, and a fenced producer must get its error.
+        self.newest(owner).filter(|newest| newest.epoch == epoch).is_some_and(|newest| {
+            if newest.node == connection.node {
+                connection.id < newest.id
+            } else {
+                connection.accepted_at < newest.first_seen_at
+            }
+        })
+    }
+
+    /// Whether the owner may have used a connection that this table does not know. Other coordinators may have served it up to
+    /// `unknown_until`.
+    pub(super) fn is_unproven(&self, owner: u64, connection: ClientConnection, unknown_until: u64) -> bool {
+        connection.proven_at < unknown_until
+            || (connection.proven_at < self.forgotten_until && self.newest(owner).is_none())
     }
 
     /// Records a request that has been admitted.
@@ -88,8 +94,8 @@ mod tests {
 
     /// Admits a request of one owner at `now`, from the connection `(node, id, accepted_at)`.
     fn admit(table: &mut OwnerTable, (node, id, accepted_at): (u64, u64, u64), epoch: i16, now: u64) -> bool {
-        let connection = ClientConnection { node, id, accepted_at };
-        let is_admitted = !table.is_superseded((0, epoch), connection, Some(0));
+        let connection = ClientConnection { node, id, accepted_at, proven_at: accepted_at };
+        let is_admitted = !table.is_superseded((0, epoch), connection);
         if is_admitted {
             table.record((0, epoch), connection, now);
         }
@@ -120,10 +126,14 @@ mod tests {
     #[test]
     fn a_forgotten_owner_stays_fenced() {
         let (table, count) = (&mut OwnerTable::default(), 3 * limits::FENCED_OWNERS_MAX as u64);
-        (1..count)
-            .for_each(|now| table.record((now, 0), ClientConnection { node: 1, id: 2, accepted_at: 0 }, now));
+        (1..count).for_each(|now| {
+            table.record((now, 0), ClientConnection { node: 1, id: 2, accepted_at: 0, proven_at: 0 }, now)
+        });
         assert!(table.recent.len() + table.older.len() <= 2 * limits::FENCED_OWNERS_MAX);
-        let older = ClientConnection { node: 1, id: 1, accepted_at: 0 };
-        assert!((1..count).all(|owner| table.is_superseded((owner, 0), older, Some(0))));
+        let older = ClientConnection { node: 1, id: 1, accepted_at: 0, proven_at: 0 };
+        assert!(
+            (1..count)
+                .all(|owner| table.is_superseded((owner, 0), older) || table.is_unproven(owner, older, 0))
+        );
     }
 }

@@ -5,8 +5,8 @@
 //! If so, these become the times in the fences of its requests. After a close they no longer advance, so the remaining
 //! requests still run, unless a later request has changed their subject first.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
 
 use chronik_mutants::{Mutant, is_injected};
 use chronik_sorted::SortedMap;
@@ -17,7 +17,7 @@ use super::owners::ClientConnection;
 use super::subject::{Subject, Subjects, hash_of};
 use super::table::{Fence, LateRequest};
 use crate::limits;
-use crate::state::internal_rpc::message::{LogicalTime, RequestFence};
+use crate::state::internal_rpc::message::{ForwardedOrder, LogicalTime, RequestFence};
 
 /// Call ids count up from a random number, so the bits above these identify the sender's incarnation.
 const CALL_COUNTER_BITS: u32 = 32;
@@ -40,9 +40,10 @@ pub(crate) struct ClientPresence {
     times: Mutex<Option<KnownTimes>>,
     /// Whether a request waits for the next update of `times`.
     awaits_update: AtomicBool,
-    /// The times when the connection was accepted.
-    accepted_at: OnceLock<KnownTimes>,
+    /// The times when the connection was accepted, and when it was last proven (see `owners`).
+    age: Mutex<Option<[KnownTimes; 2]>>,
     is_superseded: AtomicBool,
+    is_unproven: AtomicBool,
 }
 
 /// The logical times that a node knew at one moment.
@@ -70,7 +71,7 @@ impl Requester {
         from: NodeId,
         call_id: u64,
         fence: Option<RequestFence>,
-        accepted_at: Option<LogicalTime>,
+        order: Option<ForwardedOrder>,
         now: LogicalTime,
     ) -> Requester {
         let (connection, sequence) =
@@ -82,11 +83,15 @@ impl Requester {
             sequence,
             arrived_at: now.tick,
             awaited_at: fence.map_or(u64::MAX, |fence| tick_of(fence.time)),
-            connection: connection.zip(accepted_at).map(|(id, time)| ClientConnection {
-                node,
-                id,
-                accepted_at: tick_of(time),
-            }),
+            connection: match connection.zip(order) {
+                Some((id, ForwardedOrder::Connection { accepted_at, proven_at })) => Some(ClientConnection {
+                    node,
+                    id,
+                    accepted_at: tick_of(accepted_at),
+                    proven_at: tick_of(proven_at),
+                }),
+                _ => None,
+            },
         };
         Requester::Peer(Arc::new(PeerCall { from, connection, fence, rejection: Mutex::default() }))
     }
@@ -112,18 +117,28 @@ impl Requester {
         matches!(self, Requester::Client(client) if client.is_superseded.load(Ordering::SeqCst))
     }
 
-    /// Returns the time of `peer` that this node knew when it accepted the client's connection.
-    pub(crate) fn accepted_at(&self, peer: NodeId) -> Option<LogicalTime> {
+    /// Whether this is a client's connection that a coordinator has found unproven.
+    pub(crate) fn is_unproven(&self) -> bool {
+        matches!(self, Requester::Client(client) if client.is_unproven.load(Ordering::SeqCst))
+    }
+
+    /// Returns the age of a client's connection in the logical time of `peer`.
+    pub(crate) fn forwarded_order(&self, peer: NodeId) -> Option<ForwardedOrder> {
         let Requester::Client(client) = self else { return None };
-        Some(client.accepted_at.get()?.peers.get(&peer).copied().unwrap_or_default())
+        let time_of = |times: &KnownTimes| times.peers.get(&peer).copied().unwrap_or_default();
+        let [accepted_at, proven_at] = client.age.lock().as_ref()?.each_ref().map(time_of);
+        Some(ForwardedOrder::Connection { accepted_at, proven_at })
     }
 
     /// Gives the requester's next fence the current times. Returns false if the requester may have given up, or is a peer,
     /// which renews its fences itself.
     pub(crate) async fn renew_fence(&self) -> bool {
         let Requester::Client(client) = self else { return matches!(self, Requester::ThisNode) };
-        if self.known_times().is_none() || self.is_superseded() {
-            return !self.is_superseded();
+        if self.is_superseded() || self.is_unproven() {
+            return false;
+        }
+        if self.known_times().is_none() {
+            return true;
         }
         client.awaits_update.store(true, Ordering::SeqCst);
         for _ in 0..limits::FENCE_RENEWAL_TURNS_MAX {
@@ -144,11 +159,14 @@ impl Requester {
         }
         let awaited_at = self.known_times().map_or(u64::MAX, |times| times.own);
         let connection = match self {
-            Requester::Client(client) => client.accepted_at.get().map(|times| ClientConnection {
-                node: 0,
-                id: client.connection,
-                accepted_at: times.own,
-            }),
+            Requester::Client(client) => {
+                client.age.lock().as_ref().map(|[accepted, proven]| ClientConnection {
+                    node: 0,
+                    id: client.connection,
+                    accepted_at: accepted.own,
+                    proven_at: proven.own,
+                })
+            }
             _ => None,
         };
         Fence { sender: hash_of(self.connection()), sequence: 0, arrived_at: 0, awaited_at, connection }
@@ -156,11 +174,13 @@ impl Requester {
 
     pub(crate) fn on_rejected(&self, cause: LateRequest) {
         match (self, cause) {
-            (Requester::Peer(call), LateRequest::Stale | LateRequest::Superseded) => {
-                *call.rejection.lock() = Some(cause)
-            }
+            (_, LateRequest::Overtaken) => {}
+            (Requester::Peer(call), _) => *call.rejection.lock() = Some(cause),
             (Requester::Client(client), LateRequest::Superseded) => {
                 client.is_superseded.store(true, Ordering::SeqCst)
+            }
+            (Requester::Client(client), LateRequest::Unproven) => {
+                client.is_unproven.store(true, Ordering::SeqCst)
             }
             _ => {}
         }
@@ -168,20 +188,24 @@ impl Requester {
 
     pub(super) fn on_accepted(&self, times: KnownTimes) {
         if let Requester::Client(client) = self {
-            client.accepted_at.get_or_init(|| times);
+            *client.age.lock() = Some([times.clone(), times]);
             // The client may have gone before its connection was accepted.
             *client.times.lock() = Some(KnownTimes::default());
         }
     }
 
     /// Records `times` if the connection is open. `is_open` takes a system call, which unchanged times do not need.
-    pub(super) fn update_times(&self, times: KnownTimes, is_open: &dyn Fn() -> bool) {
+    pub(super) fn update_times(&self, times: KnownTimes, proves: bool, is_open: &dyn Fn() -> bool) {
         let Requester::Client(client) = self else { return };
         let mut known = client.times.lock();
         let is_same = known
             .as_ref()
             .is_some_and(|known| known.own == times.own && Arc::ptr_eq(&known.peers, &times.peers));
-        if is_same || is_open() {
+        if (is_same && !proves) || is_open() {
+            if proves && let Some([_, proven]) = &mut *client.age.lock() {
+                *proven = times.clone();
+                client.is_unproven.store(false, Ordering::SeqCst);
+            }
             *known = Some(times);
             client.awaits_update.store(false, Ordering::SeqCst);
         }

@@ -98,7 +98,8 @@ pub(crate) struct Subjects {
     pub(super) shared: Option<u64>,
     /// The owners of the request, each with its producer epoch or 0.
     pub(super) owners: SmallVec<(u64, i16), 2>,
-    /// Whether the request only changes a membership, so that running late costs no more than a rebalance.
+    /// Whether the request only changes a membership, so that running late costs no more than a rebalance. It needs no
+    /// proven connection, because clients send LeaveGroup only once.
     pub(super) is_membership: bool,
 }
 

@@ -20,6 +20,8 @@ pub(crate) enum LateRequest {
     Stale,
     /// The client may have continued on a newer connection, so this one must close.
     Superseded,
+    /// The coordinator cannot rule that out. The client can send the request again.
+    Unproven,
 }
 
 /// A fence as its receiver checks it.
@@ -96,9 +98,15 @@ impl FenceTable {
                 .iter()
                 .filter_map(|(owner, epoch)| Some(((key_of(owner), *epoch), fence.connection?)))
         };
-        let unknown_until = (!subjects.is_membership).then_some(if has_history { leader_since } else { 0 });
-        if owners().any(|(owner, connection)| self.owners.is_superseded(owner, connection, unknown_until)) {
+        if owners().any(|(owner, connection)| self.owners.is_superseded(owner, connection)) {
             return Err(LateRequest::Superseded);
+        }
+        let unknown_until = if has_history { leader_since } else { 0 };
+        if !subjects.is_membership
+            && owners()
+                .any(|((owner, _), connection)| self.owners.is_unproven(owner, connection, unknown_until))
+        {
+            return Err(LateRequest::Unproven);
         }
         for key in subjects.changed.iter().chain(&subjects.preconditions).map(key_of) {
             if self.is_overtaken(key, fence) && !is_injected(Mutant::OvertakenRequestRuns) {

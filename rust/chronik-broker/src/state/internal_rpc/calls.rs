@@ -27,6 +27,8 @@ pub(crate) enum CallResponse {
     StaleFence,
     /// The node did not execute the call, because its client may have a newer connection.
     Superseded,
+    /// The same, but the node only cannot rule that out.
+    Unproven,
     /// The call was not sent, because `PENDING_CALLS_MAX` calls are in flight.
     Unsent,
 }

@@ -280,6 +280,13 @@ pub enum NodeMessage {
         /// The sender's logical time.
         time: LogicalTime,
     },
+    /// Like `Superseded`, but the sender only cannot rule that out.
+    Unproven {
+        /// The id from the request.
+        call_id: u64,
+        /// The sender's logical time.
+        time: LogicalTime,
+    },
     /// Follows a `ForwardRequest` that has no response yet, on the same route. Sent from cluster level 9 on.
     CallProbe { call_id: u64 },
     /// The response to `CallProbe` if the sender is not serving the call. It follows the call's response, if there is one,
@@ -323,12 +330,14 @@ pub enum ForwardedOrder {
     Connection {
         /// The receiver's time that the sender knew when it accepted the client's connection.
         accepted_at: LogicalTime,
+        /// The same for the moment when that connection was last proven.
+        proven_at: LogicalTime,
     },
 }
 
 coded_enum!(ForwardedOrder, "forwarded order" {
     0 => Batch { id, previous },
-    1 => Connection { accepted_at },
+    1 => Connection { accepted_at, proven_at },
 });
 
 /// What keeps a live node from working normally.
@@ -396,6 +405,7 @@ coded_enum!(NodeMessage, "node message" {
     76 => CallProbe { call_id },
     77 => CallEnded { call_id },
     78 => Superseded { call_id, time },
+    79 => Unproven { call_id, time },
 });
 
 impl Coded for PeerMessage {
@@ -494,6 +504,7 @@ impl NodeMessage {
                 | NodeMessage::ForwardReply { .. }
                 | NodeMessage::StaleFence { .. }
                 | NodeMessage::Superseded { .. }
+                | NodeMessage::Unproven { .. }
                 | NodeMessage::CallProbe { .. }
                 | NodeMessage::CallEnded { .. }
                 | NodeMessage::LeadershipRequest
