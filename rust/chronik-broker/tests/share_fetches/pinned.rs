@@ -175,6 +175,22 @@ fn a_late_fetch_acquires_nothing() {
 }
 
 #[test]
+fn silent_leaders_do_not_delay_a_response_until_its_client_discards_it() {
+    let mut cluster = TestCluster::start(5, &Options { server_timeouts: true, ..Options::default() });
+    cluster.create_topic("t", 1, &[]);
+    cluster.create_topic("wide", 3, &[]);
+    let leaders = [0, 1, 2].map(|index| cluster.await_leader(cluster.partition_key("wide", index)));
+    let pinned = (1..=5).map(NodeId).find(|node| !leaders.contains(node)).unwrap();
+    let mut member = pinned_member();
+    let request = wide_request(&cluster, &mut member, 100);
+    cluster.run(cluster.start_share_fetch(pinned, &member, &request));
+    let request = wide_request(&cluster, &mut member, 100);
+    let mut pending = Box::pin(cluster.start_share_fetch(pinned, &member, &request));
+    leaders.into_iter().for_each(|leader| cluster.hold_link(pinned, leader));
+    assert!(cluster.run_for_ms(5_000, pending.as_mut()).is_some());
+}
+
+#[test]
 fn a_response_that_is_lost_between_the_nodes_is_no_delivery() {
     // Without the pinned node, the session is never closed, and the locks expire instead.
     for kills_pinned_node in [false, true] {
