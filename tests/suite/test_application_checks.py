@@ -6,7 +6,7 @@ import pytest
 
 from tests.tools.chaos.applications.checks import Finding, Violation, check
 from tests.tools.chaos.applications.injection import Injector
-from tests.tools.chaos.applications.known import KnownFault
+from tests.tools.chaos.applications.known import KnownFault, known_fault_of
 from tests.tools.chaos.applications.plan import LIBRARIES, Address, Kind, Role, draw_plan
 from tests.tools.chaos.applications.workload import EVENTS, FLOOD, ORDERS, SCRATCH
 
@@ -179,3 +179,12 @@ def test_seeds_repeat_their_plans_and_together_cover_every_choice():
     assert {client.library for client in clients} > set(LIBRARIES)
     assert ({client.role for client in clients}, {client.address for client in clients}) == (set(Role), set(Address))
     assert {kind for plan in plans for kind in plan.kinds if hasattr(Injector, f"_{kind}")} == set(Kind)
+
+
+def test_a_defect_of_a_client_explains_a_finding_only_if_its_log_shows_the_defect(tmp_path):
+    finding = Finding(Violation.STUCK, "", "kafka-python", Role.TRANSACTIONAL, Address.PINNED)
+    log = tmp_path / "kafka-python.log"
+    log.write_text("Connection refused\n")
+    assert known_fault_of(finding, tmp_path) is None
+    log.write_text("Got an exception when trying to find a node to send a transactional request to.\n")
+    assert known_fault_of(finding, tmp_path) is not None

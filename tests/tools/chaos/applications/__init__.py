@@ -9,7 +9,7 @@ it compares the events of the clients with the logs. The modules are:
 - `workload`: the roles of the clients, and what progress means for each;
 - `injection`: the faults;
 - `checks`: the comparison of the events with the logs;
-- `known`: the findings that are expected until the broker's faults are fixed;
+- `known`: the findings that are expected until their faults are fixed;
 - `run`: one run;
 - `search`: concurrent runs, and their report.
 """

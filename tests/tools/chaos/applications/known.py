@@ -1,10 +1,11 @@
-"""The known faults of the broker. Their findings are expected failures: a run prints them, but does not fail.
+"""The known faults of the broker and of clients. Their findings are expected failures: a run prints them, but does not fail.
 
 An entry is as narrow as the fault's cause allows. Delete it together with the cause.
 """
 
 from collections.abc import Collection
 from dataclasses import dataclass
+from pathlib import Path
 
 from .checks import Finding, Violation
 from .plan import Address, Role
@@ -22,19 +23,33 @@ class KnownFault:
     faults: Collection[str] = ()
     text: str = ""
     """A part of the finding's details."""
+    logged: str = ""
+    """A part of the library's log."""
 
-    def explains(self, finding: Finding) -> bool:
+    def explains(self, finding: Finding, log: str = "") -> bool:
         fields = ((self.libraries, finding.library), (self.roles, finding.role), (self.addresses, finding.address))
         return (
             finding.violation in self.violations
             and self.text in finding.details
+            and self.logged in log
             and all(not allowed or value in allowed for allowed, value in fields)
             and (not self.faults or not finding.faults.isdisjoint(self.faults))
         )
 
 
-KNOWN_FAULTS: tuple[KnownFault, ...] = ()
+KNOWN_FAULTS = (
+    KnownFault(
+        "kafka-python 3.0 drops a transactional request if it cannot connect to the coordinator",
+        [Violation.STUCK],
+        libraries=["kafka-python"],
+        roles=[Role.TRANSACTIONAL],
+        logged="Got an exception when trying to find a node to send a transactional request",
+    ),
+)
 
 
-def known_fault_of(finding: Finding) -> str | None:
-    return next((fault.name for fault in KNOWN_FAULTS if fault.explains(finding)), None)
+def known_fault_of(finding: Finding, folder: Path) -> str | None:
+    """`folder` has the logs of the run's client libraries."""
+    path = folder / f"{finding.library}.log"
+    log = path.read_text(errors="replace") if path.exists() else ""
+    return next((fault.name for fault in KNOWN_FAULTS if fault.explains(finding, log)), None)

@@ -26,7 +26,7 @@ def search(plans: Iterable[Plan], folder: Path, jobs: int, *, keep: bool = False
         clients = ", ".join(sorted({client.library for client in plan.clients}))
         where = "Apache Kafka" if on_kafka else "servers" if plan.on_servers else "a test cluster"
         print(f"seed {plan.seed}, applications: {clients} on {where}; faults: {', '.join(sorted(plan.kinds))}")
-        faults = [None if on_kafka else known_fault_of(finding) for finding in findings]
+        faults = [None if on_kafka else known_fault_of(finding, folder_of(plan)) for finding in findings]
         for finding, fault in zip(findings, faults, strict=True):
             print(f"seed {plan.seed}: {f'expected ({fault}): ' if fault else ''}{finding}")
         known = set(filter(None, faults))
