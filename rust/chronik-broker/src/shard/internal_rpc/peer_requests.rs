@@ -177,7 +177,8 @@ impl PeerRequests {
         if fits {
             self.produce_bytes.update(|held| held + bytes);
         } else {
-            let message = "rejecting a forwarded batch for lack of memory; write to the leaders, or raise --memory-limit";
+            let message = "rejecting a forwarded batch for lack of memory; write to the leaders, or \
+                           raise --memory-limit";
             self.config.reached_limits.record("request_memory", message);
         }
         fits
