@@ -5,6 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from typing import Any
 
+import confluent_kafka
 import pytest
 from kafka import KafkaConsumer, KafkaProducer, TopicPartition
 from kafka.structs import OffsetAndMetadata
@@ -148,3 +149,20 @@ def test_session_expires_when_the_clock_is_advanced(cluster: chronik.Cluster) ->
         with group_member(cluster, "t", session_timeout_ms=600_000) as second:
             cluster.advance(61)
             wait_for(lambda: poll_once(second) == [] and len(second.assignment()) == 2, timeout=TIMEOUT_SECONDS)
+
+
+@pytest.mark.parametrize("broker_version", [None, "2.8"])
+def test_librdkafka_reads_a_partition_that_is_assigned_after_its_coordinator_has_moved(
+    chronik_cluster_factory: Callable[..., chronik.Cluster], broker_version: str | None
+) -> None:
+    cluster = chronik_cluster_factory(
+        3, topics=["orders"], config={"offsets.topic.num.partitions": 1}, kafka_version=broker_version
+    )
+    cluster.produce("orders", b"first")
+    settings = {"bootstrap.servers": cluster.bootstrap_servers, "group.id": GROUP, "auto.offset.reset": "earliest"}
+    with confluent_kafka.Consumer(settings) as consumer:
+        consumer.committed([confluent_kafka.TopicPartition("orders", 0)], TIMEOUT_SECONDS)
+        cluster.transfer_leader("__consumer_offsets", 0, 1 + cluster.leader("__consumer_offsets", 0).id % 3)
+        consumer.assign([confluent_kafka.TopicPartition("orders", 0)])
+        record = consumer.poll(TIMEOUT_SECONDS)
+        assert (record.error(), record.value()) == (None, b"first")

@@ -24,6 +24,7 @@ use chronik_coordinator::groups::{GroupCall, GroupReply, Groups};
 use chronik_metadata::MetaImage;
 use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::error_code::ErrorCode;
+use chronik_wire::error_response::ErrorResponse;
 use chronik_wire::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics, OffsetFetchResponse,
     OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions,
@@ -46,16 +47,22 @@ pub(crate) async fn handle(
     context: Context,
     request: OffsetFetchRequest,
 ) -> HandlerResult<OffsetFetchResponse> {
-    if context.version < BATCHED_GROUPS_FROM {
-        if let Some(response) = context.forward_if_pinned::<Groups, _>(&request.group_id, &request).await {
-            return Ok(Some(response));
+    let (version, require_stable) = (context.version, request.require_stable);
+    if version < BATCHED_GROUPS_FROM {
+        let mut response = match context.forward_if_pinned::<Groups, _>(&request.group_id, &request).await {
+            Some(forwarded) => forwarded,
+            None => {
+                let group = to_batched_request(&request);
+                let fetched = fetch_group_offsets(&context, group.clone(), require_stable).await;
+                to_legacy_response(version, &group, fetched)
+            }
+        };
+        if require_stable && needs_unstable_partitions(response.error_code) {
+            response.topics = request.error_response(version, ErrorCode::UNSTABLE_OFFSET_COMMIT).topics;
         }
-        let group = to_batched_request(&request);
-        let fetched = fetch_group_offsets(&context, group.clone(), request.require_stable).await;
-        return Ok(Some(to_legacy_response(context.version, &group, fetched)));
+        return Ok(Some(response));
     }
     context.check_group_count(request.groups.len())?;
-    let require_stable = request.require_stable;
     let mut response = OffsetFetchResponse::default();
     let mut items = ResponseItems::new(&context, request.groups.len());
     for group in request.groups {
@@ -66,9 +73,21 @@ pub(crate) async fn handle(
                 Some(forwarded) => forwarded.groups.into_iter().next(),
                 None => Some(fetch_group_offsets(&context, group, require_stable).await),
             };
-        response.groups.extend(fetched.map(|group| items.admit(group)).transpose()?);
+        let Some(mut fetched) = fetched else { continue };
+        if require_stable && needs_unstable_partitions(fetched.error_code) {
+            let unstable = single_group_request.error_response(version, ErrorCode::UNSTABLE_OFFSET_COMMIT);
+            fetched.topics = unstable.groups.into_iter().flat_map(|group| group.topics).collect();
+        }
+        response.groups.push(items.admit(fetched)?);
     }
     Ok(Some(response))
+}
+
+/// After these errors of a group, librdkafka looks for the coordinator, but repeats the request only if a partition is
+/// unstable. Otherwise it never reads the partitions, and cannot give them up in a rebalance. Other clients ignore the
+/// partitions of a group that has an error.
+fn needs_unstable_partitions(group_error: ErrorCode) -> bool {
+    matches!(group_error, ErrorCode::NOT_COORDINATOR | ErrorCode::COORDINATOR_NOT_AVAILABLE)
 }
 
 async fn fetch_group_offsets(
