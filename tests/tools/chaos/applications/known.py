@@ -1,4 +1,4 @@
-"""The known faults of the broker and of clients. Their findings are expected failures: a run prints them, but does not fail.
+"""The known faults of the broker and of clients. A run prints their findings as expected failures, but does not fail.
 
 An entry is as narrow as the fault's cause allows. Delete it together with the cause.
 """
