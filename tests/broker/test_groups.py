@@ -1,10 +1,12 @@
 """Consumer groups: members share partitions, and committed offsets survive the loss of any one node."""
 
+import asyncio
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from typing import Any
 
+import aiokafka
 import confluent_kafka
 import pytest
 from kafka import KafkaConsumer, KafkaProducer, TopicPartition
@@ -12,6 +14,7 @@ from kafka.structs import OffsetAndMetadata
 
 import chronik
 from chronik.testing import wait_for
+from tests.support.readers import stop_aiokafka_consumer
 from tests.support.tiers import slow
 
 GROUP = "readers"
@@ -151,6 +154,10 @@ def test_session_expires_when_the_clock_is_advanced(cluster: chronik.Cluster) ->
             wait_for(lambda: poll_once(second) == [] and len(second.assignment()) == 2, timeout=TIMEOUT_SECONDS)
 
 
+def move_coordinator(cluster: chronik.Cluster) -> None:
+    cluster.transfer_leader("__consumer_offsets", 0, 1 + cluster.leader("__consumer_offsets", 0).id % 3)
+
+
 @pytest.mark.parametrize("broker_version", [None, "2.8"])
 def test_librdkafka_reads_a_partition_that_is_assigned_after_its_coordinator_has_moved(
     chronik_cluster_factory: Callable[..., chronik.Cluster], broker_version: str | None
@@ -162,7 +169,29 @@ def test_librdkafka_reads_a_partition_that_is_assigned_after_its_coordinator_has
     settings = {"bootstrap.servers": cluster.bootstrap_servers, "group.id": GROUP, "auto.offset.reset": "earliest"}
     with confluent_kafka.Consumer(settings) as consumer:
         consumer.committed([confluent_kafka.TopicPartition("orders", 0)], TIMEOUT_SECONDS)
-        cluster.transfer_leader("__consumer_offsets", 0, 1 + cluster.leader("__consumer_offsets", 0).id % 3)
+        move_coordinator(cluster)
         consumer.assign([confluent_kafka.TopicPartition("orders", 0)])
         record = consumer.poll(TIMEOUT_SECONDS)
         assert (record.error(), record.value()) == (None, b"first")
+
+
+def test_aiokafka_finds_its_committed_offset_after_its_coordinator_has_moved(
+    chronik_cluster_factory: Callable[..., chronik.Cluster],
+) -> None:
+    cluster = chronik_cluster_factory(3, topics=["orders"], config={"offsets.topic.num.partitions": 1})
+    partition = aiokafka.TopicPartition("orders", 0)
+
+    async def commit_and_fetch() -> int | None:
+        consumer = aiokafka.AIOKafkaConsumer(
+            bootstrap_servers=cluster.bootstrap_servers, group_id=GROUP, enable_auto_commit=False
+        )
+        await consumer.start()
+        try:
+            consumer.assign([partition])
+            await consumer.commit({partition: 5})
+            move_coordinator(cluster)
+            return await consumer.committed(partition)
+        finally:
+            await stop_aiokafka_consumer(consumer)
+
+    assert asyncio.run(asyncio.wait_for(commit_and_fetch(), TIMEOUT_SECONDS)) == 5

@@ -59,6 +59,8 @@ pub(crate) async fn handle(
         };
         if require_stable && needs_unstable_partitions(response.error_code) {
             response.topics = request.error_response(version, ErrorCode::UNSTABLE_OFFSET_COMMIT).topics;
+        } else if let Some(code) = partition_error(response.error_code) {
+            response.topics = request.error_response(GROUP_ERROR_FROM - 1, code).topics;
         }
         return Ok(Some(response));
     }
@@ -84,10 +86,20 @@ pub(crate) async fn handle(
 }
 
 /// After these errors of a group, librdkafka looks for the coordinator, but repeats the request only if a partition is
-/// unstable. Otherwise it never reads the partitions, and cannot give them up in a rebalance. Other clients ignore the
-/// partitions of a group that has an error.
+/// unstable. Otherwise it never reads the partitions, and cannot give them up in a rebalance. The other clients that request
+/// stable offsets ignore the partitions of a group that has an error.
 fn needs_unstable_partitions(group_error: ErrorCode) -> bool {
     matches!(group_error, ErrorCode::NOT_COORDINATOR | ErrorCode::COORDINATOR_NOT_AVAILABLE)
+}
+
+/// Returns the error with which each partition repeats a retriable error of its group. aiokafka reads only the partitions, and
+/// takes a missing one for a partition without a committed offset. It retries only after these two codes.
+fn partition_error(group_error: ErrorCode) -> Option<ErrorCode> {
+    match group_error {
+        ErrorCode::COORDINATOR_LOAD_IN_PROGRESS => Some(group_error),
+        ErrorCode::NOT_COORDINATOR | ErrorCode::COORDINATOR_NOT_AVAILABLE => Some(ErrorCode::NOT_COORDINATOR),
+        _ => None,
+    }
 }
 
 async fn fetch_group_offsets(
