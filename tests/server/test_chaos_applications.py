@@ -49,7 +49,7 @@ def test_every_role_survives_leader_transfers_and_a_recreated_topic(tmp_path: Pa
     findings = run.run_plan(
         plan_of(clients, step(Kind.TRANSFERS, 1, 0.3), step(Kind.RECREATION, 0.1)), tmp_path / "run"
     )
-    assert [str(finding) for finding in findings if not known_fault_of(finding)] == []
+    assert [str(finding) for finding in findings if not known_fault_of(finding, tmp_path / "run")] == []
     events = Counter(
         json.loads(line)["event"] for line in (tmp_path / "run" / run.EVENTS_FILE).read_text().splitlines()
     )
@@ -63,5 +63,5 @@ def test_control_without_read_gate_a_scan_ends_too_early(tmp_path: Path, monkeyp
     plan = plan_of(clients, step(Kind.DELAY, 5, 150))
     plan = replace(plan, clients=tuple(replace(client, pause_seconds=0.005) for client in plan.clients))
     findings = run.run_plan(plan, tmp_path / "run")
-    assert [finding.violation for finding in findings if not known_fault_of(finding)] == [Violation.FALSE_END]
+    assert [finding.violation for finding in findings] == [Violation.FALSE_END]
     assert (tmp_path / "run" / "timeline.html").exists()
