@@ -314,8 +314,9 @@ def test_a_fault_reaches_a_member_that_joined_before_the_test(chronik_cluster, i
 
 
 @contextlib.contextmanager
-def committing_consumer(cluster):
+def committing_consumer(cluster, isolation_level="read_committed"):
     settings = {"group.id": "billing", "auto.offset.reset": "earliest", "enable.auto.commit": False}
+    settings["isolation.level"] = isolation_level
     consumer = confluent_kafka.Consumer({"bootstrap.servers": cluster.bootstrap_servers, **settings})
     with contextlib.closing(consumer):
         consumer.subscribe(["orders"])
@@ -399,7 +400,8 @@ def test_a_topic_that_the_test_deletes_is_compared_too(chronik_cluster, inject):
 def test_librdkafka_stops_after_not_coordinator_on_offset_fetch(chronik_cluster, inject):
     chronik_cluster.produce("orders", "a")
     conductor = inject("move_coordinator@OffsetFetch:billing#1")
-    with committing_consumer(chronik_cluster) as consumer:
+    # A node makes librdkafka retry only if it requests stable offsets.
+    with committing_consumer(chronik_cluster, "read_uncommitted") as consumer:
         wait_for(lambda: consumer.poll(0.05) or errors(conductor), SECONDS)
         assert consumer.poll(2) is None
         assert find_defect(conductor.finish(TIMEOUT), "stall") is DEFECTS[0]
