@@ -20,7 +20,7 @@ pub(crate) enum LateRequest {
     Stale,
     /// The client may have continued on a newer connection, so this one must close.
     Superseded,
-    /// The coordinator cannot rule that out. The client can send the request again.
+    /// The coordinator cannot tell whether the client has a newer connection. The client can send the request again.
     Unproven,
 }
 

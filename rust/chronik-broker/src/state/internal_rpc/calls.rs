@@ -27,7 +27,7 @@ pub(crate) enum CallResponse {
     StaleFence,
     /// The node did not execute the call, because its client may have a newer connection.
     Superseded,
-    /// The same, but the node only cannot rule that out.
+    /// The node did not execute the call, because it cannot tell whether the client has a newer connection.
     Unproven,
     /// The call was not sent, because `PENDING_CALLS_MAX` calls are in flight.
     Unsent,

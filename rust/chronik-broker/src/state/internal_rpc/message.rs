@@ -280,7 +280,7 @@ pub enum NodeMessage {
         /// The sender's logical time.
         time: LogicalTime,
     },
-    /// Like `Superseded`, but the sender only cannot rule that out.
+    /// Like `Superseded`, but the sender cannot tell whether a newer connection exists, so the client may retry on this one.
     Unproven {
         /// The id from the request.
         call_id: u64,

@@ -276,7 +276,7 @@ impl AppendWaiter {
         self.order.iter().for_each(|order| order.own.set(state));
     }
 
-    /// Whether the client's previous batch has failed, or has not reached this replica.
+    /// Whether the client's previous batch has failed, or has not arrived at this replica.
     pub(super) fn follows_missing_batch(&self) -> bool {
         self.order.as_ref().is_some_and(|order| order.previous_state() == BatchState::Missing)
     }

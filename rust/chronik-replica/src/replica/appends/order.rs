@@ -15,7 +15,7 @@ use chronik_mutants::{Mutant, is_injected};
 /// What this node knows of one batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BatchState {
-    /// The batch has failed, or has not reached a local replica.
+    /// The batch has failed, or has not arrived at a local replica.
     Missing,
     /// A local replica has queued or proposed the batch.
     Pending,
