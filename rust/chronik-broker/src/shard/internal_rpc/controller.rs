@@ -69,7 +69,7 @@ impl ControllerError {
 
 /// A shard's client for the controller.
 pub(crate) struct ControllerClient {
-    config: Arc<BrokerConfig>,
+    pub(super) config: Arc<BrokerConfig>,
     counters: Arc<BrokerCounters>,
     pub(super) metadata: Arc<MetadataState>,
     pub(super) view: Arc<SharedView>,

@@ -1,12 +1,15 @@
-//! Waits for metadata: until the local image is up to date, until it satisfies a condition, or until all live
-//! nodes can serve a new topic.
+//! Waits for metadata: until the local image is up to date, until it satisfies a condition, or until other nodes
+//! have applied a change.
 
 use std::sync::Arc;
 
 use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::GateError;
 use chronik_replica::{GateDeadline, Host};
-use chronik_wire::types::{Offset, PartitionIndex, PartitionKey, TopicId};
+use chronik_sorted::SortedSet;
+use chronik_wire::types::{NodeId, Offset, PartitionIndex, PartitionKey, TopicId};
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
 use tokio::sync::watch;
 
 use super::controller::ControllerClient;
@@ -47,53 +50,68 @@ impl ControllerClient {
         topics: &[TopicId],
         deadline_ms: u64,
     ) -> bool {
-        let mut view_changes = self.view.subscribe();
-        let mut pending = Vec::new();
-        let request = |call_id| NodeMessage::AwaitTopics { call_id, applied, topics: topics.to_vec() };
-        let is_awaited = |node| self.view.with(|view| view.is_following_metadata(node));
-        for node in self.view.with(|view| view.live_peers()).into_iter().filter(|node| is_awaited(*node)) {
-            let Some(call) = self.rpc.start_call(node, request) else { return false };
-            pending.push((node, call));
-        }
-        let mut resend_ms = self.runtime.now_ms() + limits::CALL_RESEND_MS;
-        let mut are_all_ready = self.await_topics_unless_stalled(applied, topics, deadline_ms).await;
-        for (node, mut call) in pending {
-            let is_ready = loop {
-                let response = tokio::select! {
-                    biased;
-                    response = call.response(&*self.runtime, deadline_ms.min(resend_ms)) => response,
-                    // Stop waiting for a node that has gone down. It catches up when it returns.
-                    _ = view_changes.changed() => if is_awaited(node) { continue } else { break true },
-                };
-                if response.is_some() || self.runtime.now_ms() >= deadline_ms {
-                    break response.is_some();
-                }
-                // The request or its response was lost, or the wait timed out on the other node.
-                resend_ms = self.runtime.now_ms() + limits::CALL_RESEND_MS;
-                self.rpc.send(node, request(call.id()));
-            };
-            are_all_ready &= is_ready;
-        }
-        are_all_ready
+        let mut nodes = SortedSet::from_iter(self.view.with(|view| view.live_nodes()));
+        nodes.retain(|node| *node == self.config.node || self.is_following_metadata(*node));
+        let is_enough = |missing: &SortedSet<NodeId>| self.are_all_down(missing);
+        is_enough(&self.await_nodes(nodes, (applied, topics), deadline_ms, &is_enough).await)
     }
 
-    /// Like [`await_topics_locally`](Self::await_topics_locally), but also succeeds when this node's disk has stalled.
-    async fn await_topics_unless_stalled(
+    /// Whether none of `nodes` can apply metadata now. Such a node catches up when it returns.
+    pub(crate) fn are_all_down(&self, nodes: &SortedSet<NodeId>) -> bool {
+        !nodes.iter().any(|node| self.is_following_metadata(*node))
+    }
+
+    fn is_following_metadata(&self, node: NodeId) -> bool {
+        match node == self.config.node {
+            true => self.disk.disabling_stall().is_none(),
+            false => self.view.with(|view| view.is_following_metadata(node)),
+        }
+    }
+
+    /// Waits for `nodes` to confirm the condition of [`await_topics_locally`](Self::await_topics_locally). Returns the nodes
+    /// that are missing, as soon as `is_enough` accepts them or the deadline has passed.
+    pub(crate) async fn await_nodes(
         &self,
-        applied: Offset,
-        topics: &[TopicId],
+        nodes: SortedSet<NodeId>,
+        (applied, topics): (Offset, &[TopicId]),
         deadline_ms: u64,
-    ) -> bool {
+        is_enough: &dyn Fn(&SortedSet<NodeId>) -> bool,
+    ) -> SortedSet<NodeId> {
+        let mut view_changes = self.view.subscribe();
+        let confirm =
+            async |node: NodeId| self.await_node(node, applied, topics, deadline_ms).await.then_some(node);
+        let mut confirmations: FuturesUnordered<_> = nodes.iter().copied().map(confirm).collect();
+        let mut missing = nodes;
+        while !is_enough(&missing) {
+            // The view does not report a stall of this node's own disk.
+            let check_ms = self.runtime.now_ms() + limits::CALL_RESEND_MS;
+            tokio::select! {
+                biased;
+                confirmed = confirmations.next(), if !confirmations.is_empty() => {
+                    missing.retain(|node| Some(*node) != confirmed.flatten());
+                }
+                () = self.runtime.sleep_until(deadline_ms) => break,
+                _ = view_changes.changed() => {}
+                () = self.runtime.sleep_until(check_ms) => {}
+            }
+        }
+        missing
+    }
+
+    async fn await_node(&self, node: NodeId, applied: Offset, topics: &[TopicId], deadline_ms: u64) -> bool {
+        if node == self.config.node {
+            return self.await_topics_locally(applied, topics, deadline_ms).await;
+        }
+        let request = |call_id| NodeMessage::AwaitTopics { call_id, applied, topics: topics.to_vec() };
+        let Some(mut call) = self.rpc.start_call(node, request) else { return false };
         loop {
             let until_ms = deadline_ms.min(self.runtime.now_ms() + limits::CALL_RESEND_MS);
-            if self.await_topics_locally(applied, topics, until_ms).await
-                || self.disk.disabling_stall().is_some()
-            {
-                return true;
+            let response = call.response(&*self.runtime, until_ms).await;
+            if response.is_some() || until_ms == deadline_ms {
+                return response.is_some();
             }
-            if until_ms == deadline_ms {
-                return false;
-            }
+            // The request or its response was lost, or the wait timed out on the other node.
+            self.rpc.send(node, request(call.id()));
         }
     }
 
