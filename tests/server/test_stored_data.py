@@ -183,6 +183,15 @@ def test_stored_unclean_election_keeps_its_records_and_fences_the_old_replica(re
         wait_for(lambda: any(tmp_path.rglob("diverged")), TIMEOUT_SECONDS, "the old replica to be set aside")
 
 
+@pytest.mark.parametrize("release", releases_since("release-0.9"))
+def test_stored_deletions_are_replayed_and_completed(release, tmp_path):
+    expected = unpack(DATA_DIR / release / "deletions" / "cluster.tar.xz", tmp_path)
+    with chronik.Cluster(3, data_dir=tmp_path / "data") as opened:
+        assert [record.value.decode() for record in opened.records("orders")] == expected["orders"]
+        opened.create_topic("pending")
+        assert opened.records("pending") == []
+
+
 @pytest.mark.parametrize("release", releases_since("release-0.5"))
 def test_stored_journal_is_replayed(release, tmp_path):
     expected = unpack(DATA_DIR / release / "journal" / "server.tar.xz", tmp_path)

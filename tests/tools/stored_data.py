@@ -17,7 +17,7 @@ import lzma
 import tarfile
 import tempfile
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import AbstractContextManager, contextmanager, suppress
 from dataclasses import dataclass
 from itertools import chain
 from pathlib import Path
@@ -521,6 +521,25 @@ def write_level_8_archive(archive: Path) -> None:
         pack(Path(folder), archive)
 
 
+def write_deletion_archive(archive: Path) -> None:
+    """Archives three nodes with a re-created topic, and a deletion that the only replica has missed."""
+    with tempfile.TemporaryDirectory() as folder:
+        with chronik.Cluster(len(NODES), data_dir=Path(folder) / "data") as running:
+            for value in ("old", "new"):
+                with suppress(chronik.errors.NotFoundError):
+                    running.delete_topic("orders")
+                running.create_topic("orders", config={"retention.ms": "-1"})
+                running.produce("orders", value)
+            running.create_topic("pending", replication_factor=1)
+            running.produce("pending", "old")
+            running.leader("pending").kill()
+            with suppress(chronik.errors.KafkaError):
+                running.delete_topic("pending")
+        (Path(folder) / "expected.json").write_text(json.dumps({"orders": ["new"]}))
+        archive.parent.mkdir()
+        pack(Path(folder), archive)
+
+
 def write_label_archive(archive: Path) -> None:
     """Archives a single server with the label of a topic, from which `repair` can rebuild the metadata."""
     config = {"retention.ms": "-1", "segment.ms": FOREVER_MS}
@@ -573,6 +592,7 @@ def main(name: str) -> None:
     write_level_6_archive(set_dir / "level-6" / "cluster.tar.xz")
     write_level_7_archives(set_dir / "level-7")
     write_level_8_archive(set_dir / "level-8" / "server.tar.xz")
+    write_deletion_archive(set_dir / "deletions" / "cluster.tar.xz")
     write_label_archive(set_dir / "labels" / "server.tar.xz")
     write_backup(set_dir / "running-cluster.backup")
     write_snapshot(set_dir / "snapshot.chronik")

@@ -128,8 +128,9 @@ class Connection(SocketConnection):
         Raises:
             KafkaError: The broker rejected the request.
         """
-        (deleted,) = self.ask("DeleteTopics", 3, topic_names=[name], timeout_ms=milliseconds(timeout_ms))["responses"]
-        raise_for_error(deleted["error_code"], f"deleting topic {name}")
+        version, timeout_ms = self._version_up_to("DeleteTopics", 5), milliseconds(timeout_ms)
+        (deleted,) = self.ask("DeleteTopics", version, topic_names=[name], timeout_ms=timeout_ms)["responses"]
+        raise_for_error(deleted["error_code"], f"deleting topic {name}", deleted.get("error_message"))
 
     def produce(
         self,

@@ -126,6 +126,7 @@ impl Broker {
             cluster.maintain_disk_history();
             cluster.request_voter_status();
             self.start_balancing();
+            runtime.spawn(Box::pin(Rc::clone(&self.parts.topics).complete_deletions_forever()));
             runtime.spawn(Box::pin(self.parts.expiry.evidence.clone().confirm_forever()));
             let (node, hosts, runtime) = (Arc::clone(node), hosts.clone(), Rc::clone(runtime));
             let context = ShardContext { node, hosts, runtime: Rc::clone(&runtime) };

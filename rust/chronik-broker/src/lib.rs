@@ -29,7 +29,7 @@ pub use chronik_coordinator::groups::{GroupControl, GroupControlError};
 pub use chronik_log::SetAsideReason;
 pub use chronik_replica::{Charge, MemoryBudget, MemoryUse, ReachedLimits, guarded_bytes};
 pub use chronik_security as security;
-pub use shard::admin::topics::{CreateTopicResults, DeleteTopicResults};
+pub use shard::admin::topics::CreateTopicResults;
 pub use shard::cluster::levels::RaiseError;
 pub use shard::cluster::lost_disk::{lost_disk_warning, survives_lost_disk};
 pub use shard::cluster::removal::{RemovalError, RemovalProgress};

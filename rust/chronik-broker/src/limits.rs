@@ -128,6 +128,10 @@ pub const QUOTA_THROTTLE_MS_MAX: u64 = 30_000;
 pub const QUOTA_BUCKETS_MAX: usize = 10_000;
 /// Timeout of an internal call, such as automatic topic creation or registration.
 pub const INTERNAL_CALL_TIMEOUT_MS: u64 = 5_000;
+/// How long DeleteTopics waits for nodes that are down, before it reports that they block the deletion.
+pub const DELETION_WAIT_MS: u64 = 5_000;
+/// Pause between the controller's attempts to complete the pending deletions.
+pub const DELETION_RETRY_MS: u64 = 1_000;
 /// Timeout for allocating a producer id, after which the producer gets a retriable error. It is well below
 /// the shortest request timeout that a client may have, because kafka-python treats its own timeout here as
 /// fatal but retries an error response indefinitely.

@@ -275,12 +275,12 @@ fn a_node_that_was_down_when_its_replica_moved_away_cleans_up() {
 }
 
 /// Starts to remove a node through node 1.
-fn start_node_removal(cluster: &mut TestCluster, node: i32) -> Result<Vec<String>, String> {
+pub(crate) fn start_node_removal(cluster: &mut TestCluster, node: i32) -> Result<Vec<String>, String> {
     let (broker, deadline_ms) = (cluster.node(NodeId(1)).broker.clone(), cluster.now_ms() + 5_000);
     cluster.run(broker.start_removal(NodeId(node), deadline_ms)).map_err(|error| error.to_string())
 }
 
-fn finish_node_removal(cluster: &mut TestCluster, node: i32) -> Result<(), String> {
+pub(crate) fn finish_node_removal(cluster: &mut TestCluster, node: i32) -> Result<(), String> {
     let (broker, deadline_ms) = (cluster.node(NodeId(1)).broker.clone(), cluster.now_ms() + 5_000);
     cluster.run(broker.finish_removal(NodeId(node), deadline_ms)).map_err(|error| error.to_string())
 }

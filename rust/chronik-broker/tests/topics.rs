@@ -19,7 +19,7 @@ use chronik_wire::types::{NodeId, PartitionIndex, PartitionKey, TopicId};
 const CREATE_VERSION: i16 = 7;
 const DELETE_VERSION: i16 = 6;
 
-fn creatable_topic(name: &str) -> CreatableTopic {
+pub(crate) fn creatable_topic(name: &str) -> CreatableTopic {
     CreatableTopic {
         name: name.to_owned(),
         num_partitions: -1,
@@ -33,12 +33,20 @@ fn create_topics_request(topics: Vec<CreatableTopic>) -> CreateTopicsRequest {
     CreateTopicsRequest { topics, timeout_ms: 5_000, validate_only: false }
 }
 
-fn create_topic(cluster: &mut TestCluster, node: i32, topic: CreatableTopic) -> CreatableTopicResult {
+pub(crate) fn create_topic(
+    cluster: &mut TestCluster,
+    node: i32,
+    topic: CreatableTopic,
+) -> CreatableTopicResult {
     let mut response = cluster.call(NodeId(node), CREATE_VERSION, &create_topics_request(vec![topic]));
     response.topics.pop().expect("one result")
 }
 
-fn delete_topics(cluster: &mut TestCluster, node: i32, names: &[&str]) -> Vec<DeletableTopicResult> {
+pub(crate) fn delete_topics(
+    cluster: &mut TestCluster,
+    node: i32,
+    names: &[&str],
+) -> Vec<DeletableTopicResult> {
     let topics =
         names.iter().map(|name| DeleteTopicState { name: Some((*name).to_owned()), topic_id: TopicId::ZERO });
     let request = DeleteTopicsRequest { topics: topics.collect(), timeout_ms: 5_000, ..Default::default() };

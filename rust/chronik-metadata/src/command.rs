@@ -110,7 +110,14 @@ pub enum Action {
         id: NodeId,
     },
     CreateTopics(CreateTopics),
+    /// Deletes topics and frees their names immediately. From cluster level 9 on, `StartDeletions` takes its place.
     DeleteTopics(DeleteTopics),
+    /// Deletes topics, and keeps a [`PendingDeletion`](crate::PendingDeletion) of each.
+    StartDeletions(DeleteTopics),
+    /// Frees the names of deleted topics that no node can serve any more. Unknown ids are ignored.
+    CompleteDeletions {
+        topics: Vec<TopicId>,
+    },
     /// Alters configuration overrides. The changes to one resource are atomic.
     AlterConfigs(AlterConfigs),
     /// Reserves a block of [`limits::PRODUCER_ID_BLOCK`] producer ids.
@@ -200,6 +207,7 @@ impl Action {
             | Action::AlterScramCredentials(_)
             | Action::CreateDelegationToken(_)
             | Action::ExpireDelegationToken { .. } => Level::V1,
+            Action::StartDeletions(_) | Action::CompleteDeletions { .. } => Level::V9,
             Action::DeclarePolicy(_) => Level::V7,
             Action::ElectUnclean(_) => Level::V4,
             Action::CancelRemoval { .. } => Level::V2,
@@ -232,6 +240,14 @@ impl Coded for Action {
             Action::DeleteTopics(delete) => {
                 out.push(4);
                 delete.put(out);
+            }
+            Action::StartDeletions(delete) => {
+                out.push(32);
+                delete.put(out);
+            }
+            Action::CompleteDeletions { topics } => {
+                out.push(33);
+                topics.put(out);
             }
             Action::AlterConfigs(AlterConfigs { resources, rules }) => {
                 out.push(match rules {
@@ -344,6 +360,8 @@ impl Coded for Action {
             24 => Action::CancelRemoval { id: Coded::get(from)? },
             30 => Action::ElectUnclean(Coded::get(from)?),
             31 => Action::DeclarePolicy(Coded::get(from)?),
+            32 => Action::StartDeletions(Coded::get(from)?),
+            33 => Action::CompleteDeletions { topics: Coded::get(from)? },
             value => return Err(DecodeError::unknown("action", value)),
         })
     }

@@ -18,6 +18,7 @@ use crate::command::{
     Acl, BrokerRegistration, DelegationToken, Endpoint, QuotaEntity, QuotaValue, ScramCredential,
     ScramMechanism,
 };
+use crate::deletion::PendingDeletion;
 use crate::limits;
 use crate::policy::ClusterPolicy;
 use crate::quorum::{self, QuorumMember, derive_member_generation};
@@ -78,6 +79,8 @@ pub struct MetaImage {
     pub brokers: Arc<SortedMap<NodeId, Arc<Broker>>>,
     by_name: SharedMap<Arc<str>, Arc<Topic>>,
     by_id: SharedMap<TopicId, Arc<Topic>>,
+    /// The deleted topics whose names cannot be used yet, by name.
+    pub deletions: Arc<SortedMap<String, PendingDeletion>>,
     broker_configs: Arc<SortedMap<Option<NodeId>, SortedMap<String, String>>>,
     group_configs: Arc<SortedMap<String, SortedMap<String, String>>>,
     /// The members of the metadata Raft group by node, including tombstones of removed brokers.
@@ -109,6 +112,7 @@ impl Default for MetaImage {
             brokers: Arc::default(),
             by_name: SharedMap::default(),
             by_id: SharedMap::default(),
+            deletions: Arc::default(),
             broker_configs: Arc::default(),
             group_configs: Arc::default(),
             quorum: Arc::default(),
@@ -278,6 +282,11 @@ impl MetaImage {
     pub fn is_eligible_voter(&self, node: NodeId) -> bool {
         let admitted = self.quorum_member(node).map(|member| member.directory);
         self.brokers.get(&node).is_some_and(|broker| Some(broker.directory) == admitted)
+    }
+
+    /// Whether a broker has last registered with another disk than its admitted one.
+    pub fn awaits_readmission(&self, node: NodeId) -> bool {
+        self.quorum_member(node).is_some() && !self.is_eligible_voter(node)
     }
 
     /// Adds a registering broker to the metadata group if it is new or was removed earlier. An existing

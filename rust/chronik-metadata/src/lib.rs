@@ -18,6 +18,7 @@ mod broker_settings;
 pub mod command;
 pub mod config_catalogue;
 mod controller;
+mod deletion;
 mod describe;
 pub mod group_settings;
 mod image;
@@ -54,6 +55,7 @@ pub use command::{
 };
 pub use command::{ElectUnclean, UncleanElection};
 pub use controller::Controller;
+pub use deletion::PendingDeletion;
 pub use describe::describe_command;
 pub use image::{Broker, MetaImage, Topic};
 pub use label::TopicLabel;

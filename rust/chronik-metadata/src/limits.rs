@@ -46,6 +46,8 @@ pub const TOPICS_MAX: usize = 20_000;
 pub const PARTITIONS_PER_TOPIC_MAX: usize = 10_000;
 /// The maximum number of partitions in the cluster.
 pub const PARTITIONS_MAX: usize = 50_000;
+/// The number of distinct replica sets in pending deletions from which no further topic can be deleted.
+pub const PENDING_QUORUMS_MAX: usize = PARTITIONS_MAX;
 /// The maximum number of replicas of one partition.
 pub const REPLICAS_MAX: usize = 15;
 /// The replication factor when both the request and `default.replication.factor` are -1. It is capped at the

@@ -27,6 +27,7 @@ impl MetaImage {
         image.skip_lost_producer_ids();
         image.level = Level::LATEST;
         image.brokers = Arc::default();
+        image.deletions = Arc::default();
         image.policy = Arc::new(self.policy.without_members());
         image.restore_quorum(SortedMap::new(), SortedSet::new());
         self.brokers.keys().for_each(|id| image.set_listeners(*id, SortedMap::new()));

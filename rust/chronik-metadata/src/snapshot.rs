@@ -18,6 +18,7 @@ use crate::command::{
     Acl, BrokerRegistration, CommandId, DelegationToken, Endpoint, ScramCredential, ScramMechanism,
     UncleanElections,
 };
+use crate::deletion::PendingDeletion;
 use crate::image::{MetaImage, Topic};
 use crate::limits;
 use crate::policy::ClusterPolicy;
@@ -39,6 +40,8 @@ const SNAPSHOT_VERSION_OF_LEVEL_2: u8 = 10;
 const SNAPSHOT_VERSION_WITH_ELECTIONS: u8 = 11;
 /// The version that appends the cluster's policy, which exists from cluster level 7 on.
 const SNAPSHOT_VERSION_WITH_POLICY: u8 = 12;
+/// The version that appends the pending deletions of topics, which exist from cluster level 9 on.
+const SNAPSHOT_VERSION_WITH_DELETIONS: u8 = 13;
 
 /// Advertised addresses by broker and listener name.
 type Listeners = SortedMap<NodeId, SortedMap<String, Endpoint>>;
@@ -52,6 +55,7 @@ pub(crate) fn encode(image: &MetaImage, cursor: u64, replies: Vec<(CommandId, Co
     let (listeners, credentials) = (image.listeners(), &*image.scram_credentials);
     let elections = collect_elections(image);
     let version = match (listeners.is_empty(), credentials.is_empty()) {
+        _ if !image.deletions.is_empty() => SNAPSHOT_VERSION_WITH_DELETIONS,
         _ if *image.policy != ClusterPolicy::default() => SNAPSHOT_VERSION_WITH_POLICY,
         _ if !elections.is_empty() => SNAPSHOT_VERSION_WITH_ELECTIONS,
         _ if image.level >= Level::V2 => SNAPSHOT_VERSION_OF_LEVEL_2,
@@ -79,6 +83,9 @@ pub(crate) fn encode(image: &MetaImage, cursor: u64, replies: Vec<(CommandId, Co
     }
     if version >= SNAPSHOT_VERSION_WITH_POLICY {
         ClusterPolicy::put(&image.policy, &mut out);
+    }
+    if version >= SNAPSHOT_VERSION_WITH_DELETIONS {
+        image.deletions.put(&mut out);
     }
     out
 }
@@ -158,7 +165,20 @@ pub(crate) fn decode(bytes: &Bytes) -> Result<DecodedSnapshot, DecodeError> {
     let mut stored: BaseFields;
     let (mut listeners, mut credentials, mut tokens) = (Listeners::new(), Credentials::new(), Tokens::new());
     let (mut level_2, mut policy) = (None, ClusterPolicy::default());
+    let mut deletions = SortedMap::<String, PendingDeletion>::new();
     match version {
+        SNAPSHOT_VERSION_WITH_DELETIONS => {
+            let (fields, elections): (Level2Fields, UncleanElections);
+            (((((((stored, listeners), credentials), tokens), fields), elections), policy), deletions) =
+                coded::decode_versioned(bytes, version, label, bytes_max)?;
+            if deletions.is_empty() {
+                return Err(DecodeError::inconsistent("the set of pending deletions is empty"));
+            }
+            if !elections.is_empty() {
+                restore_elections(&mut stored.topics, elections)?;
+            }
+            level_2 = Some(fields);
+        }
         SNAPSHOT_VERSION_WITH_POLICY => {
             let (fields, elections): (Level2Fields, UncleanElections);
             ((((((stored, listeners), credentials), tokens), fields), elections), policy) =
@@ -215,6 +235,7 @@ pub(crate) fn decode(bytes: &Bytes) -> Result<DecodedSnapshot, DecodeError> {
         }
         image.set_listeners(node, endpoints);
     }
+    image.deletions = Arc::new(deletions);
     image.policy = Arc::new(policy);
     image.scram_credentials = Arc::new(credentials);
     image.delegation_tokens = Arc::new(tokens);

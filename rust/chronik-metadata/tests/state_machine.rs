@@ -10,6 +10,7 @@ use chronik_metadata::{
     limits,
 };
 use chronik_wire::codec::{DecodeErrorKind, EncodeError};
+use chronik_wire::error_code::ErrorCode;
 use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset, PartitionIndex, TopicId};
 use proptest::collection::vec;
@@ -375,4 +376,26 @@ fn decoding_reports_unsupported_version_and_trailing_bytes() {
     bytes[0] = current_version;
     bytes.push(0);
     assert_eq!(decode_error(&bytes), DecodeErrorKind::SurplusBytes { surplus: 1 });
+}
+
+#[test]
+fn a_pending_deletion_reserves_the_name_and_survives_a_snapshot() {
+    let mut fixture = TestController::new(3);
+    assert_eq!(fixture.create_topic(default_new_topic("orders", 7)), None);
+    fixture.apply(Action::StartDeletions(DeleteTopics { topics: vec![TopicRef::Name("orders".to_owned())] }));
+    let snapshot = fixture.controller.snapshot();
+    // The version, and the deletions at the end: the name, the id and one quorum of two of the nodes 1 to 3.
+    let quorum = [0, 0, 0, 1, 0, 0, 0, 3, 0, 0, 0, 1, 0, 0, 0, 2, 0, 0, 0, 3, 0, 0, 0, 2];
+    let deletions = [b"\0\0\0\x01\0\0\0\x06orders".as_slice(), &7_u128.to_be_bytes(), &quorum].concat();
+    assert!(snapshot[0] == 13 && snapshot.ends_with(&deletions), "{snapshot:?}");
+    fixture.controller = Controller::restore(&snapshot).unwrap();
+    let rejection = fixture.create_topic(default_new_topic("orders", 8));
+    assert_eq!(rejection.map(|error| error.code), Some(ErrorCode::REQUEST_TIMED_OUT));
+
+    let complete = || Action::CompleteDeletions { topics: vec![TopicId(7)] };
+    fixture.apply(complete());
+    assert_eq!(fixture.create_topic(default_new_topic("orders", 8)), None);
+    fixture.apply(Action::StartDeletions(DeleteTopics { topics: vec![TopicRef::Id(TopicId(8))] }));
+    fixture.apply(complete());
+    assert_eq!(fixture.controller.image().deletions.len(), 1, "a late completion concerns the earlier topic");
 }

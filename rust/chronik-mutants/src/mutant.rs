@@ -364,6 +364,11 @@ MissingVoterHibernates = "missing-voter-hibernates",
     /// ACLs. Caught by: a rejected user whose credentials and ACLs have not changed.
     AuthorizedBeforeCatchingUp = "judged-before-catching-up",
 
+    // Deletion of topics.
+    /// A deletion is complete although a majority of a partition's replicas has not applied it. Caught by: a read or write
+    /// of a deleted topic.
+    DeletionIgnoresReplicas = "deletion-ignores-replicas",
+
     // Failure detection.
     /// Peers never time out, so a peer counts as alive until it is explicitly reported as gone. Caught by: an
     /// unresponsive node that is never marked as down.

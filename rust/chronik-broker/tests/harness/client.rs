@@ -20,6 +20,9 @@ impl TestCluster {
     /// Creates a topic with as many replicas as there are running nodes, and waits until every live node
     /// knows its leaders.
     pub fn create_topic(&mut self, name: &str, partitions: i32, configs: &[(&str, &str)]) {
+        self.wait_for("the name to be free", |cluster| {
+            !cluster.node(NodeId(1)).broker.node().image().deletions.contains_key(name)
+        });
         let id = TopicId(self.now_ms() as u128 * 1_000 + 1_000_000 + name.len() as u128);
         let topic = NewTopic {
             name: name.to_owned(),

@@ -8,6 +8,7 @@ pub(crate) mod brokers;
 mod checks;
 pub(crate) mod configs;
 pub(crate) mod delegation_tokens;
+mod deletions;
 pub(crate) mod levels;
 pub mod old_rules;
 pub(crate) mod partitions;
@@ -40,7 +41,11 @@ pub(crate) fn apply_action(state: &mut ControllerState, action: &Action) -> Repl
         Action::CreateTopics(create) => check_item_count(create.topics.len())
             .map(|()| ReplyBody::TopicsCreated(topics::create(state, create))),
         Action::DeleteTopics(delete) => check_item_count(delete.topics.len())
-            .map(|()| ReplyBody::TopicsDeleted(topics::delete(state, delete))),
+            .map(|()| ReplyBody::TopicsDeleted(deletions::delete(state, delete))),
+        Action::StartDeletions(delete) => check_item_count(delete.topics.len())
+            .and_then(|()| deletions::start(state, delete))
+            .map(ReplyBody::TopicsDeleted),
+        Action::CompleteDeletions { topics } => Ok(deletions::complete(state, topics)),
         Action::AlterConfigs(alter) => check_item_count(alter.resources.len())
             .map(|()| ReplyBody::ConfigsAltered(configs::alter(state, alter))),
         Action::AlterReassignments(alter) => check_item_count(alter.partitions.len())

@@ -1,4 +1,4 @@
-//! Applies the commands that create and delete topics. A new topic is validated with Kafka's checks in
+//! Applies the command that creates topics. A new topic is validated with Kafka's checks in
 //! Kafka's order, and its partitions are then assigned to brokers.
 
 use chronik_sorted::SortedMap;
@@ -6,13 +6,13 @@ use chronik_wire::types::{NodeId, TopicId};
 
 use super::checks::{check_not_draining, check_replica_list, find_duplicates};
 use crate::assignment::Assignment;
-use crate::command::{CreateTopics, DeleteTopics, NewTopic, TopicDefaults, TopicRef};
+use crate::command::{CreateTopics, NewTopic, TopicDefaults, TopicRef};
 use crate::config_catalogue;
 use crate::controller::ControllerState;
-use crate::image::Topic;
+use crate::image::{MetaImage, Topic};
 use crate::limits;
 use crate::placement::Placement;
-use crate::reply::{CreatedTopic, DeletedTopic, ItemError};
+use crate::reply::{CreatedTopic, ItemError};
 use chronik_wire::error_code::ErrorCode;
 
 /// Creates each topic independently and returns one result per topic.
@@ -125,6 +125,7 @@ fn check_name_and_id_unused(state: &ControllerState, topic: &NewTopic) -> Result
         let message = format!("Topic '{}' already exists.", topic.name);
         return Err(ItemError::new(ErrorCode::TOPIC_ALREADY_EXISTS, message));
     }
+    check_not_pending(&state.image, &TopicRef::Name(topic.name.clone()))?;
     let reserved = topic.id == TopicId::ZERO || topic.id == TopicId::META;
     if reserved || state.image.topic_by_id(topic.id).is_some() {
         let message = format!("Topic ID {} is reserved or already in use. Retry the request.", topic.id);
@@ -317,35 +318,14 @@ pub(crate) fn check_partition_limit(state: &ControllerState, added: usize) -> Re
     Ok(())
 }
 
-/// Deletes each topic independently and returns one result per topic.
-pub(crate) fn delete(
-    state: &mut ControllerState,
-    delete: &DeleteTopics,
-) -> Vec<(TopicRef, Result<DeletedTopic, ItemError>)> {
-    let outcomes: Vec<_> = delete.topics.iter().map(|topic| delete_topic(state, topic)).collect();
-    delete.topics.iter().cloned().zip(outcomes).collect()
-}
-
-fn delete_topic(state: &mut ControllerState, topic: &TopicRef) -> Result<DeletedTopic, ItemError> {
-    let name = match topic {
-        TopicRef::Name(name) => Some(name.clone()),
-        TopicRef::Id(id) => state.image.topic_by_id(*id).map(|topic| topic.name.to_string()),
-    };
-    // A recreated topic would have the same topic id, and would assign the ids in existing records to other schemas.
-    if name
-        .as_ref()
-        .and_then(|name| state.image.topic(name))
-        .is_some_and(|found| found.id == TopicId::SCHEMAS)
-    {
-        let message = format!(
-            "Deletion of internal topic {SCHEMAS_TOPIC} is prohibited. Delete subjects through the Schema Registry."
-        );
-        return Err(ItemError::new(ErrorCode::INVALID_TOPIC_EXCEPTION, message));
-    }
-    match name.and_then(|name| state.image.remove_topic(&name)) {
-        Some(removed) => Ok(DeletedTopic { name: removed.name.to_string(), id: removed.id }),
-        None => Err(unknown_topic_error(topic)),
-    }
+/// Fails with the retriable REQUEST_TIMED_OUT while the deletion of `topic` is pending. Clients would take
+/// TOPIC_ALREADY_EXISTS or UNKNOWN_TOPIC_OR_PARTITION for the success of an earlier attempt.
+pub(super) fn check_not_pending(image: &MetaImage, topic: &TopicRef) -> Result<(), ItemError> {
+    let Some((name, _)) = image.pending_deletion(topic) else { return Ok(()) };
+    Err(ItemError::new(
+        ErrorCode::REQUEST_TIMED_OUT,
+        format!("Topic '{name}' is marked for deletion. Retry later."),
+    ))
 }
 
 /// Returns the error for a topic that does not exist: UNKNOWN_TOPIC_OR_PARTITION for a name, UNKNOWN_TOPIC_ID

@@ -1,9 +1,8 @@
 //! DeleteTopics (key 20), versions 1-6.
 //!
 //! Any node accepts the request and passes it to the controller. Each topic succeeds or fails independently.
-//! The response is sent once every live node has applied the deletion, so that no node lists the topic
-//! afterwards. If the timeout expires after the deletion was committed, the error is REQUEST_TIMED_OUT and
-//! the message says that the topic was deleted.
+//! The response is sent once no node can serve the topic, and no live node lists it (see `shard/admin/deletions`).
+//! Otherwise the error is REQUEST_TIMED_OUT, and the message says whether the topic was deleted and what it waits for.
 //!
 //! Versions:
 //!
@@ -47,19 +46,19 @@ pub(crate) async fn handle(
     let refs: Vec<Result<TopicRef, ItemError>> =
         requested.iter().map(to_topic_ref).map(|topic| topic.and_then(&mut admit)).collect();
     let throttle_time_ms = mutations.throttle_time_ms();
-    let valid = refs.iter().filter_map(|topic| topic.as_ref().ok().cloned()).collect();
+    let valid: Vec<TopicRef> = refs.iter().filter_map(|topic| topic.as_ref().ok().cloned()).collect();
     let mut outcomes =
-        context.broker.topics.delete(&context.connection.requester, valid, deadline_ms).await.into_iter();
+        context.broker.topics.delete(&context.connection.requester, &valid, deadline_ms).await.into_iter();
     let responses = requested.into_iter().zip(refs).map(|(requested, topic)| match topic {
         Err(error) => error_result(requested, error),
         Ok(_) => match outcomes.next() {
-            Some((_, Ok(deleted))) => DeletableTopicResult {
+            Some(Ok(deleted)) => DeletableTopicResult {
                 name: Some(deleted.name),
                 topic_id: deleted.id,
                 error_code: ErrorCode::NONE,
                 error_message: None,
             },
-            Some((_, Err(error))) => error_result(requested, error),
+            Some(Err(error)) => error_result(requested, error),
             None => error_result(
                 requested,
                 item_error(

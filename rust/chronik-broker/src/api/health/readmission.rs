@@ -18,11 +18,7 @@ use crate::limits;
 
 /// Returns the nodes that last registered with a disk other than their admitted one.
 pub(crate) fn waiting_nodes(image: &MetaImage) -> impl Iterator<Item = NodeId> {
-    image
-        .brokers
-        .keys()
-        .copied()
-        .filter(|node| image.quorum_member(*node).is_some() && !image.is_eligible_voter(*node))
+    image.brokers.keys().copied().filter(|node| image.awaits_readmission(*node))
 }
 
 /// Returns when this node's disk is admitted, after requesting that if necessary.

@@ -1,23 +1,20 @@
-//! Creates and deletes topics, for the request handlers, for automatic topic creation by Metadata, and for
-//! code that embeds a broker.
+//! Creates topics, for the request handlers, for automatic topic creation by Metadata, and for code that embeds a broker.
 //!
-//! A topic is reported as created only after every live node knows the leader of each of its partitions, and
-//! as deleted only after every live node has applied the deletion. The client's next request therefore works
-//! on any node.
+//! A topic is reported as created only after every live node knows the leader of each of its partitions. The client's next
+//! request therefore works on any node.
 
-use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use chronik_metadata::config_catalogue;
 use chronik_metadata::limits::REPLICATION_FACTOR_DEFAULT;
 use chronik_metadata::{
-    Action, CreateTopics, CreatedTopic, DeleteTopics, DeletedTopic, ItemError, MetaImage, NewTopic,
-    ReplyBody, TopicDefaults, TopicRef,
+    Action, CreateTopics, CreatedTopic, ItemError, MetaImage, NewTopic, ReplyBody, TopicDefaults,
 };
 use chronik_mutants::{Mutant, is_injected};
+use chronik_sorted::SortedMap;
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::types::TopicId;
+use chronik_wire::types::{Offset, TopicId};
 
 use crate::shard::errors;
 use crate::shard::internal_rpc::controller::{ControllerClient, ControllerError};
@@ -30,8 +27,6 @@ use crate::state::runtime::{Runtime, random_u128};
 
 /// The name and creation result of each topic, in request order.
 pub type CreateTopicResults = Vec<(String, Result<CreatedTopic, ItemError>)>;
-/// The name or id and the deletion result of each topic, in request order.
-pub type DeleteTopicResults = Vec<(TopicRef, Result<DeletedTopic, ItemError>)>;
 
 /// The name of Kafka's KRaft metadata log, which is reserved and cannot be used for a topic.
 const METADATA_LOG: &str = "__cluster_metadata";
@@ -77,11 +72,11 @@ pub(crate) fn check_new_topic_configs(topic: &NewTopic) -> Result<(), ItemError>
 
 /// Creates topics, adds partitions and deletes topics through the controller.
 pub(crate) struct TopicAdmin {
-    config: Arc<BrokerConfig>,
+    pub(super) config: Arc<BrokerConfig>,
     pub(super) metadata: Arc<MetadataState>,
     pub(super) view: Arc<SharedView>,
     pub(super) controller: Rc<ControllerClient>,
-    runtime: Rc<dyn Runtime>,
+    pub(super) runtime: Rc<dyn Runtime>,
 }
 
 impl TopicAdmin {
@@ -119,41 +114,13 @@ impl TopicAdmin {
         let names: Vec<String> = topics.iter().map(|topic| topic.name.clone()).collect();
         let outcomes = if let Err(error) = self.confirm_cluster_size(&topics, deadline_ms).await {
             Err(error)
-        } else if validate_only {
-            self.dry_run_creation(topics, deadline_ms).await
         } else {
-            self.submit_creation(requester, topics, deadline_ms).await
+            self.submit_creation(Some(requester).filter(|_| !validate_only), topics, deadline_ms).await
         };
         match outcomes {
             Ok(outcomes) => outcomes,
             Err(error) => names.into_iter().map(|name| (name, Err(error.clone()))).collect(),
         }
-    }
-
-    /// Deletes each of `topics` independently, and waits until every live node has applied the deletion.
-    ///
-    /// A topic gets REQUEST_TIMED_OUT if it was deleted but some live node has not applied the deletion by
-    /// `deadline_ms`.
-    pub(crate) async fn delete(
-        &self,
-        requester: &Requester,
-        topics: Vec<TopicRef>,
-        deadline_ms: u64,
-    ) -> DeleteTopicResults {
-        let rejections = self.deletion_rejections(&topics);
-        let valid: Vec<TopicRef> = topics
-            .iter()
-            .zip(&rejections)
-            .filter(|(_, rejection)| rejection.is_none())
-            .map(|(topic, _)| topic.clone())
-            .collect();
-        let mut outcomes = self.submit_deletion(requester, valid, deadline_ms).await.into_iter();
-        let outcome = |rejection: Option<ItemError>| match rejection {
-            Some(error) => Err(error),
-            None => outcomes.next().map_or_else(|| Err(missing_result_error()), |(_, outcome)| outcome),
-        };
-        let outcomes: Vec<_> = rejections.into_iter().map(outcome).collect();
-        topics.into_iter().zip(outcomes).collect()
     }
 
     /// Returns a random topic id that is not one of the reserved ids.
@@ -237,38 +204,59 @@ impl TopicAdmin {
         }
     }
 
-    /// Returns the reply that the controller would give, computed from this node's metadata after passing the
-    /// read gate.
-    async fn dry_run_creation(
+    /// Sends the command for `requester`, and returns its results and the metadata offset that they reflect. Without a
+    /// requester, it only computes the results from this node's metadata after passing the read gate.
+    async fn call_controller(
         &self,
+        requester: Option<&Requester>,
         topics: Vec<NewTopic>,
         deadline_ms: u64,
-    ) -> Result<CreateTopicResults, ItemError> {
-        let checked = self.controller.dry_run(self.build_create_topics_action(topics), deadline_ms).await;
-        match checked.map_err(|error| errors::to_item_error(&error))?.body {
-            ReplyBody::TopicsCreated(outcomes) => Ok(outcomes),
+    ) -> Result<(CreateTopicResults, Offset), ItemError> {
+        let action = self.build_create_topics_action(topics);
+        let reply = match requester {
+            Some(requester) => self.controller.call_for(requester, action, deadline_ms).await,
+            None => self.controller.dry_run(action, deadline_ms).await,
+        };
+        let reply = reply.map_err(|error| errors::to_item_error(&error))?;
+        match reply.body {
+            ReplyBody::TopicsCreated(outcomes) => Ok((outcomes, reply.offset)),
             other => Err(errors::to_item_error(&ControllerError::from_unexpected_reply(&other))),
         }
     }
 
     async fn submit_creation(
         &self,
-        requester: &Requester,
-        topics: Vec<NewTopic>,
+        requester: Option<&Requester>,
+        mut topics: Vec<NewTopic>,
         deadline_ms: u64,
     ) -> Result<CreateTopicResults, ItemError> {
-        let reply = self
-            .controller
-            .call_for(requester, self.build_create_topics_action(topics), deadline_ms)
-            .await
-            .map_err(|error| errors::to_item_error(&error))?;
-        let ReplyBody::TopicsCreated(mut outcomes) = reply.body else {
-            return Err(errors::to_item_error(&ControllerError::from_unexpected_reply(&reply.body)));
-        };
+        let (mut outcomes, mut applied) =
+            self.call_controller(requester, topics.clone(), deadline_ms).await?;
+        let mut reserved: SortedMap<_, _> = (outcomes.iter_mut())
+            .filter(|(_, outcome)| outcome.as_ref().is_err_and(is_pending_deletion))
+            .map(|(name, outcome)| (name.clone(), outcome))
+            .collect();
+        if !reserved.is_empty() {
+            let mut updates: CreateTopicResults = Vec::new();
+            let blocked = self.free_names(applied, reserved.keys(), deadline_ms).await;
+            topics.retain(|topic| reserved.contains_key(&topic.name) && !blocked.contains_key(&topic.name));
+            // If this call fails, its topics keep their retriable error.
+            if !topics.is_empty()
+                && let Ok(second) = self.call_controller(requester, topics, deadline_ms).await
+            {
+                (updates, applied) = second;
+            }
+            for (name, update) in blocked.into_iter().map(|(name, error)| (name, Err(error))).chain(updates) {
+                reserved.remove(&name).into_iter().for_each(|outcome| *outcome = update.clone());
+            }
+        }
+        if requester.is_none() {
+            return Ok(outcomes);
+        }
         self.warn_of_two_replicas(&outcomes);
         let ids: Vec<TopicId> =
             outcomes.iter().filter_map(|(_, outcome)| Some(outcome.as_ref().ok()?.id)).collect();
-        if !self.controller.await_topics_on_live_nodes(reply.offset, &ids, deadline_ms).await {
+        if !self.controller.await_topics_on_live_nodes(applied, &ids, deadline_ms).await {
             for (_, outcome) in outcomes.iter_mut().filter(|(_, outcome)| outcome.is_ok()) {
                 *outcome = Err(timeout_error(
                     "The request timed out. The topic was created, but not every broker knows its leaders yet.",
@@ -277,67 +265,15 @@ impl TopicAdmin {
         }
         Ok(outcomes)
     }
-
-    /// Returns, for each topic, the error that rejects it before it is sent to the controller: deletion is
-    /// disabled, or the request lists the topic more than once.
-    fn deletion_rejections(&self, topics: &[TopicRef]) -> Vec<Option<ItemError>> {
-        let allowed = self.config.settings(&self.metadata.image()).delete_topics;
-        let mut occurrences: HashMap<&TopicRef, usize> = HashMap::new();
-        for topic in topics {
-            *occurrences.entry(topic).or_default() += 1;
-        }
-        let check_topic = |topic: &TopicRef| {
-            if !allowed {
-                let message =
-                    "Topic deletion is disabled. Set delete.topic.enable=true to allow it.".to_owned();
-                return Some(ItemError { code: ErrorCode::TOPIC_DELETION_DISABLED, message });
-            }
-            let is_duplicate = occurrences.get(topic).is_some_and(|occurrences| *occurrences > 1);
-            let field = if matches!(topic, TopicRef::Name(_)) { "name" } else { "id" };
-            let message = || format!("Duplicate topic {field}.");
-            is_duplicate.then(|| ItemError { code: ErrorCode::INVALID_REQUEST, message: message() })
-        };
-        topics.iter().map(check_topic).collect()
-    }
-
-    async fn submit_deletion(
-        &self,
-        requester: &Requester,
-        topics: Vec<TopicRef>,
-        deadline_ms: u64,
-    ) -> DeleteTopicResults {
-        if topics.is_empty() {
-            return DeleteTopicResults::new();
-        }
-        let action = Action::DeleteTopics(DeleteTopics { topics: topics.clone() });
-        let error = match self.controller.call_for(requester, action, deadline_ms).await {
-            Ok(reply) => match reply.body {
-                ReplyBody::TopicsDeleted(mut outcomes) => {
-                    if !self.controller.await_topics_on_live_nodes(reply.offset, &[], deadline_ms).await {
-                        for (_, outcome) in outcomes.iter_mut().filter(|(_, outcome)| outcome.is_ok()) {
-                            *outcome = Err(timeout_error(
-                                "The request timed out. The topic was deleted, but not every broker has \
-                                 applied the deletion yet.",
-                            ));
-                        }
-                    }
-                    return outcomes;
-                }
-                other => ControllerError::from_unexpected_reply(&other),
-            },
-            Err(error) => error,
-        };
-        topics.into_iter().map(|topic| (topic, Err(errors::to_item_error(&error)))).collect()
-    }
 }
 
-fn timeout_error(message: impl Into<String>) -> ItemError {
+/// Whether the controller has rejected a topic because its deletion is pending. It has no other use for this code.
+pub(super) fn is_pending_deletion(error: &ItemError) -> bool {
+    error.code == ErrorCode::REQUEST_TIMED_OUT
+}
+
+pub(super) fn timeout_error(message: impl Into<String>) -> ItemError {
     ItemError { code: ErrorCode::REQUEST_TIMED_OUT, message: message.into() }
-}
-
-fn missing_result_error() -> ItemError {
-    let message = "The controller returned no result for this topic.".to_owned();
-    ItemError { code: ErrorCode::UNKNOWN_SERVER_ERROR, message }
 }
 
 /// Returns a topic with the default partition count, replication factor and configs.

@@ -14,6 +14,7 @@ use chronik_replica::{Acks, AppendError, DiskMonitor, Host, Role};
 use chronik_wire::batch::BatchBuilder;
 use chronik_wire::codec::EncodeError;
 use chronik_wire::error_code::ErrorCode;
+use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, PartitionKey};
 
 use super::peer_calls::{Callee, Leader, PeerCalls};
@@ -152,6 +153,18 @@ impl ControllerClient {
             attempt += 1;
         }
         Err(ControllerError::TimedOut { waited_ms: self.runtime.now_ms() - started_ms })
+    }
+
+    /// Whether `level` is active. If so, this waits until the metadata has it too, because the controller rejects its commands
+    /// before that.
+    pub(crate) async fn has_level(&self, level: Level, deadline_ms: u64) -> Result<bool, ControllerError> {
+        let started_ms = self.runtime.now_ms();
+        if self.membership.active_level() >= level
+            && !self.await_image(deadline_ms, |image| image.level >= level).await
+        {
+            return Err(ControllerError::TimedOut { waited_ms: self.runtime.now_ms() - started_ms });
+        }
+        Ok(self.metadata.image().level >= level)
     }
 
     /// Chooses a live peer, round-robin, to relay a command to the controller. Returns `None` if this node is

@@ -59,6 +59,13 @@ impl LogOpenQueue {
         self.replicas.contains_key(dir)
     }
 
+    /// Whether a recovery belongs to a topic whose deletion is pending.
+    pub(super) fn has_deleted_topic(&self, image: &MetaImage) -> bool {
+        let is_deleted =
+            |topic: &Topic| image.deletions.get(&*topic.name).is_some_and(|pending| pending.id == topic.id);
+        !image.deletions.is_empty() && self.replicas.values().any(|replica| is_deleted(&replica.topic))
+    }
+
     /// Queues a replica for log recovery, or updates its settings if it is already queued.
     pub(super) fn add(&mut self, replica: NewReplica, host: &Host) {
         let ReplicaSpec { key, dir, log, .. } = &replica.spec;

@@ -93,7 +93,9 @@ impl Partitions {
             self.pause_campaigns_while_stale(&image, state.is_current);
             self.start_replicas(missing, &mut state).await;
             self.dispose_of_closed_directories().await;
-            if state.deferred.is_empty() {
+            // A deletion counts on this report, so the directories of deleted topics must be gone.
+            let is_disposing = state.open_queue.has_deleted_topic(&image);
+            if state.deferred.is_empty() && !is_disposing {
                 self.replicas.set_reconciled(self.shard, image.offset);
             }
             self.report_progress(&state);
@@ -122,6 +124,9 @@ impl Partitions {
                 };
                 self.on_log_recovered(&image, new_replica, log, &mut state);
                 self.dispose_of_closed_directories().await;
+                if is_disposing && !state.open_queue.has_deleted_topic(&image) {
+                    break;
+                }
             }
             state.retries.append(&mut state.failed_to_open);
             state.retries.append(&mut state.deferred);

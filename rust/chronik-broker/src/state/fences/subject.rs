@@ -310,7 +310,7 @@ impl Subjects {
             Action::CreatePartitions(create) => {
                 create.topics.iter().map(|topic| Subject::Topic(&topic.name)).collect()
             }
-            Action::DeleteTopics(delete) => (delete.topics.iter())
+            Action::DeleteTopics(delete) | Action::StartDeletions(delete) => (delete.topics.iter())
                 .filter_map(|topic| match topic {
                     TopicRef::Name(name) => Some(Subject::Topic(name)),
                     // A topic id is never used again.
@@ -345,6 +345,7 @@ impl Subjects {
             Action::SetClusterId { .. }
             | Action::AllocateProducerIds { .. }
             | Action::CompleteReassignments { .. }
+            | Action::CompleteDeletions { .. }
             | Action::ReplaceReplicas { .. }
             | Action::ElectUnclean(_)
             | Action::NameListeners(_)

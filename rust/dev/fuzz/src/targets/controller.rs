@@ -170,5 +170,13 @@ fn sample_actions() -> Vec<Action> {
             topics: vec![TopicRef::Name("a".to_owned()), TopicRef::Id(TopicId(2))],
         }),
         Action::UnregisterBroker { id: NodeId(3) },
+        Action::RaiseLevel { level: Level::V9 },
+        Action::CreateTopics(CreateTopics {
+            topics: vec![topic("ccc", Vec::new())],
+            live: Vec::new(),
+            defaults: TopicDefaults { partitions: 1, replication_factor: -1 },
+        }),
+        Action::StartDeletions(DeleteTopics { topics: vec![TopicRef::Id(TopicId(3))] }),
+        Action::CompleteDeletions { topics: vec![TopicId(3)] },
     ]
 }
