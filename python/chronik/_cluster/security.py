@@ -181,7 +181,9 @@ class Security(ClusterBase):
         return self._runtime.running_engine().token(options.text("user", user), round(seconds * 1000))
 
     def set_password(self, user: str, password: str | None) -> None:
-        """Adds a user, changes a password or deletes a user. Authenticated connections stay open.
+        """Adds a user, changes a password or deletes a user.
+
+        Authenticated connections stay open after a new password, but not after the deletion of their user.
 
         Args:
             user: The user name.
@@ -201,7 +203,7 @@ class Security(ClusterBase):
         self._users = {name: known for name, known in self._users.items() if name != user} | checked
 
     def add_acls(self, acls: Sequence[Acl]) -> None:
-        """Adds ACLs, and waits until every node that is running and not frozen enforces them.
+        """Adds ACLs, and waits until every node enforces them.
 
         Args:
             acls: The entries to add.

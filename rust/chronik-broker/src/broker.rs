@@ -197,6 +197,11 @@ impl Broker {
         }
     }
 
+    /// Waits until the node has every change of users and ACLs that has been acknowledged. Returns false if it cannot confirm that.
+    pub async fn confirm_access(&self) -> bool {
+        self.parts.access_lease.confirm().await
+    }
+
     /// Returns why stopping this node now would cost a partition or the metadata quorum its majority, or `None`
     /// if it would not.
     pub async fn unsafe_to_stop_reason(&self) -> Option<HealthProblem> {

@@ -121,6 +121,12 @@ pub const REQUEST_TIMEOUT_MS_MAX: u64 = 300_000;
 pub const MARKER_WAIT_MS_MAX: u64 = 30_000;
 /// Timeout of an admin request that has no timeout field.
 pub const ADMIN_TIMEOUT_MS: u64 = 15_000;
+/// How long a confirmation of a node's users and ACLs is valid (see `shard/access_lease`).
+pub const ACCESS_LEASE_MS: u64 = 3_000;
+/// The age from which a request renews that lease. The rest of the lease covers an election of the controller.
+pub const ACCESS_RENEWAL_MS: u64 = 500;
+/// How much longer than the lease a revocation waits, because the clocks of two nodes can run at different rates.
+pub const ACCESS_LEASE_MARGIN_MS: u64 = 300;
 /// Maximum throttle time for a client that exceeds its quota. Any remaining excess counts against its later
 /// requests.
 pub const QUOTA_THROTTLE_MS_MAX: u64 = 30_000;

@@ -55,7 +55,7 @@ pub(crate) fn is_metadata_request_served(cluster: &mut TestCluster, client: &Con
     let pending = cluster.start_request_on(client, NODE, 12, &MetadataRequest::default());
     match cluster.run(pending) {
         Ok(_) => true,
-        Err(CloseReason::NotAuthenticated(ApiKey::Metadata)) => false,
+        Err(CloseReason::NotAuthenticated(ApiKey::Metadata) | CloseReason::AccessRevoked) => false,
         other => panic!("{other:?}"),
     }
 }

@@ -23,7 +23,7 @@ const ALLOW: i8 = 3;
 
 type Permission = (Operation, ResourceType);
 
-fn cluster_with_authorizer(config: &[(&str, &str)]) -> TestCluster {
+pub(crate) fn cluster_with_authorizer(config: &[(&str, &str)]) -> TestCluster {
     let authorizer = ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
     let config = config.iter().chain([&authorizer]);
     let config: SortedMap<_, _> =
@@ -44,7 +44,7 @@ fn add_acl_for_mallory(cluster: &mut TestCluster, permission: Permission, name: 
     add_acl_for(cluster, "User:mallory", permission, name, permission_type);
 }
 
-fn add_acl_for(
+pub(crate) fn add_acl_for(
     cluster: &mut TestCluster,
     principal: &str,
     (operation, kind): Permission,
@@ -64,7 +64,7 @@ fn add_acl_for(
     assert_eq!(added.results[0].error_code, ErrorCode::NONE);
 }
 
-fn delete_all_acls(cluster: &mut TestCluster) {
+pub(crate) fn delete_all_acls(cluster: &mut TestCluster) {
     let everything = delete_acls::DeleteAclsFilter {
         resource_type_filter: ANY,
         pattern_type_filter: ANY,
@@ -419,6 +419,9 @@ fn lagging_node_does_not_delete_a_topic_by_id_without_permission() {
     let mut cluster = cluster_with_authorizer(&[]);
     add_acl_for_mallory(&mut cluster, (Describe, Topic), "new", ALLOW);
     let lagging = NodeId(3);
+    // This gives the node a lease, so that it does not wait for the metadata.
+    let first = cluster.start_request_on(&mallory_connection(), lagging, 0, &ListGroupsRequest::default());
+    assert!(cluster.run(first).is_ok());
     cluster.isolate(lagging);
     cluster.create_topic("new", 1, &[]);
     let topic_id = cluster.partition_key("new", 0).topic;
@@ -510,7 +513,7 @@ fn restarted_node_does_not_authorize_with_stale_acls() {
     cluster.restart(late);
     let all = MetadataRequest { topics: None, ..Default::default() };
     let pending = cluster.start_request_on(&mallory_connection(), late, 12, &all);
-    assert_eq!(cluster.run(pending).err(), Some(CloseReason::NotCaughtUp));
+    assert_eq!(cluster.run(pending).err(), Some(CloseReason::AccessUnconfirmed));
     cluster.heal_links();
     cluster
         .wait_for("the registration", |cluster| cluster.node(late).broker.node().membership.is_registered());

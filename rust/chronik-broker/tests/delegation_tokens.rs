@@ -40,7 +40,7 @@ fn call_as<R: Request>(cluster: &mut TestCluster, client: &Connection, request: 
 }
 
 /// Creates a token that alice owns and bob may renew, with a maximum lifetime of three seconds.
-fn create_token(cluster: &mut TestCluster) -> CreateDelegationTokenResponse {
+pub(crate) fn create_token(cluster: &mut TestCluster) -> CreateDelegationTokenResponse {
     let bob = create_delegation_token::CreatableRenewers {
         principal_type: "User".to_owned(),
         principal_name: "bob".to_owned(),
@@ -53,7 +53,7 @@ fn create_token(cluster: &mut TestCluster) -> CreateDelegationTokenResponse {
 }
 
 /// Authenticates a new connection with a token over SCRAM-SHA-256. Returns `None` if authentication fails.
-fn authenticate_with_token(
+pub(crate) fn authenticate_with_token(
     cluster: &mut TestCluster,
     token: &CreateDelegationTokenResponse,
 ) -> Option<Connection> {

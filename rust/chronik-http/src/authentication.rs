@@ -8,41 +8,38 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use chronik_broker::inspection::authenticate;
-use chronik_broker::security::{Mechanism, SaslSettings};
+use chronik_broker::security::{AuthenticationError, Mechanism, SaslSettings};
 
-use crate::health;
 use crate::node::LocalNode;
 use crate::request::Request;
 use crate::response::{HttpError, Status};
 
-/// Verifies the request's `Authorization` header and returns the client's principal.
-pub(crate) async fn authenticate_client(
+/// Returns the SASL mechanism and message that stand for the request's `Authorization` header.
+pub(crate) fn read_credentials(
     request: &Request,
+    settings: &SaslSettings,
+) -> Result<(Mechanism, Vec<u8>), HttpError> {
+    let message =
+        request.header("authorization").and_then(|header| to_sasl_message(header, &settings.mechanisms));
+    message.ok_or_else(|| {
+        Status::UNAUTHORIZED
+            .with_message("authentication required; send a Kafka user's name and password, or a bearer token")
+    })
+}
+
+/// Returns the client's principal, and whether its credential is stored in the metadata. A failure is logged and delayed.
+pub(crate) async fn verify(
+    (mechanism, token): (Mechanism, Vec<u8>),
     client: IpAddr,
     node: &dyn LocalNode,
     settings: &Arc<SaslSettings>,
-) -> Result<String, HttpError> {
-    let credentials =
-        request.header("authorization").and_then(|header| to_sasl_message(header, &settings.mechanisms));
-    let Some((mechanism, token)) = credentials else {
-        return Err(Status::UNAUTHORIZED.with_message(
-            "authentication required; send a Kafka user's name and password, or a bearer token",
-        ));
-    };
-    // Respond with 503 until the node has applied the metadata changes made before it started. Otherwise it
-    // could accept a user who has since been removed.
-    if !node.state().membership.has_caught_up() {
-        return Err(health::unavailable_error(node.state()));
+) -> Result<(String, bool), AuthenticationError> {
+    let result = authenticate(node.state(), settings, (mechanism, &token), node.wall_ms());
+    if let Err(error) = &result {
+        tracing::info!(%client, %error, "HTTP authentication failed");
+        tokio::time::sleep(Duration::from_millis(settings.failure_delay_ms)).await;
     }
-    match authenticate(node.state(), settings, (mechanism, &token), node.wall_ms()) {
-        Ok(principal) => Ok(principal),
-        Err(error) => {
-            tracing::info!(%client, %error, "HTTP authentication failed");
-            tokio::time::sleep(Duration::from_millis(settings.failure_delay_ms)).await;
-            Err(Status::UNAUTHORIZED
-                .with_message("authentication failed; check the user name and the password or token"))
-        }
-    }
+    result
 }
 
 /// Converts an `Authorization` header into the equivalent SASL mechanism and client message. Returns `None`

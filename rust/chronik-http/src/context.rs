@@ -34,14 +34,20 @@ pub(crate) struct RequestContext<'a> {
 }
 
 impl<'a> RequestContext<'a> {
-    pub(crate) fn new(
-        node: &'a dyn LocalNode,
-        client: ForwardedClient,
-    ) -> Result<RequestContext<'a>, HttpError> {
+    pub(crate) fn new(node: &'a dyn LocalNode, client: ForwardedClient) -> RequestContext<'a> {
         let state = node.state();
-        let visibility =
-            Visibility::for_client(state, &client).ok_or_else(|| health::unavailable_error(state))?;
-        Ok(RequestContext { node, client, visibility, image: state.image() })
+        RequestContext {
+            node,
+            visibility: Visibility::for_client(state, &client),
+            client,
+            image: state.image(),
+        }
+    }
+
+    /// Returns the context for another node of this process. It keeps the ACLs that this node has confirmed.
+    pub(crate) fn at_node<'b>(&self, node: &'b dyn LocalNode) -> RequestContext<'b> {
+        let (client, visibility) = (self.client.clone(), self.visibility.clone());
+        RequestContext { node, client, visibility, image: node.state().image() }
     }
 
     pub(crate) fn state(&self) -> &NodeState {

@@ -12,7 +12,7 @@ use hyper::body::Incoming;
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
-use crate::access::{Access, Peer};
+use crate::access::{Access, Peer, Purpose};
 use crate::body::BodyReader;
 use crate::budget::PortBudget;
 use crate::connection::{self, Activity, Stream};
@@ -121,7 +121,8 @@ impl Site {
         // Health checks need no credentials, but the names of topics in their responses do.
         let visibility = async {
             origin::check_same_origin(request, &self.access.hosts).ok()?;
-            Visibility::for_client(node.state(), &self.access.identify(request, peer, node).await.ok()?)
+            let client = self.access.identify(request, peer, node, Purpose::Inspection).await.ok()?;
+            Some(Visibility::for_client(node.state(), &client))
         };
         match request.path() {
             "/healthz" => return Ok(health::check_liveness(node).await),
@@ -137,12 +138,13 @@ impl Site {
             }
         }
         origin::check_same_origin(request, &self.access.hosts)?;
-        let client = self.access.identify(request, peer, node).await?;
+        let purpose = if api::serves_data(request.path()) { Purpose::Data } else { Purpose::Inspection };
+        let client = self.access.identify(request, peer, node, purpose).await?;
         if let Some(file) = assets::response_for_path(request.path()) {
             return Ok(file);
         }
         let body = if has_schemas { self.bodies.read(&client, body).await? } else { Bytes::new() };
-        let context = RequestContext::new(node, client)?;
+        let context = RequestContext::new(node, client);
         let response = match request.path() {
             "/metrics" => metrics::scrape(&context, &nodes).await?,
             _ => {

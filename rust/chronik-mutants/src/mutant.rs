@@ -363,6 +363,12 @@ MissingVoterHibernates = "missing-voter-hibernates",
     /// A starting node authenticates and authorizes clients before it has the cluster's current users and
     /// ACLs. Caught by: a rejected user whose credentials and ACLs have not changed.
     AuthorizedBeforeCatchingUp = "judged-before-catching-up",
+    /// A node that has confirmed its users and ACLs once uses them forever. Caught by: access after a revocation.
+    AccessLeaseNeverExpires = "access-lease-never-expires",
+    /// A revocation waits only for the live nodes. Caught by: access after a revocation.
+    RevocationSkipsLeases = "revocation-skips-leases",
+    /// A connection outlives the credential with which it has authenticated. Caught by: access after a revocation.
+    RevokedSessionContinues = "revoked-session-continues",
 
     // Deletion of topics.
     /// A deletion is complete although a majority of a partition's replicas has not applied it. Caught by: a read or write

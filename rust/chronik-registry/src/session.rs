@@ -43,13 +43,8 @@ impl<'a> Session<'a> {
         let view = call_client(node, &remaining_ms, RegistryClient::read).await?;
         let access = match client {
             Some(client) => SubjectAccess::for_client(node.state(), client),
-            None => Some(SubjectAccess::in_process(node.state())),
+            None => SubjectAccess::in_process(node.state()),
         };
-        let access = access.ok_or_else(|| {
-            let id = node.state().config.node;
-            RegistryError::new(code::TIMED_OUT, format!("Node {id} is starting and has not loaded the ACLs."))
-                .with_advice("Retry.")
-        })?;
         Ok(Session { node, remaining_ms, view, access, context, parameters })
     }
 

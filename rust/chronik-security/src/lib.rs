@@ -38,7 +38,9 @@ pub use random::SecretRandom;
 pub use sasl::scram::{
     ITERATIONS, credential_from_password, credential_from_salted_password, decoy_credential, salted_password,
 };
-pub use sasl::{AuthenticationError, Credentials, Mechanism, PasswordCache, SaslExchange, SaslStep};
+pub use sasl::{
+    AuthenticationError, Credentials, Mechanism, PasswordCache, SaslExchange, SaslStep, StoredCredential,
+};
 pub use secret::Secret;
 pub use shared_secret::SharedSecret;
 pub use token::{

@@ -16,9 +16,11 @@
 
 use bytes::Bytes;
 use chronik_security::{AuthenticationError, SaslStep};
+use chronik_wire::api::ApiKey;
 
+use crate::api::parts::BrokerParts;
 use crate::api::request::DispatchResult;
-use crate::state::authentication::credentials::CredentialStore;
+use crate::api::revocation::check_access;
 use crate::state::authentication::state::SaslTokenError;
 use crate::state::connection::{CloseReason, Connection};
 use crate::state::runtime::Runtime;
@@ -37,14 +39,19 @@ async fn log_and_delay_failure(runtime: &dyn Runtime, connection: &Connection, e
 
 /// Processes a SASL token from the client. Returns the broker's token and the session lifetime in
 /// milliseconds, which is 0 if the exchange is not complete or the session never expires.
+///
+/// # Errors
+/// The outer error closes the connection without a response, because the result depends on users that the node cannot confirm.
 pub(crate) async fn process_token(
-    store: &CredentialStore,
-    runtime: &dyn Runtime,
+    broker: &BrokerParts,
     connection: &Connection,
     token: &[u8],
-) -> Result<(Bytes, u64), SaslTokenError> {
-    let credentials = store.for_listener(connection.auth.settings(), runtime.wall_ms());
-    let result = connection.auth.process_token(token, &credentials, runtime.now_ms());
+) -> Result<Result<(Bytes, u64), SaslTokenError>, CloseReason> {
+    let (auth, runtime) = (&connection.auth, &*broker.runtime);
+    let is_confirmed =
+        auth.settings().is_none() || auth.record_confirmation(broker.access_lease.confirm().await);
+    let credentials = broker.node.credentials.for_listener(auth.settings(), runtime.wall_ms());
+    let result = auth.process_token(token, &credentials, runtime.now_ms());
     match &result {
         // This failure was already logged and delayed at the error challenge, to which some clients never
         // respond.
@@ -54,21 +61,30 @@ pub(crate) async fn process_token(
         }
         _ => {}
     }
-    let (step, lifetime_ms) = result?;
-    let (SaslStep::Challenge(reply)
-    | SaslStep::ErrorChallenge(reply, _)
-    | SaslStep::Done { final_message: reply, .. }) = step;
-    Ok((reply.into(), lifetime_ms))
+    match &result {
+        Err(SaslTokenError::AuthenticationFailed(error)) if error.is_wrong_password() && !is_confirmed => {
+            return Err(CloseReason::AccessUnconfirmed);
+        }
+        Ok((SaslStep::Done { .. }, _)) if auth.has_stored_credential() => {
+            check_access(broker, connection, ApiKey::SaslAuthenticate).await?;
+        }
+        _ => {}
+    }
+    Ok(result.map(|(step, lifetime_ms)| {
+        let (SaslStep::Challenge(reply)
+        | SaslStep::ErrorChallenge(reply, _)
+        | SaslStep::Done { final_message: reply, .. }) = step;
+        (reply.into(), lifetime_ms)
+    }))
 }
 
 /// Processes a SASL token that arrived as a raw frame, as tokens do after SaslHandshake v0.
 pub(crate) async fn process_raw_token(
-    store: &CredentialStore,
-    runtime: &dyn Runtime,
+    broker: &BrokerParts,
     connection: &Connection,
     token: Bytes,
 ) -> DispatchResult {
-    match process_token(store, runtime, connection, &token).await {
+    match process_token(broker, connection, &token).await? {
         Ok((reply, _)) => Ok(Some(vec![reply])),
         Err(SaslTokenError::AuthenticationFailed(_)) => {
             Err(CloseReason::AuthenticationFailed { response: Vec::new() })

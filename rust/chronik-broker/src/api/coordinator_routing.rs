@@ -49,11 +49,15 @@ impl Context {
 
     /// Describes the client to the node that its request is forwarded to.
     pub(super) fn forwarding_origin(&self) -> RequestOrigin {
-        let client = (!self.permissions.is_unrestricted()).then(|| ForwardedClient {
+        RequestOrigin { client_id: self.client_id.clone(), client: self.forwarded_client() }
+    }
+
+    /// Returns the client whose ACLs apply to a forwarded request, or `None` if it is unrestricted.
+    pub(super) fn forwarded_client(&self) -> Option<ForwardedClient> {
+        (!self.permissions.is_unrestricted()).then(|| ForwardedClient {
             principal: self.connection.auth.principal().to_owned(),
             address: self.connection.peer.ip(),
-        });
-        RequestOrigin { client_id: self.client_id.clone(), client }
+        })
     }
 
     /// Returns the coordinator partition for `name` if its coordinator is active on this node. Waits for a

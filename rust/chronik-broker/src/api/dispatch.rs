@@ -3,7 +3,6 @@
 use std::rc::Rc;
 
 use bytes::Bytes;
-use chronik_mutants::{Mutant, is_injected};
 use chronik_security::ANONYMOUS;
 use chronik_wire::api::ApiKey;
 use chronik_wire::codec::Reader;
@@ -19,11 +18,12 @@ use crate::api::limit_errors;
 use crate::api::parts::BrokerParts;
 use crate::api::permissions::Permissions;
 use crate::api::request::{Context, DispatchResult, is_read};
+use crate::api::revocation::{check_access, is_revocable};
 use crate::api::versions::apis_for_unsupported_version;
 use crate::state::connection::{CloseReason, Connection, RequestClass};
 use crate::state::counters::{BrokerCounters, increment};
 use crate::state::release::Release;
-use crate::state::runtime::{LocalFuture, timeout_at};
+use crate::state::runtime::LocalFuture;
 use crate::state::timeline::InFlightRequest;
 
 /// One row of the dispatch table: an API key and its handler. The supported versions are those of
@@ -135,7 +135,14 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
     increment(&broker.node.counters.requests);
     connection.wait_until_unmuted(&*broker.runtime).await;
     if connection.auth.expects_raw_token() {
-        return process_raw_token(&broker.node.credentials, &*broker.runtime, connection, frame).await;
+        return Box::pin(process_raw_token(&broker, connection, frame)).await;
+    }
+    // A client that re-authenticates is checked with its new credential.
+    if is_revocable(&broker, connection)
+        && let Some(api) =
+            api_of(&frame).filter(|api| !matches!(api, ApiKey::SaslHandshake | ApiKey::SaslAuthenticate))
+    {
+        check_access(&broker, connection, api).await?;
     }
     let write_order = match request_class(&frame) {
         RequestClass::Commit => Some(Rc::new(Some(connection.lock_write_order().await).into())),
@@ -161,12 +168,6 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
     };
     if !connection.auth.try_admit_request(header.api, arrived_ms) {
         return Err(CloseReason::NotAuthenticated(header.api));
-    }
-    let needs_access_check = !connection.is_authenticated()
-        || !Permissions::is_connection_unrestricted(&broker.node.access, connection);
-    if needs_access_check && !broker.node.membership.has_caught_up() {
-        // Boxed, so that this rare case does not enlarge the future of every request.
-        Box::pin(await_security_metadata(&broker, header.api)).await?;
     }
     let arrived_us = broker.runtime.now_us();
     let in_flight = begin_trace(&broker, connection, &header, arrived_us);
@@ -260,29 +261,14 @@ fn is_lookup_or_setup_api(api: ApiKey) -> bool {
         )
 }
 
-/// Waits until the node has applied all changes to users and ACLs from before its start. With older metadata
-/// it would admit a deleted user, and reject a new user with an error that clients do not retry.
-async fn await_security_metadata(broker: &BrokerParts, api: ApiKey) -> Result<(), CloseReason> {
-    if is_injected(Mutant::AuthorizedBeforeCatchingUp) {
-        return Ok(());
-    }
-    // A Produce request must not wait here, because the connection's next Produce could overtake it.
-    if api == ApiKey::Produce {
-        return Err(CloseReason::NotCaughtUp);
-    }
-    let deadline_ms = broker.runtime.now_ms() + broker.node.config.gate_cap_ms;
-    let registered =
-        timeout_at(&*broker.runtime, deadline_ms, broker.node.membership.startup.await_registration()).await;
-    let registered_offset = registered.flatten().ok_or(CloseReason::NotCaughtUp)?;
-    let has_caught_up =
-        broker.controller.await_image(deadline_ms, |image| image.offset >= registered_offset).await;
-    has_caught_up.ok_or(CloseReason::NotCaughtUp)
+fn api_of(frame: &Bytes) -> Option<ApiKey> {
+    frame.first_chunk().and_then(|key| ApiKey::from_i16(i16::from_be_bytes(*key)))
 }
 
 /// Returns how the I/O layer must order a request within its connection. A frame without a readable API key
 /// is [`RequestClass::Ordered`].
 pub(crate) fn request_class(frame: &Bytes) -> RequestClass {
-    match frame.first_chunk().and_then(|key| ApiKey::from_i16(i16::from_be_bytes(*key))) {
+    match api_of(frame) {
         Some(ApiKey::Produce) => RequestClass::Produce,
         // EndTxn is not among these, because its markers must follow the records of the earlier requests.
         Some(

@@ -26,6 +26,7 @@ mod read_forwarding;
 pub(crate) mod request;
 pub(crate) mod required_permissions;
 mod response_items;
+mod revocation;
 mod share_groups;
 mod stalled_node;
 mod topic_configs;

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use crate::api::fetch::session::FetchSessionCache;
 use crate::api::topic_configs::TopicConfigs;
+use crate::shard::access_lease::AccessLease;
 use crate::shard::admin::configs::ConfigAdmin;
 use crate::shard::admin::topics::TopicAdmin;
 use crate::shard::cluster::Cluster;
@@ -48,6 +49,8 @@ pub(crate) struct BrokerParts {
     pub(crate) cluster: Rc<Cluster>,
     /// Submits commands to the controller and passes the metadata read gate.
     pub(crate) controller: Rc<ControllerClient>,
+    /// Confirms that the node's users and ACLs are current.
+    pub(crate) access_lease: Rc<AccessLease>,
     /// Sends and serves requests about the state of replicas.
     pub(crate) replica_queries: Rc<ReplicaQueries>,
     /// Sends Kafka requests to other nodes.
@@ -148,6 +151,7 @@ impl BrokerParts {
         );
         let schemas = RegistryClient::new(context.clone(), Rc::clone(&controller), Rc::clone(&coordinators));
         BrokerParts {
+            access_lease: AccessLease::new(context.clone(), Rc::clone(&controller)),
             lookup: TopicLookup::new(Arc::clone(&node.metadata), Rc::clone(&controller)),
             topic_configs: TopicConfigs::default(),
             configs: ConfigAdmin::new(

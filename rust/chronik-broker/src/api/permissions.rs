@@ -80,6 +80,11 @@ impl Permissions {
         self.0.as_ref().map_or_else(Weak::new, |client| Arc::downgrade(&client.image))
     }
 
+    /// Whether the ACLs have not changed between two requests of a client.
+    pub(crate) fn has_same_acls(&self, other: &Permissions) -> bool {
+        self.0.as_ref().zip(other.0.as_ref()).is_none_or(|(one, other)| Arc::ptr_eq(&one.acls, &other.acls))
+    }
+
     /// Whether an operation on a resource is allowed. A denial is not logged.
     pub(crate) fn allows(&self, operation: Operation, kind: ResourceType, name: &str) -> bool {
         self.0.as_ref().is_none_or(|client| client.evaluate(operation, kind, name).is_ok())

@@ -96,13 +96,9 @@ impl Context {
         self.arrived_ms + limits::ADMIN_TIMEOUT_MS
     }
 
-    /// Returns the deadline at the metadata read gate for requests that describe the cluster. A partitioned
-    /// node must fail them quickly, or its clients never turn to the other nodes. Six peer timeouts are ample
-    /// for an election. A node that is only distant from the controller waits as long as any read.
+    /// Returns the deadline at the metadata read gate for requests that describe the cluster.
     pub(crate) fn metadata_gate_deadline(&self) -> GateDeadline {
-        let silence_ms = limits::METADATA_GATE_PEER_TIMEOUTS * self.broker.node.config.peer_timeout_ms;
-        let at_ms = self.gate_deadline_ms();
-        GateDeadline { at_ms, if_silent_ms: at_ms.min(self.arrived_ms + silence_ms) }
+        self.broker.node.config.metadata_gate_deadline(self.arrived_ms)
     }
 
     /// Returns the deadline at the read gate of a fetch that waits `wait_ms` for records. A replica that is cut off

@@ -1,6 +1,7 @@
 //! The middle layer: the components that run on one shard thread, and their background tasks. Each is
 //! constructed from a [`context::ShardContext`] or from some of its handles. It imports nothing from `api`.
 
+pub(crate) mod access_lease;
 pub(crate) mod admin;
 pub(crate) mod balancing;
 pub(crate) mod blocking;

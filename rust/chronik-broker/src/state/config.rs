@@ -4,12 +4,13 @@
 use std::sync::Arc;
 
 use chronik_metadata::{BrokerSettings, ClusterPolicy, Endpoint, MetaImage};
-use chronik_replica::{MemoryBudget, ReachedLimits};
+use chronik_replica::{GateDeadline, MemoryBudget, ReachedLimits};
 use chronik_security::SecurityProtocol;
 use chronik_sorted::SortedMap;
 use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 
+use crate::limits;
 use crate::state::interception::registry::Interceptions;
 use crate::state::producer_id_base::ProducerIdBase;
 use crate::state::subscriptions::Subscriptions;
@@ -106,6 +107,17 @@ impl BrokerConfig {
     /// `image`.
     pub(crate) fn settings(&self, image: &MetaImage) -> BrokerSettings {
         image.broker_settings(self.node, &self.broker_config)
+    }
+
+    /// Returns the deadline of a client's wait at the metadata read gate. A partitioned node must fail its requests quickly, or its
+    /// clients never turn to the other nodes. Six peer timeouts are ample for an election. A node that is only distant from the
+    /// controller waits as long as any read.
+    pub(crate) fn metadata_gate_deadline(&self, from_ms: u64) -> GateDeadline {
+        let silence_ms = limits::METADATA_GATE_PEER_TIMEOUTS * self.peer_timeout_ms;
+        GateDeadline {
+            at_ms: from_ms + self.gate_cap_ms,
+            if_silent_ms: from_ms + silence_ms.min(self.gate_cap_ms),
+        }
     }
 
     /// Returns the cluster settings that the operator has given this node.

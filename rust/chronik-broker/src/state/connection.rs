@@ -225,12 +225,13 @@ pub enum CloseReason {
     /// expired.
     #[error("{0} request without a valid SASL session; authenticate first")]
     NotAuthenticated(ApiKey),
-    /// The node cannot yet authenticate or authorize the client, because users and ACLs may have changed
-    /// while it was down.
-    #[error(
-        "this node has not caught up with the cluster's users and ACLs since it started; use another node"
-    )]
-    NotCaughtUp,
+    /// The node cannot authenticate or authorize the client, because users and ACLs may have changed without its knowledge.
+    /// Clients take every error code of authentication and authorization as final, but retry after a disconnect.
+    #[error("this node cannot confirm that its users and ACLs are current; use another node")]
+    AccessUnconfirmed,
+    /// The client's credential is gone, or it has lost a permission while its request waited.
+    #[error("the client's user, delegation token or permission has been revoked")]
+    AccessRevoked,
     /// The client has disconnected, so the request ended without a response. Its later requests still run.
     #[error("the client closed the connection")]
     Abandoned,

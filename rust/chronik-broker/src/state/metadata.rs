@@ -10,10 +10,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use chronik_log::Index;
 use chronik_metadata::{
-    Action, Command, CommandId, CommandReply, Controller, ItemError, MetaImage, old_rules,
+    Action, Command, CommandId, CommandReply, Controller, ItemError, MetaImage, ScramMechanism, old_rules,
 };
 use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::{StateMachine, StateMachineError};
+use chronik_security::StoredCredential;
+use chronik_sorted::SortedMap;
 use chronik_wire::batch::BatchView;
 use chronik_wire::level::Level;
 use chronik_wire::types::Offset;
@@ -25,6 +27,8 @@ use tokio::sync::watch;
 pub struct MetadataState {
     controller: Mutex<Controller>,
     image: watch::Sender<Arc<MetaImage>>,
+    /// For each SCRAM credential, the offset since which this node knows that it has existed without interruption.
+    credential_origins: Mutex<SortedMap<(String, ScramMechanism), Offset>>,
 }
 
 impl Default for MetadataState {
@@ -35,8 +39,14 @@ impl Default for MetadataState {
 
 impl From<Controller> for MetadataState {
     fn from(controller: Controller) -> Self {
-        let (image, _) = watch::channel(controller.image());
-        MetadataState { controller: Mutex::new(controller), image }
+        let image = controller.image();
+        let state = MetadataState {
+            controller: Mutex::new(controller),
+            image: watch::Sender::default(),
+            credential_origins: Mutex::default(),
+        };
+        state.publish(image, true);
+        state
     }
 }
 
@@ -59,6 +69,34 @@ impl MetadataState {
     /// Returns the reply that `command` would get if it were applied now, without changing anything.
     pub fn dry_run(&self, command: &Command) -> CommandReply {
         self.controller.lock().dry_run(&command.action)
+    }
+
+    /// Whether a credential that a client has used with the image at `used_at` has been deleted or has expired since, even if it
+    /// exists again. A new password is no deletion, so that running clients survive a rotation, as in Kafka.
+    pub(crate) fn is_revoked(&self, credential: &StoredCredential, used_at: Offset, wall_ms: i64) -> bool {
+        match credential {
+            StoredCredential::Password(keys) => {
+                let origins = self.credential_origins.lock();
+                keys.iter().any(|key| origins.get(key).is_none_or(|origin| *origin > used_at))
+            }
+            StoredCredential::Token(id) => {
+                self.image().delegation_tokens.get(id).is_none_or(|token| token.expires_at_ms <= wall_ms)
+            }
+        }
+    }
+
+    /// Replaces the image. A snapshot can hide a deletion, so a credential that it has changed counts as new.
+    fn publish(&self, image: Arc<MetaImage>, is_snapshot: bool) {
+        let (before, after) = (&self.image().scram_credentials, &image.scram_credentials);
+        if !Arc::ptr_eq(before, after) {
+            let mut origins = self.credential_origins.lock();
+            origins.retain(|key, _| {
+                after.get(key).is_some_and(|new| !is_snapshot || before.get(key) == Some(new))
+            });
+            let added: Vec<_> = after.keys().filter(|key| !origins.contains_key(*key)).cloned().collect();
+            origins.extend(added.into_iter().map(|key| (key, image.offset)));
+        }
+        self.image.send_replace(image);
     }
 
     /// Encodes the controller's state.
@@ -133,13 +171,9 @@ impl StateMachine for MetadataStateMachine {
         }
         let image = controller.image();
         drop(controller);
-        let before = self.state.image.send_replace(Arc::clone(&image));
-        assert!(
-            before.offset <= image.offset,
-            "metadata went from {} back to {}",
-            before.offset,
-            image.offset
-        );
+        let before = self.state.image().offset;
+        assert!(before <= image.offset, "metadata went from {before} back to {}", image.offset);
+        self.state.publish(image, false);
         Ok(())
     }
 
@@ -154,7 +188,7 @@ impl StateMachine for MetadataStateMachine {
         let image = restored.image();
         self.check_level(image.level).map_err(to_error)?;
         *self.state.controller.lock() = restored;
-        self.state.image.send_replace(image);
+        self.state.publish(image, true);
         Ok(())
     }
 }

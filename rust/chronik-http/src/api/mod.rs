@@ -24,6 +24,12 @@ pub(crate) fn accepts_schemas(path: &str) -> bool {
     matches!(path, "/api/records" | "/api/scan" | "/api/check-schemas")
 }
 
+/// Whether a route can return more than the state of the nodes and partitions.
+pub(crate) fn serves_data(path: &str) -> bool {
+    path.strip_prefix("/api/")
+        .is_some_and(|route| !matches!(route, "cluster" | "progress" | "topics" | "topic" | "configs"))
+}
+
 pub(crate) async fn handle_request(
     context: &RequestContext<'_>,
     request: &Request,

@@ -22,7 +22,7 @@ pub(super) struct Registry {
 impl Registry {
     pub(super) async fn read(context: &RequestContext<'_>) -> Result<Registry, HttpError> {
         let unavailable = || health::unavailable_error(context.state());
-        let access = SubjectAccess::for_client(context.state(), &context.client).ok_or_else(unavailable)?;
+        let access = SubjectAccess::for_client(context.state(), &context.client);
         let view = run_on_shard(context.node, async move |broker| {
             let deadline_ms = broker.schemas().deadline_in(limits::KAFKA_TIMEOUT_MS);
             broker.schemas().read(deadline_ms).await

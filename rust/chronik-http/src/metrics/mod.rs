@@ -36,7 +36,7 @@ pub(crate) async fn scrape(
         ));
     }
     let mut out = Exposition::default();
-    for context in nodes.iter().filter_map(|node| RequestContext::new(&**node, context.client.clone()).ok()) {
+    for context in nodes.iter().map(|node| context.at_node(&**node)) {
         out.node = context.node_id().0;
         counters::write(&mut out, context.node);
         registry::write(&mut out, context.state());

@@ -19,7 +19,7 @@ use tokio::time::{sleep, timeout};
 
 use self::observer::Observer;
 pub(crate) use self::workers::Workers;
-use crate::access::{Access, Peer};
+use crate::access::{Access, Peer, Purpose};
 use crate::body::BodyReader;
 use crate::budget::{Allowance, PortBudget};
 use crate::node::LocalNode;
@@ -89,7 +89,7 @@ impl<'a> Exchange<'a> {
 
     async fn identify(&self, access: &Access, peer: Peer<'_>) -> Result<ForwardedClient, HttpError> {
         origin::check_api_request(self.request, &access.hosts)?;
-        let client = access.identify(self.request, peer, self.node).await?;
+        let client = access.identify(self.request, peer, self.node, Purpose::Data).await?;
         self.observer.record_user(&client.principal);
         Ok(client)
     }

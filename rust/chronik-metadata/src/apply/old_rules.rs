@@ -1,7 +1,7 @@
 //! The rules under which earlier releases applied commands.
 //!
 //! A command must have the same result whenever its log is replayed. These rules therefore follow the level that the
-//! metadata had at that point of the log. A running cluster is at [`Level::OLDEST`] or above, where none of them applies.
+//! metadata had at that point of the log. None of them applies at [`Level::LATEST`].
 
 use chronik_wire::codec::DecodeError;
 use chronik_wire::level::Level;
@@ -38,4 +38,9 @@ pub(crate) fn elects_only_members(level: Level) -> bool {
 /// Whether the placement orders the brokers of each rank by their ids, instead of by their racks.
 pub(crate) fn orders_ranks_by_broker(level: Level) -> bool {
     level < Level::V7
+}
+
+/// Whether the delegation tokens of a user outlive its last SCRAM credential.
+pub(crate) fn keeps_tokens_of_deleted_users(level: Level) -> bool {
+    level < Level::V9
 }

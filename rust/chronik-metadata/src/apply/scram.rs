@@ -5,8 +5,10 @@ use std::sync::Arc;
 
 use chronik_wire::error_code::ErrorCode;
 
-use crate::command::{AlterScramCredentials, ScramCredential, ScramMechanism};
+use super::old_rules;
+use crate::command::{AlterScramCredentials, DelegationToken, ScramCredential, ScramMechanism};
 use crate::controller::ControllerState;
+use crate::image::MetaImage;
 use crate::limits;
 use crate::reply::ItemError;
 
@@ -47,7 +49,22 @@ fn alter_credential(
         }
         None => {
             Arc::make_mut(&mut state.image.scram_credentials).remove(&key);
+            if !old_rules::keeps_tokens_of_deleted_users(state.image.level) {
+                remove_tokens_if_user_is_deleted(&mut state.image, user);
+            }
         }
     }
     Ok(())
+}
+
+/// A user is deleted with its last credential. It also knows the secret of a token that it has requested for another owner.
+fn remove_tokens_if_user_is_deleted(image: &mut MetaImage, user: &str) {
+    let of_user = (user.to_owned(), ScramMechanism::MIN)..=(user.to_owned(), ScramMechanism::MAX);
+    let principal = format!("User:{user}");
+    let is_held = |token: &DelegationToken| token.owner == principal || token.requester == principal;
+    if image.scram_credentials.range(of_user).next().is_none()
+        && image.delegation_tokens.values().any(is_held)
+    {
+        Arc::make_mut(&mut image.delegation_tokens).retain(|_, token| !is_held(token));
+    }
 }

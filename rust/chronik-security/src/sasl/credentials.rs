@@ -1,6 +1,6 @@
 //! The interface through which the mechanisms look up users, tokens and the time.
 
-use chronik_metadata::{DelegationToken, ScramCredential};
+use chronik_metadata::{DelegationToken, ScramCredential, ScramMechanism};
 
 use super::{Mechanism, PasswordCache};
 use crate::secret::Secret;
@@ -24,4 +24,13 @@ pub trait Credentials {
     fn wall_ms(&self) -> i64;
     /// Returns the [`decoy_credential`](crate::decoy_credential) to use if the user does not exist.
     fn decoy_credential(&self, user: &str, mechanism: Mechanism) -> ScramCredential;
+}
+
+/// The entries of the cluster's metadata with which a client has authenticated. Its session ends with them.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum StoredCredential {
+    /// The user and mechanism of each SCRAM credential. PLAIN verifies a password against those of both mechanisms.
+    Password(Vec<(String, ScramMechanism)>),
+    /// The id of a delegation token.
+    Token(String),
 }

@@ -8,7 +8,7 @@ mod plain;
 pub(crate) mod scram;
 mod step;
 
-pub use self::credentials::Credentials;
+pub use self::credentials::{Credentials, StoredCredential};
 pub use self::mechanism::Mechanism;
 pub use self::password_cache::PasswordCache;
 pub use self::step::{AuthenticationError, SaslStep};
@@ -58,14 +58,28 @@ impl SaslExchange {
     pub fn expires_at_ms(&self) -> Option<i64> {
         match &self.0 {
             MechanismState::Plain => None,
-            MechanismState::Scram(exchange) => exchange.token_expires_at_ms,
+            MechanismState::Scram(exchange) => exchange.token.as_ref().map(|(_, at_ms)| *at_ms),
             MechanismState::Bearer(exchange) => exchange.expires_at_ms,
         }
     }
 
-    /// Whether the client has authenticated with a delegation token.
-    pub fn used_delegation_token(&self) -> bool {
-        matches!(&self.0, MechanismState::Scram(exchange) if exchange.token_expires_at_ms.is_some())
+    /// Returns what has authenticated `user` in this completed exchange, unless that is independent of the cluster's metadata.
+    pub fn stored_credential(&self, user: &str, credentials: &dyn Credentials) -> Option<StoredCredential> {
+        let mechanisms = match &self.0 {
+            MechanismState::Bearer(_) => return None,
+            MechanismState::Plain if credentials.plain_password(user).is_some() => return None,
+            MechanismState::Plain => vec![Mechanism::ScramSha256, Mechanism::ScramSha512],
+            MechanismState::Scram(ScramExchange { token: Some((id, _)), .. }) => {
+                return Some(StoredCredential::Token(id.clone()));
+            }
+            MechanismState::Scram(exchange) => vec![exchange.mechanism],
+        };
+        let existing = mechanisms
+            .into_iter()
+            .filter(|mechanism| credentials.scram_credential(user, *mechanism).is_some());
+        let keys = existing
+            .filter_map(|mechanism| Some((user.to_owned(), mechanism.scram_number()?.unsigned_abs())));
+        Some(StoredCredential::Password(keys.collect()))
     }
 }
 

@@ -154,12 +154,11 @@ impl ScramAlgorithms {
 /// The broker's side of one SCRAM exchange.
 #[derive(Debug)]
 pub(super) struct ScramExchange {
-    mechanism: Mechanism,
+    pub(super) mechanism: Mechanism,
     nonce: String,
     pending: Option<PendingChallenge>,
-    /// If the client has authenticated with a delegation token, the wall-clock time at which the token
-    /// expires.
-    pub(super) token_expires_at_ms: Option<i64>,
+    /// If the client has authenticated with a delegation token, its id and the wall-clock time at which it expires.
+    pub(super) token: Option<(String, i64)>,
 }
 
 /// The state that is kept between the challenge and the client's proof.
@@ -184,7 +183,7 @@ struct Account {
 
 impl ScramExchange {
     pub(super) fn new(mechanism: Mechanism, nonce: String) -> ScramExchange {
-        ScramExchange { mechanism, nonce, pending: None, token_expires_at_ms: None }
+        ScramExchange { mechanism, nonce, pending: None, token: None }
     }
 
     pub(super) fn step(
@@ -298,7 +297,7 @@ impl ScramExchange {
             return Err(invalid_proof());
         }
         let server_signature = hash.hmac(&keys.server_key, auth_message.as_bytes());
-        self.token_expires_at_ms = token_expires_at_ms;
+        self.token = token_expires_at_ms.map(|at_ms| (pending.name.clone(), at_ms));
         Ok(SaslStep::Done {
             user,
             final_message: format!("v={}", BASE64.encode(server_signature)).into_bytes(),

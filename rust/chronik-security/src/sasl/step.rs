@@ -18,6 +18,13 @@ pub enum AuthenticationError {
     InvalidToken(String),
 }
 
+impl AuthenticationError {
+    /// Whether the user is unknown or its password is wrong, which a later change of the users can correct.
+    pub fn is_wrong_password(&self) -> bool {
+        matches!(self, AuthenticationError::InvalidCredentials | AuthenticationError::InvalidProof(_))
+    }
+}
+
 /// The result of processing one SASL token from the client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SaslStep {

@@ -6,7 +6,7 @@ use chronik_metadata::{Action, CreateDelegationToken, DelegationToken, MetaImage
 use chronik_security::{DelegationKey, encode_token_id, hmac_digest};
 use chronik_wire::error_code::ErrorCode;
 
-use crate::api::admin::commit_and_propagate;
+use crate::api::admin::change_access;
 use crate::api::metadata_view::MetadataView;
 use crate::api::request::Context;
 use crate::state::runtime::timeout_at;
@@ -136,7 +136,7 @@ impl<'a> DelegationTokens<'a> {
     }
 
     async fn submit(&self, action: Action) -> Result<(), ErrorCode> {
-        let reply = commit_and_propagate(self.context, action).await;
+        let reply = change_access(self.context, action).await;
         let result = reply.and_then(|reply| reply.body.rejection().cloned().map_or(Ok(()), Err));
         result.map_err(|error| {
             // Delegation token responses have no error message field, so the message is logged instead.

@@ -21,13 +21,11 @@ pub struct SubjectAccess {
 }
 
 impl SubjectAccess {
-    /// Returns `None` if the client is subject to ACLs and the node has not caught up with the metadata since it
-    /// started.
-    pub fn for_client(node: &NodeState, client: &ForwardedClient) -> Option<SubjectAccess> {
+    /// The caller must have confirmed the node's ACLs with `Broker::confirm_access`, if they apply to the client.
+    pub fn for_client(node: &NodeState, client: &ForwardedClient) -> SubjectAccess {
         let connection = Connection::for_forwarded_request(Some(client.clone()));
         let permissions = Permissions::for_connection(&node.access, &connection, ApiKey::Metadata);
-        (permissions.is_unrestricted() || node.membership.has_caught_up())
-            .then(|| SubjectAccess { permissions, principal: client.principal.clone() })
+        SubjectAccess { permissions, principal: client.principal.clone() }
     }
 
     /// The access of the process that runs the node, which ACLs do not restrict.

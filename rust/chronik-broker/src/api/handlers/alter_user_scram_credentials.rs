@@ -1,7 +1,7 @@
 //! AlterUserScramCredentials (key 51), version 0.
 //!
 //! Any node accepts the request and passes it to the controller, which sets and deletes credentials
-//! independently for each user. The response is sent once every live node has applied the change. The request
+//! independently for each user. The response is sent once every node enforces the change. The request
 //! contains salted passwords. Only keys derived from them are stored, which can verify a password but cannot
 //! be used to authenticate.
 //!
@@ -17,7 +17,7 @@ use chronik_wire::messages::alter_user_scram_credentials::{
 };
 
 use super::{Context, HandlerResult};
-use crate::api::admin::commit_and_propagate;
+use crate::api::admin::change_access;
 use crate::shard::errors;
 use crate::shard::internal_rpc::controller::ControllerError;
 
@@ -111,7 +111,7 @@ async fn alter_credentials(
     changes: Vec<CredentialChange>,
 ) -> Result<Vec<Result<(), ItemError>>, ItemError> {
     let action = Action::AlterScramCredentials(AlterScramCredentials { changes });
-    match commit_and_propagate(context, action).await?.body {
+    match change_access(context, action).await?.body {
         ReplyBody::ScramCredentialsAltered(outcomes) => Ok(outcomes),
         other => Err(errors::to_item_error(&ControllerError::from_unexpected_reply(&other))),
     }

@@ -1,7 +1,7 @@
 //! CreateAcls (key 30), versions 1-3.
 //!
 //! Any node accepts the request and passes it to the controller. Each ACL succeeds or fails independently,
-//! and creating an ACL that already exists succeeds. The response is sent once every live node has applied
+//! and creating an ACL that already exists succeeds. The response is sent once every node enforces
 //! the change. An invalid ACL gets INVALID_REQUEST. If no authorizer is configured, every ACL gets
 //! SECURITY_DISABLED.
 //!
@@ -18,7 +18,7 @@ use chronik_wire::messages::create_acls::{
 
 use super::{Context, HandlerResult};
 use crate::api::admin::acls::{acl_code_from_wire, require_authorizer};
-use crate::api::admin::commit_and_propagate;
+use crate::api::admin::change_access;
 use crate::shard::errors;
 use crate::shard::internal_rpc::controller::ControllerError;
 
@@ -48,7 +48,7 @@ async fn create_acls(
     let mut results: Vec<_> = request.creations.iter().map(|creation| check_host(&creation.host)).collect();
     let valid = request.creations.into_iter().zip(&results).filter(|(_, result)| result.is_ok());
     let acls = valid.map(|(creation, _)| to_acl(creation)).collect();
-    let reply = commit_and_propagate(context, Action::CreateAcls { acls }).await?;
+    let reply = change_access(context, Action::CreateAcls { acls }).await?;
     match reply.body {
         ReplyBody::AclsCreated(outcomes) => {
             for (result, outcome) in results.iter_mut().filter(|result| result.is_ok()).zip(outcomes) {

@@ -9,11 +9,13 @@
 //! Tests: tests/delegation_tokens.rs, tests/broker/test_parity.py.
 
 use chronik_security::{ResourceType, USER};
+use chronik_wire::api::ApiKey;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::{CreateDelegationTokenRequest, CreateDelegationTokenResponse};
 
 use super::{Context, HandlerResult};
 use crate::api::admin::delegation_tokens::{DelegationTokens, split_principal};
+use crate::api::revocation::{check_access, is_revocable};
 
 pub(crate) async fn handle(
     context: Context,
@@ -33,6 +35,10 @@ pub(crate) async fn handle(
             ..Default::default()
         }
     });
+    // A user that was deleted before the commit must not learn the secret of a token that has outlived it.
+    if is_revocable(&context.broker, &context.connection) {
+        check_access(&context.broker, &context.connection, ApiKey::CreateDelegationToken).await?;
+    }
     (response.principal_type, response.principal_name) = split_principal(&owner);
     (response.token_requester_principal_type, response.token_requester_principal_name) =
         split_principal(requester);

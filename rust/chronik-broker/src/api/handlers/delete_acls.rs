@@ -1,7 +1,7 @@
 //! DeleteAcls (key 31), versions 1-3.
 //!
 //! Any node accepts the request and passes it to the controller, which deletes and returns the ACLs that
-//! match each filter. The response is sent once every live node has applied the change. A filter with an
+//! match each filter. The response is sent once every node enforces the change. A filter with an
 //! unknown resource type, pattern type, operation or permission type gets INVALID_REQUEST and does not affect
 //! the other filters. If no authorizer is configured, the error is SECURITY_DISABLED.
 //!
@@ -17,7 +17,7 @@ use chronik_wire::messages::delete_acls::{
 
 use super::{Context, HandlerResult};
 use crate::api::admin::acls::{RawAclFilter, acl_codes_to_wire, require_authorizer};
-use crate::api::admin::commit_and_propagate;
+use crate::api::admin::change_access;
 use crate::shard::errors;
 use crate::shard::internal_rpc::controller::ControllerError;
 
@@ -59,7 +59,7 @@ async fn delete_acls(context: &Context, filters: Vec<AclFilter>) -> Result<Vec<V
     if filters.is_empty() {
         return Ok(Vec::new());
     }
-    let reply = commit_and_propagate(context, Action::DeleteAcls { filters }).await?;
+    let reply = change_access(context, Action::DeleteAcls { filters }).await?;
     match reply.body {
         ReplyBody::AclsDeleted(removed) => Ok(removed),
         other => Err(errors::to_item_error(&ControllerError::from_unexpected_reply(&other))),

@@ -108,8 +108,9 @@ async fn check_health(context: &Context, check: HealthCheck, readmitted: NodeId)
         }
     };
     if let Some(problem) = problem {
-        response.health_problem =
-            problem.describe(&broker.node.image(), |topic| context.permissions.can_describe_topic(topic));
+        let are_acls_current = context.permissions.is_unrestricted() || broker.access_lease.is_valid();
+        let is_visible = |topic: &str| are_acls_current && context.permissions.can_describe_topic(topic);
+        response.health_problem = problem.describe(&broker.node.image(), is_visible);
     }
     response
 }

@@ -64,13 +64,15 @@ use chronik_metadata::MetaImage;
 use chronik_replica::{Charge, MemoryUse};
 use chronik_wire::api::ApiKey;
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::messages::fetch::{FetchRequest, FetchResponse};
+use chronik_wire::error_response::TopicNameOrId;
+use chronik_wire::messages::fetch::{FetchRequest, FetchResponse, FetchableTopicResponse};
 
 use super::{Context, HandlerResult};
 use crate::api::fetch::request::ActiveFetch;
 use crate::api::fetch::session::SessionKind;
 use crate::api::fetch::subscription::Subscription;
 use crate::api::interception::{finish_interception, intercept};
+use crate::api::revocation::is_revocable;
 use crate::limits;
 use crate::state::connection::CloseReason;
 use crate::state::counters::{add, increment};
@@ -106,7 +108,19 @@ pub(crate) async fn handle(mut context: Context, mut request: FetchRequest) -> H
     fetch.inject_errors(&faults, true);
     fetch.update_timeline();
     let delivery = finish_interception(&fetch.context, &faults);
+    let revocable =
+        is_revocable(&fetch.context.broker, &fetch.context.connection).then(|| fetch.context.clone());
     let response = fetch.into_response(session);
+    if let Some(context) = revocable {
+        let has_records =
+            |topic: &&FetchableTopicResponse| topic.partitions.iter().any(|data| !data.records.is_empty());
+        let name = |topic: &FetchableTopicResponse| {
+            TopicNameOrId::new(topic.topic.is_empty(), &topic.topic, topic.topic_id)
+        };
+        context
+            .check_delivery(ApiKey::Fetch, response.responses.iter().filter(has_records).map(name))
+            .await?;
+    }
     delivery.map(|()| Some(response))
 }
 

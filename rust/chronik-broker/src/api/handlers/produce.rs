@@ -373,6 +373,7 @@ fn route(
         batch: batch.freeze(),
         acks: options.acks,
         connection: context.connection.id,
+        client: context.forwarded_client(),
         order: options
             .links_forwarded_batches
             .then(|| forwarded_order(incarnation, context.connection.id, position)),

@@ -20,10 +20,7 @@ pub(crate) async fn handle(
     context: Context,
     request: SaslAuthenticateRequest,
 ) -> HandlerResult<SaslAuthenticateResponse> {
-    let broker = &context.broker;
-    let result =
-        process_token(&broker.node.credentials, &*broker.runtime, &context.connection, &request.auth_bytes)
-            .await;
+    let result = process_token(&context.broker, &context.connection, &request.auth_bytes).await?;
     let error_response = |error_code, message: String| SaslAuthenticateResponse {
         error_code,
         error_message: Some(message),

@@ -25,6 +25,7 @@ use std::task::Poll;
 use chronik_coordinator::share::{AcquireMode, AcquireRequest, AcquiredRange};
 use chronik_replica::{GateDeadline, Watch};
 use chronik_sorted::SortedMap;
+use chronik_wire::api::ApiKey;
 use chronik_wire::codec::Records;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::TopicNameOrId;
@@ -137,7 +138,15 @@ pub(crate) async fn handle(
         context.broker.node.share.close_session(&member, None);
     }
     let acknowledgements = acknowledged.into_iter().zip(codes).collect();
-    Ok(Some(build_response(&context, &member, parts?, acknowledgements, plan.opened_session.is_some())))
+    let response = build_response(&context, &member, parts?, acknowledgements, plan.opened_session.is_some());
+    let delivered = response
+        .responses
+        .iter()
+        .filter(|topic| topic.partitions.iter().any(|data| !data.records.is_empty()));
+    context
+        .check_delivery(ApiKey::ShareFetch, delivered.map(|topic| TopicNameOrId::Id(topic.topic_id)))
+        .await?;
+    Ok(Some(response))
 }
 
 fn wait_deadline_ms(context: &Context, request: &ShareFetchRequest) -> u64 {

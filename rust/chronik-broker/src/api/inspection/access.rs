@@ -14,7 +14,7 @@ use crate::state::internal_rpc::message::ForwardedClient;
 use crate::state::node_state::NodeState;
 
 /// Validates the single message of a PLAIN or OAUTHBEARER exchange, as a listener with these settings would.
-/// Returns the principal as `User:name`.
+/// Returns the principal as `User:name`, and whether its credential is stored in the metadata.
 ///
 /// # Errors
 /// The credentials are invalid, or the mechanism requires several messages.
@@ -23,10 +23,13 @@ pub fn authenticate(
     settings: &Arc<SaslSettings>,
     (mechanism, token): (Mechanism, &[u8]),
     wall_ms: i64,
-) -> Result<String, AuthenticationError> {
+) -> Result<(String, bool), AuthenticationError> {
     let credentials = node.credentials.for_listener(Some(settings), wall_ms);
-    match SaslExchange::new(mechanism, String::new()).step(token, &credentials)? {
-        SaslStep::Done { user, .. } => Ok(format!("{USER}{user}")),
+    let mut exchange = SaslExchange::new(mechanism, String::new());
+    match exchange.step(token, &credentials)? {
+        SaslStep::Done { user, .. } => {
+            Ok((format!("{USER}{user}"), exchange.stored_credential(&user, &credentials).is_some()))
+        }
         SaslStep::ErrorChallenge(_, error) => Err(error),
         SaslStep::Challenge(_) => Err(AuthenticationError::Malformed(
             "Authentication failed: the mechanism requires several messages",
@@ -35,18 +38,14 @@ pub fn authenticate(
 }
 
 /// Decides which resources one client may see, by its Describe permissions.
+#[derive(Clone)]
 pub struct Visibility(Permissions);
 
 impl Visibility {
-    /// Returns `None` if the client is subject to ACLs and the node has not caught up with the metadata since
-    /// it started.
-    pub fn for_client(node: &NodeState, client: &ForwardedClient) -> Option<Visibility> {
-        let permissions = Permissions::for_connection(
-            &node.access,
-            &Connection::for_forwarded_request(Some(client.clone())),
-            ApiKey::Metadata,
-        );
-        (permissions.is_unrestricted() || node.membership.has_caught_up()).then_some(Visibility(permissions))
+    /// The caller must have confirmed the node's ACLs with `Broker::confirm_access`, if they apply to the client.
+    pub fn for_client(node: &NodeState, client: &ForwardedClient) -> Visibility {
+        let connection = Connection::for_forwarded_request(Some(client.clone()));
+        Visibility(Permissions::for_connection(&node.access, &connection, ApiKey::Metadata))
     }
 
     /// Whether the client may describe a topic.

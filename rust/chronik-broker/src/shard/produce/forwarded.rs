@@ -25,7 +25,7 @@ use crate::state::batch_streams::StreamPosition;
 use crate::state::fences::requester::Requester;
 use crate::state::fences::subject::hash_of;
 use crate::state::internal_rpc::calls::CallResponse;
-use crate::state::internal_rpc::message::ForwardedOrder;
+use crate::state::internal_rpc::message::{ForwardedClient, ForwardedOrder};
 use crate::state::runtime::LocalFuture;
 
 /// The Produce version that is used for forwarding. It identifies topics by id.
@@ -45,6 +45,8 @@ pub(crate) struct BatchToForward {
     pub(crate) acks: Acks,
     /// The id of the client's connection.
     pub(crate) connection: u64,
+    /// The client whose ACLs the leader checks again, unless it is unrestricted.
+    pub(crate) client: Option<ForwardedClient>,
     /// `None` at cluster level 8.
     pub(crate) order: Option<ForwardedOrder>,
 }
@@ -77,7 +79,7 @@ impl BatchToForward {
         now_ms: u64,
         deadline_ms: u64,
     ) -> Option<ForwardedProduce> {
-        let BatchToForward { key, topic, transaction, batch, acks, connection, order } = self;
+        let BatchToForward { key, topic, transaction, batch, acks, connection, client, order } = self;
         // Batches keep their order across the client's connections. Transactional ones may wait for their verification, so
         // the leader orders them by connection, and the batches of other clients can pass.
         let requester =
@@ -101,7 +103,7 @@ impl BatchToForward {
         let frame = peer_requests::encode_request_frame(version, None, &request)?;
         let response = peers.call_with_frame(
             Callee::LeaderOnce(Leader::of(key, leader), requester),
-            None,
+            client,
             order,
             frame,
             deadline_ms,

@@ -7,6 +7,7 @@ use chronik_metadata::{DelegationToken, MetaImage, ScramCredential};
 use chronik_security::{
     Credentials, DelegationKey, Mechanism, PasswordCache, SaslSettings, Secret, TokenRules, decoy_credential,
 };
+use chronik_wire::types::Offset;
 
 use crate::state::config::BrokerConfig;
 use crate::state::metadata::MetadataState;
@@ -60,6 +61,11 @@ pub(crate) struct ClusterCredentials {
 }
 
 impl ClusterCredentials {
+    /// Returns the offset of the metadata that the credentials come from.
+    pub(crate) fn offset(&self) -> Offset {
+        self.image.offset
+    }
+
     fn is_enabled(&self, mechanism: Mechanism) -> bool {
         self.settings.as_ref().is_some_and(|settings| settings.mechanisms.contains(&mechanism))
     }

@@ -6,11 +6,15 @@ use std::sync::{Arc, OnceLock};
 
 use chronik_security::{
     ANONYMOUS, AclRequester, AuthenticationError, Credentials, Mechanism, SaslExchange, SaslSettings,
-    SaslStep, USER,
+    SaslStep, StoredCredential, USER,
 };
 use chronik_wire::api::ApiKey;
 use chronik_wire::error_code::ErrorCode;
+use chronik_wire::types::Offset;
 use parking_lot::Mutex;
+
+use super::credentials::ClusterCredentials;
+use crate::state::metadata::MetadataState;
 
 /// The first version of SaslHandshake after which SASL tokens are wrapped in SaslAuthenticate requests.
 const SASL_AUTHENTICATE_FROM: i16 = 1;
@@ -43,6 +47,11 @@ pub(crate) struct AuthenticationState {
     has_failed: AtomicBool,
     /// Whether the client has authenticated with a delegation token.
     used_delegation_token: AtomicBool,
+    /// What the client last authenticated with, if that is in the metadata, and the offset of that metadata.
+    stored_credential: Mutex<Option<(StoredCredential, Offset)>>,
+    /// Whether the node could not confirm its users and ACLs for some request. The later requests are rejected too, so that
+    /// none takes the place of an earlier one.
+    is_unconfirmed: AtomicBool,
 }
 
 #[derive(Debug)]
@@ -80,6 +89,22 @@ impl AuthenticationState {
     /// delegation token, so that one token cannot be used to obtain another.
     pub(crate) fn may_request_delegation_tokens(&self) -> bool {
         self.principal.get().is_some() && !self.used_delegation_token.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn has_stored_credential(&self) -> bool {
+        self.settings.is_some() && self.stored_credential.lock().is_some()
+    }
+
+    pub(crate) fn is_revoked(&self, metadata: &MetadataState, wall_ms: i64) -> bool {
+        let stored = self.stored_credential.lock();
+        stored
+            .as_ref()
+            .is_some_and(|(credential, used_at)| metadata.is_revoked(credential, *used_at, wall_ms))
+    }
+
+    /// Records the result of confirming the node's users and ACLs. Returns false if that has ever failed on this connection.
+    pub(crate) fn record_confirmation(&self, is_confirmed: bool) -> bool {
+        !self.is_unconfirmed.fetch_or(!is_confirmed, Ordering::Relaxed) && is_confirmed
     }
 
     pub(crate) fn settings(&self) -> Option<&Arc<SaslSettings>> {
@@ -174,7 +199,7 @@ impl AuthenticationState {
     pub(crate) fn process_token(
         &self,
         token: &[u8],
-        credentials: &dyn Credentials,
+        credentials: &ClusterCredentials,
         now_ms: u64,
     ) -> Result<(SaslStep, u64), SaslTokenError> {
         let mut pending = self.pending.lock();
@@ -186,7 +211,12 @@ impl AuthenticationState {
             return Err(if self.is_complete() { error } else { self.mark_failed(error) });
         };
         let step = exchange.step(token, credentials);
-        self.used_delegation_token.fetch_or(exchange.used_delegation_token(), Ordering::Relaxed);
+        if let Ok(SaslStep::Done { user, .. }) = &step {
+            let stored = exchange.stored_credential(user, credentials);
+            self.used_delegation_token
+                .fetch_or(matches!(stored, Some(StoredCredential::Token(_))), Ordering::Relaxed);
+            *self.stored_credential.lock() = stored.map(|stored| (stored, credentials.offset()));
+        }
         let remaining_ms = exchange.expires_at_ms().map(|at_ms| at_ms.saturating_sub(credentials.wall_ms()));
         if !matches!(step, Ok(SaslStep::Challenge(_) | SaslStep::ErrorChallenge(..))) {
             *pending = None;

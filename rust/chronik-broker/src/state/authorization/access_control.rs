@@ -19,6 +19,16 @@ impl AccessControl {
         AccessControl { authorizer: Authorizer::new(config), audit: AuditLog::default(), metadata }
     }
 
+    /// Whether a client's access depends on the metadata: ACLs apply to it, or its credential is stored there.
+    pub fn depends_on_metadata(&self, principal: &str, has_stored_credential: bool) -> bool {
+        has_stored_credential || !self.authorizer.is_unrestricted(principal)
+    }
+
+    /// Whether a client may inspect and repair the cluster through a node that cannot confirm its users and ACLs.
+    pub fn may_repair(&self, principal: &str) -> bool {
+        self.authorizer.is_super_user(principal)
+    }
+
     /// Describes which clients the cluster's ACLs restrict, for the startup log; `None` if there are no ACLs.
     pub fn acl_scope_summary(&self) -> Option<String> {
         self.authorizer.acl_scope_summary(&self.metadata.image().acls)

@@ -52,6 +52,10 @@ impl Authorizer {
         !self.is_enabled || self.super_users.contains(principal)
     }
 
+    pub(crate) fn is_super_user(&self, principal: &str) -> bool {
+        self.super_users.contains(principal)
+    }
+
     /// Whether an ACL decision grants access, taking `allow.everyone.if.no.acl.found` into account.
     pub(crate) fn allows(&self, decision: AclDecision<'_>) -> bool {
         matches!(decision, AclDecision::Allowed(_))
