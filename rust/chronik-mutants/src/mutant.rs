@@ -497,6 +497,8 @@ impl Mutant {
                 | Mutant::VoteNotReplayed
                 | Mutant::PayloadsUnverified
                 | Mutant::ProducesOvertake
+                | Mutant::RevocationSkipsLeases
+                | Mutant::DeletionIgnoresReplicas
                 | Mutant::BatchFollowsFailedOne
                 | Mutant::ForwardedBatchUnlinked
                 | Mutant::LostCallUnnoticed

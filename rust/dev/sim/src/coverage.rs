@@ -124,6 +124,8 @@ observed_paths! {
     journals_replayed: "records that a crash removed from segments are restored from the journal",
     journals_failed: "a disk fault hits the journal or its checkpoint",
     users_changed: "a password or an ACL changes",
+    revocations_probed: "every node is tried after a revocation",
+    deletions_probed: "every node is tried after the deletion of a topic",
     logins_refused: "authentication fails",
     writes_refused: "an unauthorized write is rejected",
     writes_of_users_read: "a user's record is compared with the rejected writes",

@@ -15,7 +15,8 @@ const REPORTED_PER_RULE_MAX: usize = 20;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
     /// The name of the rule: one of the history checker's, or "invariant", "complaint" (detected by a client),
-    /// "endless-request", "memory", "stale-table", "liveness", "convergence", "divergence", "panic", or one that
+    /// "endless-request", "memory", "stale-table", "revoked-access", "deleted-topic",
+    /// "liveness", "convergence", "divergence", "panic", or one that
     /// protects applications: "out-of-sequence", "fatal-error", "slow-recovery", "lost-partitions", "stuck-consumer" or
     /// "undelivered".
     pub rule: String,

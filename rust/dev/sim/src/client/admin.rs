@@ -7,7 +7,9 @@ use chronik_history::{
     Call, Consistency, CreateArgs, CreateResult, DeleteArgs, EARLIEST, Event, ListArgs, ListResult, MetaArgs,
     MetaResult, Operation, Status, Text,
 };
+use chronik_wire::batch::BatchBuilder;
 use chronik_wire::error_code::ErrorCode;
+use chronik_wire::level::Level;
 use chronik_wire::messages::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
 use chronik_wire::messages::delete_records::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic,
@@ -20,8 +22,9 @@ use chronik_wire::types::{NodeId, TopicId};
 
 use super::batches::ValueGenerator;
 use super::copiers::{COPIES_PARTITIONS, COPIES_TOPIC};
+use super::join_all::join_all;
 use super::leader_cache::LeaderCache;
-use super::requests::METADATA_VERSION;
+use super::requests::{METADATA_VERSION, PRODUCE_VERSION, build_fetch_request, build_produce_request};
 use super::table::TABLE_TOPIC;
 use super::users::GUARDED_TOPIC;
 use super::{Client, TopicPartition, Workload, producer};
@@ -30,8 +33,11 @@ use crate::random::Random;
 
 const CREATE_VERSION: i16 = 7;
 const DELETE_VERSION: i16 = 6;
+const FETCH_BY_ID_VERSION: i16 = 16;
 const DELETE_RECORDS_VERSION: i16 = 2;
 const TIMEOUT_MS: i32 = 5_000;
+/// The most attempts to delete the churned topic, before its client tries to create it again.
+const DELETE_ATTEMPTS_MAX: u64 = 4;
 /// Only closed segments are compacted, so those of the table must fill within a schedule.
 const TABLE_SEGMENT_BYTES_MAX: u64 = 2_000;
 
@@ -161,14 +167,18 @@ fn topic_configs(plan: &ClusterPlan) -> TopicConfigs {
 }
 
 /// Repeatedly creates a topic, writes and reads a few batches, and deletes the topic. After each creation and
-/// deletion it requests the topic's metadata from a random node.
+/// deletion it requests the topic's metadata from a random node. Once the topic is gone or its name is in use again, it tries the
+/// old topic at every node.
 pub(super) async fn churn_topic(client: Client) {
     let name: Rc<str> = Rc::from(CHURNED_TOPIC);
     let writer = Client::new(&client.workload, "churn-writer", None, client.random.fork(1));
     let mut values = ValueGenerator::default();
-    let replicas = client.workload.bootstrap_node_count() as i32;
+    let replicas =
+        client.workload.cluster.replication_factor.unwrap_or(client.workload.bootstrap_node_count() as i32);
     let admin = Admin { client };
     let client = &admin.client;
+    // The last topic, unless it is known to be gone or may have been deleted at cluster level 8.
+    let mut unprobed = None;
     while !client.is_closing() {
         let Ok(id) = admin.create_topic(client.random_node(), &name, 1, replicas, &[]).await else {
             // The topic may exist from an earlier attempt whose response was lost.
@@ -178,6 +188,7 @@ pub(super) async fn churn_topic(client: Client) {
             client.back_off().await;
             continue;
         };
+        admin.probe_deleted_topic(unprobed.take()).await;
         admin.query_and_record_metadata(client.random_node(), &name, id).await;
         // Limit the rate: thousands of recreations would cost time and find no more bugs than dozens.
         client.long_pause().await;
@@ -188,8 +199,10 @@ pub(super) async fn churn_topic(client: Client) {
             // The response is recorded in the history, where the checker validates it.
             let _ = client.fetch(&partition, client.random_node(), (end - 1).max(0), 0, "").await;
         }
-        for _ in 0..20 {
+        unprobed = admin.has_latest_level().then(|| partition.clone());
+        for _ in 0..client.random.between(1, DELETE_ATTEMPTS_MAX) {
             if admin.delete_topic(client.random_node(), id).await {
+                admin.probe_deleted_topic(unprobed.take()).await;
                 admin.query_and_record_metadata(client.random_node(), &name, id).await;
                 // Fetch from the deleted topic, like a client that is unaware of the deletion.
                 let _ = client.fetch(&partition, client.random_node(), 0, 0, "").await;
@@ -242,6 +255,42 @@ struct Admin {
 }
 
 impl Admin {
+    fn has_latest_level(&self) -> bool {
+        let watch = self.client.workload.env.replica_watch.borrow();
+        self.client.workload.known_nodes().iter().all(|node| watch.level(*node) == Some(Level::LATEST))
+    }
+
+    /// Reports each node that still serves a read of a deleted topic, or acknowledges a write to it.
+    async fn probe_deleted_topic(&self, partition: Option<TopicPartition>) {
+        let (Some(partition), client) = (&partition, &self.client) else { return };
+        client.workload.observations.record_rare_path("deletions_probed");
+        let batch = BatchBuilder::new().record(0, None, Some(b"after the deletion"));
+        let (write, read) =
+            (build_produce_request(partition, batch, TIMEOUT_MS), build_fetch_request(partition, 0, 0, ""));
+        let probe = async |node: NodeId| {
+            let is_read =
+                client.send_request(node, false, FETCH_BY_ID_VERSION, &read).await.is_ok_and(|response| {
+                    response
+                        .responses
+                        .iter()
+                        .flat_map(|topic| &topic.partitions)
+                        .any(|data| data.error_code.is_none())
+                });
+            let is_written = (client.send_request(node, false, PRODUCE_VERSION, &write).await)
+                .is_ok_and(|response| response.responses[0].partition_responses[0].error_code.is_none());
+            if is_read || is_written {
+                client.report(
+                    "deleted-topic",
+                    Vec::new(),
+                    &format!("node {node} still serves {}", partition.key),
+                );
+            }
+        };
+        let mut probes: Vec<_> =
+            client.workload.known_nodes().iter().map(|node| Box::pin(probe(*node))).collect();
+        join_all(&mut probes).await;
+    }
+
     async fn create_topic(
         &self,
         node: NodeId,

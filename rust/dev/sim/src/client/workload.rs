@@ -22,7 +22,7 @@ use super::{
     readers, schemas, sessions, share_consumer, unclean_elections, wide,
 };
 use crate::environment::Environment;
-use crate::plan::{Plan, WorkloadPlan};
+use crate::plan::{ClusterPlan, Plan, WorkloadPlan};
 use crate::random::Random;
 
 /// Number of idle partitions per producer that writes to them.
@@ -32,12 +32,14 @@ const IDLE_PARTITIONS_PER_WRITER: usize = 6;
 pub(crate) struct Workload {
     pub(super) env: Rc<Environment>,
     pub(super) plan: WorkloadPlan,
+    pub(super) cluster: ClusterPlan,
     pub(super) size_limits: SizeLimits,
     pub(crate) observations: Observations,
     /// The nodes that clients know at the start.
     bootstrap_nodes: Vec<NodeId>,
     /// The bootstrap nodes, plus the nodes learned from Metadata responses.
     known_nodes: RefCell<Vec<NodeId>>,
+    seed: u64,
     closing: Cell<bool>,
     /// Number of clients that are still running.
     active_clients: Cell<usize>,
@@ -52,10 +54,12 @@ impl Workload {
         Rc::new(Workload {
             env: Rc::clone(env),
             plan: plan.workload.clone(),
+            cluster: plan.cluster.clone(),
             size_limits: SizeLimits::of(plan),
             observations: Observations::new(env, &plan.cluster),
             known_nodes: RefCell::new(bootstrap_nodes.clone()),
             bootstrap_nodes,
+            seed: plan.seed,
             closing: Cell::new(false),
             active_clients: Cell::new(0),
             restore_count: Cell::new(0),
@@ -176,12 +180,16 @@ impl Workload {
         for guarded in
             topics.iter().filter(|topic| topic.is_for_sasl_users()).flat_map(Topic::topic_partitions)
         {
-            let writes = UserWrites::new(guarded, partitions[0].clone());
+            let writes = UserWrites::new(guarded.clone(), partitions[0].clone());
             for user in User::ALL {
                 self.spawn_client(users::run_user(client("user", None), user, Rc::clone(&writes)));
             }
             self.spawn_client(users::churn_password_and_acls(client("operator", None)));
             self.spawn_client(users::audit_user_writes(client("user-reader", None), writes));
+            // This client takes no number, so that the other clients of a saved plan keep their random choices.
+            let name = format!("revoker{}", self.restore_count.get());
+            let revoker = Client::new(self, &name, None, Random::new(self.seed ^ self.restore_count.get()));
+            self.spawn_client(users::revoke_and_probe(revoker, guarded));
         }
         for _ in 0..self.plan.registry_clients {
             self.spawn_client(schemas::use_registry(client("registry-client", None)));

@@ -22,7 +22,11 @@ pub(super) fn describe_unfinished_work(servers: &Servers, now_us: u64) -> Option
             return Some(format!("{key:?}: {text}; {}", describe_replicas(servers, key)));
         }
     }
-    describe_imbalance(servers, &image)
+    // A deletion that needs a lost disk waits for an operator too.
+    let pending = image.deletions.keys().next().filter(|_| !servers.is_any_disk_lost());
+    pending
+        .map(|name| format!("the deletion of {name} is still pending"))
+        .or_else(|| describe_imbalance(servers, &image))
 }
 
 /// Describes what the balancing of the plan has left undone. A corrupt disk may prevent it.

@@ -6,8 +6,11 @@
 //! - A user who never had a permission is always rejected.
 //! - A user who always had a permission is never rejected, because real clients do not retry authorization
 //!   errors.
+//!
+//! `revocations` checks that access ends.
 
 mod operator;
+mod revocations;
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -21,6 +24,7 @@ use chronik_wire::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
 use chronik_wire::types::NodeId;
 
 pub(crate) use self::operator::{churn_password_and_acls, create_users};
+pub(super) use self::revocations::revoke_and_probe;
 use super::connection::Connections;
 use super::requests::{self, FETCH_VERSIONS, PRODUCE_VERSION_TRANSACTION_V1};
 use super::{Client, REQUEST_TIMEOUT_US, TopicPartition};
@@ -45,6 +49,10 @@ pub(super) enum User {
 
 impl User {
     pub(super) const ALL: [User; 3] = [User::Steady, User::Changing, User::Guest];
+
+    fn name(self) -> String {
+        format!("{self:?}")
+    }
 }
 
 /// The partitions that users write to, and the values that were rejected or stored.
@@ -126,7 +134,8 @@ impl UserSession<'_> {
         }
         // No user may create ACLs. If this request took effect, the guest's writes would succeed and be
         // reported.
-        self.send_request(operator::ACLS_VERSION, &operator::create_write_acl_request(User::Guest)).await?;
+        self.send_request(operator::ACLS_VERSION, &operator::create_write_acl_request(&User::Guest.name()))
+            .await?;
         for _ in 0..client.random.below(SESSION_WRITES_MAX) {
             self.write(writes).await?;
             client.back_off().await;

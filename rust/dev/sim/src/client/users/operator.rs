@@ -4,6 +4,7 @@ use std::rc::Rc;
 
 use chronik_broker::security::{ITERATIONS, Mechanism, Operation, ResourceType, salted_password};
 use chronik_metadata::acl_kinds::LITERAL;
+use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::alter_user_scram_credentials::{
     ScramCredentialDeletion, ScramCredentialUpsertion,
 };
@@ -29,11 +30,11 @@ pub(crate) async fn create_users(workload: Rc<Workload>, random: Random) {
         return;
     }
     let client = Client::new(&workload, "operator", None, random);
-    while !grant_write(&client, User::Steady).await {
+    while !grant_write(&client, &User::Steady.name()).await {
         client.back_off().await;
     }
     for user in User::ALL {
-        while !set_password(&client, user, Some(PASSWORD)).await {
+        while !set_password(&client, &user.name(), Some(PASSWORD)).await {
             client.back_off().await;
         }
     }
@@ -47,13 +48,14 @@ pub(crate) async fn create_users(workload: Rc<Workload>, random: Random) {
 
 /// Repeatedly changes the password and the write permission of `User::Changing`.
 pub(crate) async fn churn_password_and_acls(client: Client) {
+    let user = &User::Changing.name();
     while !client.is_closing() {
         let is_done = match client.random.below(10) {
-            0 => set_password(&client, User::Changing, None).await,
-            1 => set_password(&client, User::Changing, Some("another")).await,
-            2..6 => set_password(&client, User::Changing, Some(PASSWORD)).await,
-            6..8 => grant_write(&client, User::Changing).await,
-            _ => revoke_write(&client, User::Changing).await,
+            0 => set_password(&client, user, None).await,
+            1 => set_password(&client, user, Some("another")).await,
+            2..6 => set_password(&client, user, Some(PASSWORD)).await,
+            6..8 => grant_write(&client, user).await,
+            _ => revoke_write(&client, user).await,
         };
         if is_done {
             client.workload.observations.record_rare_path("users_changed");
@@ -63,12 +65,12 @@ pub(crate) async fn churn_password_and_acls(client: Client) {
 }
 
 /// Builds the CreateAcls request that allows `user` to write to the guarded topic.
-pub(super) fn create_write_acl_request(user: User) -> CreateAclsRequest {
+pub(super) fn create_write_acl_request(user: &str) -> CreateAclsRequest {
     let creation = AclCreation {
         resource_type: ResourceType::Topic as i8,
         resource_name: GUARDED_TOPIC.to_owned(),
         resource_pattern_type: LITERAL as i8,
-        principal: format!("User:{user:?}"),
+        principal: format!("User:{user}"),
         host: "*".to_owned(),
         operation: Operation::Write as i8,
         permission_type: ALLOW,
@@ -76,17 +78,17 @@ pub(super) fn create_write_acl_request(user: User) -> CreateAclsRequest {
     CreateAclsRequest { creations: vec![creation] }
 }
 
-async fn grant_write(client: &Client, user: User) -> bool {
+pub(super) async fn grant_write(client: &Client, user: &str) -> bool {
     let response =
         client.send_request(client.random_node(), false, ACLS_VERSION, &create_write_acl_request(user)).await;
     matches!(response, Ok(response) if response.results[0].error_code.is_none())
 }
 
-async fn revoke_write(client: &Client, user: User) -> bool {
+pub(super) async fn revoke_write(client: &Client, user: &str) -> bool {
     let filters = vec![DeleteAclsFilter {
         resource_type_filter: ANY,
         pattern_type_filter: ANY,
-        principal_filter: Some(format!("User:{user:?}")),
+        principal_filter: Some(format!("User:{user}")),
         operation: ANY,
         permission_type: ANY,
         ..Default::default()
@@ -96,8 +98,8 @@ async fn revoke_write(client: &Client, user: User) -> bool {
     matches!(response, Ok(response) if response.filter_results[0].error_code.is_none())
 }
 
-async fn set_password(client: &Client, user: User, password: Option<&str>) -> bool {
-    let (name, mechanism, iterations) = (format!("{user:?}"), SCRAM_SHA_256, *ITERATIONS.start());
+pub(super) async fn set_password(client: &Client, user: &str, password: Option<&str>) -> bool {
+    let (name, mechanism, iterations) = (user.to_owned(), SCRAM_SHA_256, *ITERATIONS.start());
     let mut request = AlterUserScramCredentialsRequest::default();
     match password {
         None => request.deletions.push(ScramCredentialDeletion { name, mechanism }),
@@ -110,7 +112,8 @@ async fn set_password(client: &Client, user: User, password: Option<&str>) -> bo
         }),
     }
     let response = client.send_request(client.random_node(), false, 0, &request).await;
-    matches!(response, Ok(response) if response.results[0].error_code.is_none())
+    let is_done = |code| matches!(code, ErrorCode::NONE | ErrorCode::RESOURCE_NOT_FOUND);
+    response.is_ok_and(|response| is_done(response.results[0].error_code))
 }
 
 async fn has_all_users(client: &Client, node: NodeId) -> bool {
