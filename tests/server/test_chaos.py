@@ -10,6 +10,7 @@ import pytest
 import chronik
 from chronik.testing import Connection, wait_for
 from tests.tools.chaos import reassignments
+from tests.tools.chaos.access import NODE_COUNT, run_access
 from tests.tools.chaos.acknowledgements import Kind
 from tests.tools.chaos.faults import Faults, supported_faults
 from tests.tools.chaos.preload import PreloadedData
@@ -42,6 +43,12 @@ def test_clients_of_pinned_addresses_survive_the_loss_of_the_leader(tmp_path: Pa
     outcome = run(tmp_path, SEED, inject_faults, pinned=True)
     assert outcome.problems == []
     assert min(outcome.commits.values()) > 0
+
+
+def test_access_run_probes_every_node_and_finds_no_old_access(tmp_path: Path):
+    outcome = run_access(tmp_path, SEED, seconds=5)
+    assert outcome.problems == []
+    assert outcome.operations >= NODE_COUNT
 
 
 def test_reassignment_run_reports_only_a_foreign_record_and_keeps_the_evidence(tmp_path: Path):

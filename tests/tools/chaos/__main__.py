@@ -18,6 +18,7 @@ from pathlib import Path
 from tests.support.disks import NO_DISK_FAULTS, can_delay_disks
 from tests.support.jdk import missing_tool
 
+from .access import run_access
 from .apache_kafka import run_kafka
 from .applications.plan import LIBRARIES, Kind, draw_plan
 from .applications.search import search
@@ -28,9 +29,9 @@ from .run import TIMELINE_FILE, RunResult, format_failovers, quantile, run_rando
 OPERATIONS_PER_SECOND_MIN = 200_000 / 600
 FAILOVER_P99_SECONDS_MAX = 2.0
 SEED_MAX = 2**32
-REGULAR, PINNED, REASSIGNMENTS, APPLICATIONS = "regular", "pinned", "reassignments", "applications"
-DEFAULT_MODES = (REGULAR, PINNED, REGULAR, PINNED, REGULAR, REASSIGNMENTS, APPLICATIONS)
-DEFAULT_SECONDS = {REGULAR: 120.0, PINNED: 120.0, REASSIGNMENTS: 45.0, APPLICATIONS: 300.0}
+REGULAR, PINNED, REASSIGNMENTS, ACCESS, APPLICATIONS = "regular", "pinned", "reassignments", "access", "applications"
+DEFAULT_MODES = (REGULAR, PINNED, REGULAR, PINNED, REGULAR, REASSIGNMENTS, ACCESS, APPLICATIONS)
+DEFAULT_SECONDS = {REGULAR: 120.0, PINNED: 120.0, REASSIGNMENTS: 45.0, ACCESS: 60.0, APPLICATIONS: 300.0}
 # A run of applications waits for most of its time.
 DEFAULT_JOBS = 2 * (os.process_cpu_count() or 1)
 DEFAULT_RUNS_OF_ONE_MODE = 5
@@ -56,6 +57,8 @@ def main() -> int:
         run_folder = folder / f"{mode}-{seed}"
         if mode == REASSIGNMENTS:
             result = run_reassignments(run_folder, seed, seconds)
+        elif mode == ACCESS:
+            result = run_access(run_folder, seed, seconds)
         else:
             result = run_random_faults(
                 run_folder,
@@ -135,11 +138,11 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument(
         "--mode", choices=DEFAULT_SECONDS, help=f"the mode of all runs (default, in turn: {', '.join(DEFAULT_MODES)})"
     )
-    parser.add_argument("--runs", type=int, help="the number of runs (default: 7, or 5 of a single mode)")
+    parser.add_argument("--runs", type=int, help="the number of runs (default: 8, or 5 of a single mode)")
     parser.add_argument(
         "--seconds",
         type=float,
-        help="how long each run injects faults (default: 120, or 45 for reassignments), or how long "
+        help="how long each run injects faults (default: 120, 45 for reassignments, 60 for access), or how long "
         "runs of applications are started (default: 300)",
     )
     parser.add_argument("--jobs", type=int, default=DEFAULT_JOBS, help="concurrent runs of applications")
@@ -168,7 +171,7 @@ def parse_arguments() -> argparse.Namespace:
     if options.kafka and options.mode not in (None, REGULAR, APPLICATIONS):
         parser.error(f"--kafka does not support --mode {options.mode}; omit one of them")
     for name in ("gigabytes", "partitions", "timeline", "leader_kills"):
-        if options.mode in (REASSIGNMENTS, APPLICATIONS) and getattr(options, name):
+        if options.mode in (REASSIGNMENTS, ACCESS, APPLICATIONS) and getattr(options, name):
             parser.error(f"--mode {options.mode} does not support --{name.replace('_', '-')}; omit one of them")
     if options.kafka and (tool := missing_tool()):
         parser.error(f"--kafka needs {tool}, which is not installed")
