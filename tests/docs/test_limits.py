@@ -13,6 +13,9 @@ ROWS = {
     "Named listeners of a node": "metadata LISTENERS_PER_BROKER_MAX",
     "Topics": "metadata TOPICS_MAX",
     "Partitions": "metadata PARTITIONS_MAX",
+    "Distinct replica sets in [pending deletions](../operating/recovery.md#pending-deletion)": (
+        "metadata PENDING_QUORUMS_MAX"
+    ),
     "Partitions of a topic": "metadata PARTITIONS_PER_TOPIC_MAX",
     "Replicas of a partition": "metadata REPLICAS_MAX",
     "Topic name": "metadata TOPIC_NAME_BYTES_MAX",
