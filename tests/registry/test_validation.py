@@ -168,7 +168,7 @@ def test_deleted_schema_passes_until_it_is_deleted_permanently(cluster):
     Registry.of(cluster).ok("DELETE", "/subjects/orders-value")
     assert deliver(cluster, value) is None
     Registry.of(cluster).ok("DELETE", "/subjects/orders-value?permanent=true")
-    wait_for(lambda: send(cluster.leader("orders"), value)["error_code"] == KafkaError.INVALID_RECORD, 60)
+    assert "is not registered" in rejection(cluster, value)
 
 
 def test_restore_forgets_schemas(cluster):
@@ -205,6 +205,17 @@ def test_schema_registered_at_another_node_is_accepted_immediately(apart):
 
 
 @pytest.mark.parametrize("is_forwarded", [False, True], ids=["direct", "forwarded"])
+def test_schema_deleted_at_another_node_is_rejected_immediately(apart, is_forwarded):
+    _, leader, home = apart
+    value = register(home, "orders-value") + ONE
+    with Connection(home.pinned_bootstrap_servers if is_forwarded else leader.bootstrap_servers) as connection:
+        wait_for(lambda: connection.produce("orders", [value]).error_code == 0, 60)
+        Registry.of(home).ok("DELETE", "/subjects/orders-value")
+        Registry.of(home).ok("DELETE", "/subjects/orders-value?permanent=true")
+        assert connection.produce("orders", [value]).error_code == KafkaError.INVALID_RECORD
+
+
+@pytest.mark.parametrize("is_forwarded", [False, True], ids=["direct", "forwarded"])
 def test_batch_is_not_overtaken_while_its_schema_is_looked_up(apart, is_forwarded):
     _, leader, home = apart
     Registry.of(home).ok("PUT", "/config", compatibility="NONE")
@@ -236,9 +247,10 @@ def test_later_batch_does_not_overtake_one_that_could_not_be_validated(apart):
 def test_unreachable_registry_causes_a_retriable_error(apart):
     cluster, leader, home = apart
     value = register(home, "orders-value") + ONE
+    assert deliver(cluster, value) is None
     cluster.isolate(home)
     with Connection(leader.bootstrap_servers) as connection:
         assert connection.produce("orders", [value], timeout_ms=200).error_code == KafkaError.NOT_ENOUGH_REPLICAS
     cluster.heal()
     assert deliver(cluster, value) is None
-    assert stored(cluster) == [value]
+    assert stored(cluster) == [value, value]

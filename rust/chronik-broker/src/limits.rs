@@ -235,9 +235,6 @@ pub const SCHEMA_CACHES_BYTES_MIN: usize = 1 << 20;
 /// Bytes that a cache entry counts toward [`PARSED_SCHEMA_BYTES_MAX`] for the schema and for each dependency, in addition
 /// to the parsed form.
 pub const PARSED_SCHEMA_OVERHEAD_BYTES: usize = 512;
-/// Time for which a read of the Schema Registry lets produced records pass. A permanently deleted schema can be
-/// accepted for this long.
-pub const SCHEMA_VIEW_AGE_MS_MAX: u64 = 1_000;
 /// The memory that schema validation reserves for a decompressed record at first.
 pub const VALIDATED_RECORD_BYTES_USUAL: usize = 1 << 20;
 /// Maximum schemas that the validation of one batch holds for its keys, and for its values. Beyond that, it looks them

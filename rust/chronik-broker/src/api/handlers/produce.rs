@@ -62,7 +62,7 @@ use crate::shard::metadata::lookup::{PartitionLookupError, ResolvedPartition};
 use crate::shard::produce::forwarded::{BatchToForward, forwarded_order};
 use crate::shard::produce::pending::{AppendStart, PendingBatch, start_transactional_append};
 use crate::shard::produce::record_rules::{BatchRejection, PrepareResult, ProducedBatch};
-use crate::shard::produce::schema_validator::RequestValidation;
+use crate::shard::produce::schema_validator::{ReadNumber, RequestValidation};
 use crate::shard::produce::verification::ProduceTransaction;
 use crate::state::batch_streams::{StreamPosition, StreamRequest};
 use crate::state::connection::CloseReason;
@@ -85,6 +85,8 @@ struct AppendOptions {
     faults: Faults,
     /// Whether the cluster level lets a forwarded batch name the one before it.
     links_forwarded_batches: bool,
+    /// The first read of the Schema Registry that begins after the request's arrival.
+    oldest_schema_read: ReadNumber,
 }
 
 /// The batches of a request, in its order.
@@ -116,6 +118,7 @@ pub(crate) async fn handle(mut context: Context, request: ProduceRequest) -> Han
         return Err(CloseReason::CannotRespond("too many failed batches await their retry; connect again"));
     }
     let streams = streams.begin_request();
+    let oldest_schema_read = context.broker.schema_validator.next_read();
     // The requests of one connection hold this lock one at a time until they have submitted their batches. A request
     // that is delayed by a test, or waits for metadata, the Schema Registry or the transaction coordinator, is
     // therefore not overtaken by a later one.
@@ -153,6 +156,7 @@ pub(crate) async fn handle(mut context: Context, request: ProduceRequest) -> Han
         faults,
         links_forwarded_batches: context.connection.pinned
             && context.broker.peers.calls.has_ordered_forwarding(),
+        oldest_schema_read,
     };
     let (partitions, mut records) = flatten_partitions(request, version);
     if partitions.len() > limits::REQUEST_PARTITIONS_MAX {
@@ -396,7 +400,8 @@ async fn submit_deferred(
         context.add_trace_step("is validated against the Schema Registry");
     }
     let (node, validator) = (&context.broker.node, &context.broker.schema_validator);
-    let (mut validation, mut cost) = (validator.begin_request(node, options.deadline_ms), 0);
+    let mut validation = validator.begin_request(node, options.oldest_schema_read, options.deadline_ms);
+    let mut cost = 0;
     let mut growth = node.config.memory.charge(MemoryUse::Requests, 0);
     // The position and the partition of each batch that has grown.
     let mut grown = Vec::new();

@@ -1,15 +1,15 @@
 //! Validates produced batches against the Schema Registry, for the topics that enable it.
 //!
-//! A batch is *accepted* on a view of the registry that passed the read gate within the last second. It is *rejected*
-//! only on a view that passed the gate after the request arrived, so a schema that was registered at any node before
-//! the request is never reported as unknown.
+//! A batch is validated against a read of the registry that began after its request arrived. That read has passed the
+//! read gate, so it has every registration and deletion that was acknowledged before the request, at any node.
+//!
+//! The pipelined requests of a connection are validated one at a time. They share reads: a request uses the shard's
+//! latest read if that began while the request was waiting. Reads that overlap share their pass of the read gate.
 //!
 //! Validation runs on other threads. Topics that check only ids have their own queue, and each topic gets only a share
 //! of its queue's threads, so slow records delay only their own topic.
-//!
-//! The cached view belongs to one run of the node. Restoring a snapshot restarts the nodes, and so discards it.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -19,9 +19,7 @@ use chronik_wire::batch::{BatchView, Compression, HEADER_BYTES};
 use chronik_wire::error_code::ErrorCode;
 use tokio::sync::oneshot;
 
-use crate::limits::{
-    SCHEMA_VIEW_AGE_MS_MAX, VALIDATED_RECORD_BYTES_USUAL, VALIDATIONS_MAX, VALIDATIONS_PER_TOPIC_MAX,
-};
+use crate::limits::{VALIDATED_RECORD_BYTES_USUAL, VALIDATIONS_MAX, VALIDATIONS_PER_TOPIC_MAX};
 use crate::shard::produce::record_rules::BatchRejection;
 use crate::shard::produce::schema_rules::{CheckError, SchemaRules};
 use crate::shard::schemas::client::RegistryClient;
@@ -31,13 +29,18 @@ use crate::state::node_state::NodeState;
 use crate::state::runtime::{Runtime, timeout_at};
 use crate::state::schemas::node::NodeSchemas;
 
+/// Numbers a shard's reads of the registry in the order in which they begin.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct ReadNumber(u64);
+
 /// A shard's validator.
 pub(crate) struct SchemaValidator {
     client: Rc<RegistryClient>,
     schemas: Arc<NodeSchemas>,
     runtime: Rc<dyn Runtime>,
-    /// The last view that was read, and the time at which it expires.
-    cached: RefCell<Option<(RegistryView, u64)>>,
+    next_read: Cell<ReadNumber>,
+    /// The successful read with the highest number.
+    latest_read: RefCell<Option<(ReadNumber, RegistryView)>>,
     /// A lock per topic.
     forwarded_order: FairBudget,
     id_checks: FairBudget,
@@ -48,6 +51,7 @@ pub(crate) struct SchemaValidator {
 pub(crate) struct RequestValidation<'a> {
     validator: &'a SchemaValidator,
     node: &'a NodeState,
+    oldest_read: ReadNumber,
     deadline_ms: u64,
     read: Option<Result<RegistryView, RegistryError>>,
 }
@@ -62,19 +66,27 @@ impl SchemaValidator {
             client,
             schemas,
             runtime,
-            cached: RefCell::new(None),
+            next_read: Cell::default(),
+            latest_read: RefCell::new(None),
             forwarded_order: FairBudget::per_key(1),
             id_checks: FairBudget::new(VALIDATIONS_MAX, VALIDATIONS_PER_TOPIC_MAX),
             parsed_checks: FairBudget::new(VALIDATIONS_MAX, VALIDATIONS_PER_TOPIC_MAX),
         }
     }
 
+    /// Returns the number of the first read that begins after this call.
+    pub(crate) fn next_read(&self) -> ReadNumber {
+        self.next_read.get()
+    }
+
+    /// `oldest_read` is the result of [`Self::next_read`] at the request's arrival.
     pub(crate) fn begin_request<'a>(
         &'a self,
         node: &'a NodeState,
+        oldest_read: ReadNumber,
         deadline_ms: u64,
     ) -> RequestValidation<'a> {
-        RequestValidation { validator: self, node, deadline_ms, read: None }
+        RequestValidation { validator: self, node, oldest_read, deadline_ms, read: None }
     }
 
     /// Waits until the earlier forwarded batches of a topic are submitted. Each forwarded request has one batch and a
@@ -83,18 +95,22 @@ impl SchemaValidator {
         self.forwarded_order.reserve(topic, 1).await
     }
 
-    fn cached_view(&self) -> Option<RegistryView> {
-        self.cached
-            .borrow()
-            .clone()
-            .filter(|(_, end_ms)| self.runtime.now_ms() < *end_ms)
-            .map(|(view, _)| view)
+    /// Returns the view of the latest read, unless that read began before `oldest`.
+    fn view_since(&self, oldest: ReadNumber) -> Option<RegistryView> {
+        let latest = self.latest_read.borrow();
+        latest.as_ref().filter(|(number, _)| *number >= oldest).map(|(_, view)| view.clone())
     }
 
-    async fn read_view(&self, deadline_ms: u64) -> Result<RegistryView, RegistryError> {
-        let end_ms = self.runtime.now_ms() + SCHEMA_VIEW_AGE_MS_MAX;
+    /// Returns the view of the read `oldest` or of a later one, and starts a read if none has finished.
+    async fn read_view(&self, oldest: ReadNumber, deadline_ms: u64) -> Result<RegistryView, RegistryError> {
+        if let Some(view) = self.view_since(oldest) {
+            return Ok(view);
+        }
+        let number = self.next_read.replace(ReadNumber(self.next_read().0 + 1));
         let view = self.client.read(deadline_ms).await?;
-        self.cached.replace(Some((view.clone(), end_ms)));
+        if self.view_since(number).is_none() {
+            self.latest_read.replace(Some((number, view.clone())));
+        }
         Ok(view)
     }
 }
@@ -109,26 +125,13 @@ impl RequestValidation<'_> {
         batch: &BatchView,
     ) -> Result<(), BatchRejection> {
         let validator = self.validator;
-        let rules = |registry| SchemaRules {
-            topic: Arc::clone(topic),
-            settings,
-            registry,
-            schemas: Arc::clone(&validator.schemas),
-        };
-        if self.read.is_none()
-            && let Some(view) = validator.cached_view()
-        {
-            match self.check(rules(view), batch).await {
-                Err(rejection) if rejection.code == ErrorCode::INVALID_RECORD => {}
-                outcome => return outcome,
-            }
-        }
         let read = match self.read.take() {
             Some(read) => read,
-            None => validator.read_view(self.deadline_ms).await,
+            None => validator.read_view(self.oldest_read, self.deadline_ms).await,
         };
-        let view = self.read.insert(read).as_ref().map_err(registry_unavailable)?.clone();
-        self.check(rules(view), batch).await
+        let registry = self.read.insert(read).as_ref().map_err(registry_unavailable)?.clone();
+        let schemas = Arc::clone(&validator.schemas);
+        self.check(SchemaRules { topic: Arc::clone(topic), settings, registry, schemas }, batch).await
     }
 
     /// Checks a batch with memory for ordinary records, and again with more if that is too little.
