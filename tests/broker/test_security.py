@@ -15,6 +15,7 @@ import kafka.errors
 import pytest
 
 import chronik
+from chronik.testing import wait_for
 from tests.support.tiers import slow
 
 USERS = {"alice": "secret", "bob": 'with "quotes", = and ,'}
@@ -214,6 +215,30 @@ def test_empty_acl_list_denies_access():
             producer.send("orders", b"refused").get(TIMEOUT)
         cluster.add_acls([chronik.Acl("alice", "write", topic="orders")])
         produce_with_kafka_python(settings)
+
+
+def test_a_pattern_follows_the_permissions_of_each_member():
+    acls = [chronik.Acl("*", "read", group="g"), chronik.Acl("bob", "read", topic="plans")]
+    with chronik.Cluster(1, security="SASL_PLAINTEXT", users=USERS, acls=acls) as cluster:
+        cluster.create_topic("plans", partitions=2)
+        settings = {"group.id": "g", "group.protocol": "consumer"}
+        with (
+            confluent_kafka.Consumer(cluster.client_config("alice") | settings) as alice,
+            confluent_kafka.Consumer(cluster.client_config("bob") | settings) as bob,
+        ):
+
+            def assigned_counts():
+                for consumer in (alice, bob):
+                    consumer.poll(0.01)
+                return len(alice.assignment()), len(bob.assignment())
+
+            alice.subscribe(["^pl.*"])
+            bob.subscribe(["^pl.*"])
+            wait_for(lambda: assigned_counts() == (0, 2), TIMEOUT)
+            cluster.add_acls([chronik.Acl("alice", "read", topic="plans")])
+            wait_for(lambda: assigned_counts() == (1, 1), TIMEOUT)
+            cluster.remove_acls([acls[1]])
+            wait_for(lambda: assigned_counts() == (2, 0), TIMEOUT)
 
 
 def test_acl_requires_exactly_one_resource():

@@ -260,6 +260,7 @@ pub(crate) fn downgrade_to_classic(
     records.into_iter().for_each(|record| ctx.write(record));
     ctx.timers.cancel_group(group);
     ctx.checked_image_offsets.remove(group);
+    ctx.pattern_filters.remove(group);
     let wall_ms = ctx.inputs.wall_ms;
     let mut classic = ClassicGroup::from_members(group.clone(), generation, members, wall_ms);
     ctx.write(classic.to_record());

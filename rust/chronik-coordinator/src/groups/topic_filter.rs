@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use chronik_sorted::SortedMap;
 
-/// For each group and pattern, the filter of the member that used the pattern most recently.
-pub(crate) type PatternFilters = SortedMap<Arc<str>, SortedMap<String, TopicFilter>>;
+/// By group and member id, the filter from the last heartbeat of each member that subscribes with a pattern.
+pub(crate) type PatternFilters = SortedMap<Arc<str>, SortedMap<Arc<str>, TopicFilter>>;
 
 type TopicPredicate = dyn Fn(&str) -> bool + Send + Sync;
 

@@ -223,7 +223,7 @@ pub(crate) fn heartbeat(
     let Some(member) = consumer.members.get(&id) else { return Ok(()) };
     let needs_reconciliation = match member.state {
         MemberState::UnrevokedPartitions => true,
-        MemberState::UnreleasedPartitions => !is_waiting_for_release(ctx, consumer, &id, member),
+        MemberState::UnreleasedPartitions => !is_waiting_for_release(ctx, group, consumer, &id, member),
         MemberState::Stable | MemberState::Unknown => false,
     };
     if needs_reconciliation || consumer.epoch > member.epoch {
@@ -236,11 +236,12 @@ pub(crate) fn heartbeat(
 /// Whether every partition that the member is still missing from its target is owned by another member.
 fn is_waiting_for_release(
     ctx: &Context<'_>,
+    group: &str,
     consumer: &ConsumerGroup,
     id: &Arc<str>,
     member: &Member,
 ) -> bool {
-    let subscribed = subscribe::subscribed_topic_ids(&ctx.config.topics, consumer, member);
+    let subscribed = subscribe::subscribed_topic_ids(ctx, group, id);
     let Some(target) = consumer.targets.get(id) else { return false };
     let missing = target.filtered(|topic, partition| {
         subscribed.contains(topic) && !member.assigned.contains(topic, partition)

@@ -88,7 +88,7 @@ pub(super) fn remove_members(
         write_member_tombstones(ctx, group, id);
         cancel_member_timers(ctx, group, id);
     }
-    update::bump_epoch(ctx, group);
+    update::bump_epoch_if_changed(ctx, group, true);
 }
 
 /// Writes the tombstones that delete a member.

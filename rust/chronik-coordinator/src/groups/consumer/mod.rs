@@ -71,12 +71,15 @@ pub(crate) fn restart_session(ctx: &mut Context<'_>, group: &Arc<str>, id: &Arc<
     ctx.set_timer(group, Timer::Session(id.clone()), timeout_ms);
 }
 
-/// Cancels all timers of a member, and any pending forced revocation.
+/// Cancels all timers of a member and any pending forced revocation, and drops its topic filter.
 fn cancel_member_timers(ctx: &mut Context<'_>, group: &Arc<str>, id: &Arc<str>) {
     for timer in [Timer::Session, Timer::Revocation, Timer::ClassicJoin, Timer::ClassicSync] {
         ctx.timers.cancel(group, timer(id.clone()));
     }
     ctx.forced_revocations.remove(&(group.clone(), id.clone()));
+    if let Some(filters) = ctx.pattern_filters.get_mut(group) {
+        filters.remove(id);
+    }
 }
 
 /// Whether a member has a deadline for revoking partitions. A classic member has a deadline for rejoining

@@ -46,7 +46,7 @@ pub(super) fn update_member(
         known.subscribed_topic_names != metadata.subscribed_topic_names
             || known.subscribed_topic_regex != metadata.subscribed_topic_regex
     });
-    let pattern = metadata.subscribed_topic_regex.clone();
+    let has_pattern = metadata.subscribed_topic_regex.is_some();
     let mut has_new_assignor = false;
     if known != Some(&metadata) {
         let assignor = |ctx: &Context<'_>| {
@@ -58,10 +58,11 @@ pub(super) fn update_member(
         write_member_metadata(ctx, group, id, metadata)?;
         has_new_assignor = assignor(ctx) != before;
     }
-    if let Some(pattern) = pattern {
-        subscribe::set_pattern_filter(ctx, group, &pattern, filter);
+    if has_pattern {
+        subscribe::set_pattern_filter(ctx, group, id, filter);
     }
-    bump_epoch_if_changed(ctx, group, resubscribed || has_new_assignor);
+    let has_lost_access = has_pattern && subscribe::has_hidden_target(ctx, group, id, filter);
+    bump_epoch_if_changed(ctx, group, resubscribed || has_new_assignor || has_lost_access);
     update_target_assignment(ctx, group);
     reconcile_and_write(ctx, group, id, owned)
 }
@@ -80,8 +81,8 @@ fn write_member_metadata(
     Ok(())
 }
 
-/// Bumps the group epoch if `force` is set, or if the metadata of the subscribed topics or the matches of a
-/// pattern have changed.
+/// Bumps the group epoch if `force` is set, or if the metadata of the subscribed topics, the matches of a
+/// pattern or the permissions of its members have changed.
 pub(super) fn bump_epoch_if_changed(ctx: &mut Context<'_>, group: &Arc<str>, force: bool) {
     let image_offset = ctx.config.topics.offset;
     if !force && ctx.checked_image_offsets.get(group) == Some(&image_offset) {
@@ -91,7 +92,7 @@ pub(super) fn bump_epoch_if_changed(ctx: &mut Context<'_>, group: &Arc<str>, for
     let matches_differ = subscribe::resolve_patterns(ctx, group);
     let Some(consumer) = ctx.state.consumer_group(group) else { return };
     let hash = subscribe::topics_hash(&ctx.config.topics, consumer.subscribed_topics());
-    if force || matches_differ || hash != consumer.metadata_hash {
+    if force || matches_differ || hash != consumer.metadata_hash || is_target_outdated(ctx, group) {
         // As in Kafka, a first member without topics changes nothing that needs a new epoch.
         let has_topics = consumer.subscribed_topics().into_iter().next().is_some();
         let epoch = if consumer.epoch < FIRST_EPOCH && !has_topics {
@@ -103,12 +104,15 @@ pub(super) fn bump_epoch_if_changed(ctx: &mut Context<'_>, group: &Arc<str>, for
     }
 }
 
-/// Bumps the group epoch after members have been removed.
-pub(super) fn bump_epoch(ctx: &mut Context<'_>, group: &Arc<str>) {
-    // Drop the ACL filters of the group's patterns, because a removed member may have supplied them. The next
-    // heartbeat of a remaining member supplies a filter with that member's ACLs.
-    ctx.pattern_filters.remove(group);
-    bump_epoch_if_changed(ctx, group, true);
+/// Whether the permissions of the members with a pattern lead to another target assignment than the current one. The
+/// assignors return the current assignment if their input has not changed.
+fn is_target_outdated(ctx: &Context<'_>, group: &str) -> bool {
+    ctx.state.consumer_group(group).is_some_and(|consumer| {
+        !consumer.patterns.is_empty()
+            && consumer.epoch == consumer.target_epoch
+            && subscribe::has_all_filters(ctx, group)
+            && changed_targets(ctx, group, consumer).is_some_and(|changed| !changed.is_empty())
+    })
 }
 
 /// Starts a rebalance that the members notice. A new epoch alone would be invisible to the application, because the
@@ -131,13 +135,8 @@ fn update_target_assignment(ctx: &mut Context<'_>, group: &Arc<str>) {
     if consumer.epoch == consumer.target_epoch {
         return;
     }
-    let assign = assignor::by_name(&most_requested_assignor(consumer, &ctx.config.consumer.assignors))
-        .or_else(|| assignor::by_name("uniform"));
-    let Some(assign) = assign else { return };
-    let targets = assign(&assignor_input(ctx, consumer));
+    let Some(changed) = changed_targets(ctx, group, consumer) else { return };
     let assignment_epoch = consumer.epoch;
-    let changed: Vec<_> =
-        targets.into_iter().filter(|(id, target)| consumer.targets.get(id) != Some(target)).collect();
     for (member, target) in changed {
         let value = Some(target_assignment_value(&target));
         ctx.write(GroupRecord::Target { group: group.clone(), member, value });
@@ -145,6 +144,18 @@ fn update_target_assignment(ctx: &mut Context<'_>, group: &Arc<str>) {
     // Write the epoch last: a new leader that finds only some of these records computes the targets again.
     let value = Some(ConsumerGroupTargetAssignmentMetadataValue { assignment_epoch });
     ctx.write(GroupRecord::TargetEpoch { group: group.clone(), value });
+}
+
+/// Runs the group's assignor, and returns the targets that differ from the current ones.
+fn changed_targets(
+    ctx: &Context<'_>,
+    group: &str,
+    consumer: &ConsumerGroup,
+) -> Option<Vec<(Arc<str>, Partitions)>> {
+    let assign = assignor::by_name(&most_requested_assignor(consumer, &ctx.config.consumer.assignors))
+        .or_else(|| assignor::by_name("uniform"))?;
+    let targets = assign(&assignor_input(ctx, group, consumer));
+    Some(targets.into_iter().filter(|(id, target)| consumer.targets.get(id) != Some(target)).collect())
 }
 
 /// Returns the record value for a member's target assignment.
@@ -166,11 +177,11 @@ pub(super) fn most_requested_assignor(consumer: &ConsumerGroup, assignors: &[Str
     preferred.or_else(|| assignors.first().cloned()).unwrap_or_default()
 }
 
-fn assignor_input(ctx: &Context<'_>, consumer: &ConsumerGroup) -> AssignorInput {
+fn assignor_input(ctx: &Context<'_>, group: &str, consumer: &ConsumerGroup) -> AssignorInput {
     let image = &ctx.config.topics;
     let mut input = AssignorInput::default();
     for (id, member) in &consumer.members {
-        let topics = subscribe::subscribed_topic_ids(image, consumer, member);
+        let topics = subscribe::subscribed_topic_ids(ctx, group, id);
         for topic in topics.iter().filter_map(|topic| image.topic_by_id(*topic)) {
             let count = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
             input.partition_counts.insert(topic.id, count);
@@ -194,7 +205,7 @@ fn reconcile_and_write(
     let next = match is_forced.then(|| reconcile::revoke_all(member, owned)).flatten() {
         Some(revoking) => revoking,
         None if reconcile::needs_reconciliation(consumer, member, owned) => {
-            let subscribed = subscribe::subscribed_topic_ids(&ctx.config.topics, consumer, member);
+            let subscribed = subscribe::subscribed_topic_ids(ctx, group, id);
             reconcile::reconcile_member(consumer, id, member, &subscribed, owned)?
         }
         None => return Ok(()),

@@ -11,6 +11,7 @@ mod consumer;
 mod failover;
 mod migration;
 mod offsets;
+mod pattern_permissions;
 mod property;
 mod share;
 mod size;
@@ -54,6 +55,8 @@ pub(super) struct TestBroker {
     replies: SortedMap<RequestId, GroupReply>,
     /// The number of batches appended so far.
     pub(super) batches: usize,
+    /// The topics that the sender of the next requests may describe.
+    pub(super) describable: TopicFilter,
 }
 
 /// Builds a metadata image from `(topic name, topic id, partition count)` tuples.
@@ -99,6 +102,7 @@ impl TestBroker {
             outstanding: SortedSet::new(),
             replies: SortedMap::new(),
             batches: 0,
+            describable: TopicFilter::default(),
         }
     }
 
@@ -146,7 +150,7 @@ impl TestBroker {
             version,
             client_id: "c".to_owned(),
             client_host: "/127.0.0.1".to_owned(),
-            ..Caller::default()
+            topics: self.describable.clone(),
         };
         let output = self.machine.handle(request_id, GroupRequest { call, caller }, inputs);
         self.apply_output(output);
@@ -432,6 +436,7 @@ pub(super) struct Consumer {
     pub(super) epoch: i32,
     pub(super) owned: Vec<(u128, i32)>,
     pub(super) base_request: ConsumerGroupHeartbeatRequest,
+    pub(super) describable: TopicFilter,
 }
 
 /// Creates a client that subscribes to `topics` and has not joined yet.
@@ -442,7 +447,13 @@ pub(super) fn new_consumer(id: &str, topics: &[&str]) -> Consumer {
         subscribed_topic_names: Some(topics.iter().map(|topic| (*topic).to_owned()).collect()),
         ..Default::default()
     };
-    Consumer { id: id.to_owned(), epoch: 0, owned: Vec::new(), base_request }
+    Consumer {
+        id: id.to_owned(),
+        epoch: 0,
+        owned: Vec::new(),
+        base_request,
+        describable: TopicFilter::default(),
+    }
 }
 
 impl Consumer {
@@ -466,6 +477,7 @@ impl Consumer {
 
     /// Sends a full heartbeat and, on success, adopts the epoch and the assignment from the response.
     pub(super) fn send_heartbeat(&mut self, broker: &mut TestBroker) -> ErrorCode {
+        broker.describable = self.describable.clone();
         let response = broker.consumer_heartbeat(self.full_heartbeat_request());
         if response.error_code == ErrorCode::NONE {
             self.epoch = response.member_epoch;
