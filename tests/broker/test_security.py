@@ -13,10 +13,13 @@ import confluent_kafka.admin
 import kafka
 import kafka.errors
 import pytest
+from kafka.protocol.admin import AlterConfigsRequest, IncrementalAlterConfigsRequest
 
 import chronik
 from chronik.testing import wait_for
 from tests.support.tiers import slow
+from tests.tools.parity.sasl import PLAIN, plain_token
+from tests.tools.parity.secured import SaslConnection
 
 USERS = {"alice": "secret", "bob": 'with "quotes", = and ,'}
 MECHANISMS = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"]
@@ -215,6 +218,23 @@ def test_empty_acl_list_denies_access():
             producer.send("orders", b"refused").get(TIMEOUT)
         cluster.add_acls([chronik.Acl("alice", "write", topic="orders")])
         produce_with_kafka_python(settings)
+
+
+@pytest.mark.parametrize("api", [AlterConfigsRequest, IncrementalAlterConfigsRequest])
+def test_setting_a_dead_letter_queue_needs_write_on_it(api):
+    acls = [chronik.Acl("alice", "alter_configs", group="billing"), chronik.Acl("alice", "write", topic="dlq.own")]
+    with (
+        chronik.Cluster(1, security="SASL_PLAINTEXT", users=USERS, acls=acls) as cluster,
+        SaslConnection(cluster.bootstrap_servers, "alice", PLAIN, plain_token("alice", USERS["alice"])) as alice,
+    ):
+
+        def set_queue(topic):
+            config = {"name": "errors.deadletterqueue.topic.name", "value": topic}
+            group = {"resource_type": 32, "resource_name": "billing", "configs": [config]}
+            return alice.ask(api, resources=[group]).responses[0].error_code
+
+        assert set_queue("dlq.other") == confluent_kafka.KafkaError.TOPIC_AUTHORIZATION_FAILED
+        assert [set_queue(topic) for topic in ("dlq.own", " dlq.own ", "")] == [0, 0, 0]
 
 
 def test_a_pattern_follows_the_permissions_of_each_member():

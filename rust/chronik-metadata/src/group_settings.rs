@@ -9,6 +9,9 @@ use crate::config_catalogue::{self, AutoOffsetReset};
 use crate::image::MetaImage;
 use crate::reply::ItemError;
 
+/// The group setting that names the topic of a share group's dead-letter queue.
+pub const DEAD_LETTER_TOPIC_KEY: &str = "errors.deadletterqueue.topic.name";
+
 type Overrides = SortedMap<String, String>;
 type StaticConfig = SortedMap<String, String>;
 
@@ -142,7 +145,7 @@ impl ShareSettings {
                 .unwrap_or(0),
             auto_offset_reset: reset.unwrap_or(AutoOffsetReset::Latest),
             isolation,
-            dead_letter_topic: override_value("errors.deadletterqueue.topic.name")
+            dead_letter_topic: override_value(DEAD_LETTER_TOPIC_KEY)
                 .filter(|name| !name.is_empty())
                 .map(str::to_owned),
             copies_dead_letters: override_value("errors.deadletterqueue.copy.record.enable")
