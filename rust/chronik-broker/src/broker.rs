@@ -75,11 +75,7 @@ impl Broker {
                 .map_err(|source| ReplicaError::Identity { source })?;
             membership::open_identity(config.node, membership, &hosts, DirectoryId(random_u128(&*runtime)))?;
             replicas.set_registry(data_directory::open_replica_registry(
-                config.node,
-                membership,
-                replicas,
-                &disk,
-                sync,
+                config, membership, replicas, &disk, sync,
             )?);
             rollback::load_disk_history(config, membership, &hosts)?;
             unclean_stop::check_last_stop(&node, &hosts)

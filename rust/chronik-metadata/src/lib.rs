@@ -38,6 +38,7 @@ mod shared_map;
 mod size;
 mod snapshot;
 pub mod unclean_election;
+mod unconfirmed_acls;
 
 pub use apply::old_rules;
 pub use apply::quotas::is_quota_name;
@@ -65,3 +66,4 @@ pub use read_consistency::ReadConsistency;
 pub use reply::{CommandReply, CreatedTopic, DeletedTopic, ItemError, ReplyBody};
 pub use resolve::{CleanupPolicy, ConfigSource, ConfigSynonym, ResolvedConfig, TimestampType, TopicConfig};
 pub use schema_validation::{SchemaValidation, SubjectNameStrategy};
+pub use unconfirmed_acls::UNCONFIRMED_ACLS;

@@ -152,6 +152,11 @@ impl ClusterPolicy {
         config_catalogue::broker_key(name).is_some_and(|key| key.owner != ConfigOwner::Node)
     }
 
+    /// Whether the cluster enforces ACLs; `None` until all members have declared their settings.
+    pub(crate) fn has_authorizer(&self) -> Option<bool> {
+        Some(self.applied.as_ref()?.get(AUTHORIZER).is_some_and(|name| !name.is_empty()))
+    }
+
     pub(crate) fn declared_by(&self, node: NodeId) -> Option<&Settings> {
         self.members.get(&node).map(|member| &member.settings)
     }

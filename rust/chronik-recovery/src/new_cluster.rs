@@ -7,7 +7,8 @@
 //!    transaction coordinators are last, and forget all transactional ids: a partition may have seen a later epoch
 //!    of a producer than they have.
 //! 4. The metadata log is replaced by a snapshot with a new cluster id, and the disk gets a new identity. Both are
-//!    part of the peer handshake, which therefore rejects the old members.
+//!    part of the peer handshake, which therefore rejects the old members. If the cluster controls access, the
+//!    snapshot marks its ACLs as unconfirmed.
 //! 5. The marker is removed.
 //!
 //! Each step derives its changes from the current files, so an interrupted recovery is simply run again.
@@ -26,7 +27,7 @@ use chronik_log::{
     Disk, DiskHistory, LogError, NodeIdentity, PartitionLog, ReplicaRegistry, StoredLevels, Term,
     is_unwritten, mark_diverged, recovery_marker,
 };
-use chronik_metadata::MetaImage;
+use chronik_metadata::{MetaImage, UNCONFIRMED_ACLS};
 use chronik_replica::{MemberId, OfflineReplica, StateMachine};
 use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::batch::BatchBuilder;
@@ -246,14 +247,19 @@ impl Recovery<'_> {
         records
     }
 
-    fn replace_metadata_and_identity(&self) -> Result<(), LogError> {
+    fn replace_metadata_and_identity(&mut self) -> Result<(), LogError> {
         let (disk, node) = (self.disk, self.cluster.node);
         let NewCluster { cluster_id, directory, .. } = self.cluster;
         let replicas =
             self.inventory.partitions.iter().map(|partition| (partition.key, partition.generation));
         let generations: SortedMap<_, _> = replicas.chain([(PartitionKey::META, 0)]).collect();
-        let image =
+        let mut image =
             self.inventory.image.for_new_cluster(cluster_id, node, *directory, |key| generations[&key]);
+        if image.may_control_access() {
+            image.mark_acls_unconfirmed();
+            self.report +=
+                &format!("If the new cluster authenticates or authorizes clients, {UNCONFIRMED_ACLS}.\n");
+        }
         replace_metadata(disk, self.inventory, node, image)?;
         ReplicaRegistry::new(Arc::clone(disk), generations.into_iter().collect()).store()?;
         DiskHistory::default().store(&**disk)?;

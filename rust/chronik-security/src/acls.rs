@@ -8,8 +8,8 @@ use std::collections::HashMap;
 use std::fmt;
 use std::net::IpAddr;
 
-use chronik_metadata::Acl;
 use chronik_metadata::acl_kinds::{PREFIXED, WILDCARD};
+use chronik_metadata::{Acl, UNCONFIRMED_ACLS};
 use chronik_sorted::SortedSet;
 
 use crate::USER;
@@ -67,6 +67,8 @@ pub enum AclDecision<'a> {
     /// This DENY ACL names the client in the spelling of release 0.1. Every operation of the client is denied until the
     /// ACL is deleted, because ignoring the ACL could grant access.
     Outdated(&'a AclRule),
+    /// Every operation is denied until the operator has confirmed the recovered ACLs.
+    Unconfirmed,
     /// The resource has ACLs, but none allows the operation.
     NotAllowed,
     /// No ACL matches the resource.
@@ -82,6 +84,7 @@ impl fmt::Display for AclDecision<'_> {
                 "{rule}, which is this principal in the spelling of release 0.1; as a super user, create the ACL \
                  for the current spelling and delete the old one"
             ),
+            AclDecision::Unconfirmed => f.write_str(UNCONFIRMED_ACLS),
             AclDecision::NotAllowed => f.write_str("no ACL of the resource allows the operation"),
             AclDecision::NoAclFound => f.write_str("the resource has no ACLs"),
         }
@@ -122,6 +125,7 @@ pub struct AclIndex {
     denied_principals: HashMap<String, AclRule>,
     /// Those of `denied_principals` that have the spelling of release 0.1, by `spelling_independent_key`.
     outdated_denials: HashMap<String, Vec<AclRule>>,
+    is_unconfirmed: bool,
 }
 
 impl AclIndex {
@@ -147,6 +151,11 @@ impl AclIndex {
             }
         }
         acls
+    }
+
+    /// Returns an index that denies every operation with [`AclDecision::Unconfirmed`].
+    pub fn unconfirmed() -> AclIndex {
+        AclIndex { is_unconfirmed: true, ..AclIndex::default() }
     }
 
     /// Returns the principals that a DENY ACL names.
@@ -180,6 +189,9 @@ impl AclIndex {
         kind: ResourceType,
         name: &'a str,
     ) -> AclDecision<'a> {
+        if self.is_unconfirmed {
+            return AclDecision::Unconfirmed;
+        }
         if let Some(rule) = self.find_outdated_denial(requester.principal) {
             return AclDecision::Outdated(rule);
         }
@@ -211,7 +223,7 @@ impl AclIndex {
         operation: Operation,
         kind: ResourceType,
     ) -> Option<bool> {
-        if self.find_outdated_denial(requester.principal).is_some() {
+        if self.is_unconfirmed || self.find_outdated_denial(requester.principal).is_some() {
             return Some(false);
         }
         let index = self.by_resource_type.get(&(kind as u8))?;
@@ -284,7 +296,10 @@ mod tests {
     fn is_allowed(acls: &AclIndex, operation: Operation, name: &str) -> Option<bool> {
         match acls.authorize(ALICE, operation, ResourceType::Topic, name) {
             AclDecision::Allowed(_) => Some(true),
-            AclDecision::Denied(_) | AclDecision::Outdated(_) | AclDecision::NotAllowed => Some(false),
+            AclDecision::Denied(_)
+            | AclDecision::Outdated(_)
+            | AclDecision::Unconfirmed
+            | AclDecision::NotAllowed => Some(false),
             AclDecision::NoAclFound => None,
         }
     }

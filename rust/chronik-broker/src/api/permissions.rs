@@ -56,7 +56,7 @@ impl Permissions {
         let image = access.metadata.image();
         Permissions(Some(Rc::new(RestrictedClient {
             api,
-            acls: access.authorizer.acl_index(&image.acls),
+            acls: access.authorizer.effective_acls(&image),
             access: Arc::clone(access),
             image,
             auth: Arc::clone(&connection.auth),
@@ -67,7 +67,8 @@ impl Permissions {
     /// Whether a connection bypasses ACLs: its requests come from the process that runs the node or were
     /// already authorized by another node, authorization is disabled, or its client is a super user.
     pub(crate) fn is_connection_unrestricted(access: &AccessControl, connection: &Connection) -> bool {
-        connection.is_trusted || access.authorizer.is_unrestricted(connection.auth.principal())
+        connection.is_trusted
+            || access.authorizer.is_unrestricted(connection.auth.principal(), &access.metadata)
     }
 
     /// Whether the client bypasses ACLs.
@@ -162,7 +163,7 @@ impl Permissions {
         let (access, auth, host) = (Arc::clone(&client.access), Arc::clone(&client.auth), client.host);
         TopicFilter::new(move |name| {
             let (acls, requester) =
-                (access.authorizer.acl_index(&access.metadata.image().acls), auth.acl_requester(host));
+                (access.authorizer.effective_acls(&access.metadata.image()), auth.acl_requester(host));
             access.authorizer.allows(acls.authorize(
                 requester,
                 Operation::Describe,

@@ -23,6 +23,7 @@ use crate::shard::partitions::corrupt_replicas::REPLICAS_MIN;
 use crate::shard::partitions::salvage::apply_and_log;
 use crate::shard::stored::read_metadata;
 use crate::state::cluster::node_membership::NodeMembership;
+use crate::state::config::BrokerConfig;
 use crate::state::local_replicas::LocalReplicas;
 
 /// The directory and name of the file that an operator creates to make the next start discard corrupt data.
@@ -129,18 +130,22 @@ pub fn check_identity_or_prepare_new_disk(disk: &Arc<dyn Disk>) -> Result<(), Lo
 
 /// Opens the registry and registers the metadata replica. Runs after the identity is opened and before any log is.
 pub(crate) fn open_replica_registry(
-    node: NodeId,
+    config: &BrokerConfig,
     membership: &NodeMembership,
     replicas: &LocalReplicas,
     disk: &Arc<dyn Disk>,
     sync: SyncMode,
 ) -> Result<ReplicaRegistry, ReplicaError> {
-    let registry = DataDirectory { node, membership, replicas, disk, sync }.open_registry();
+    let has_authorizer =
+        config.broker_config.get("authorizer.class.name").is_some_and(|name| !name.is_empty());
+    let registry =
+        DataDirectory { node: config.node, has_authorizer, membership, replicas, disk, sync }.open_registry();
     registry.map_err(|source| ReplicaError::Log { key: PartitionKey::META, source })
 }
 
 struct DataDirectory<'a> {
     node: NodeId,
+    has_authorizer: bool,
     membership: &'a NodeMembership,
     replicas: &'a LocalReplicas,
     disk: &'a Arc<dyn Disk>,
@@ -190,9 +195,11 @@ impl DataDirectory<'_> {
                 set_aside_unknown_topics(self.disk)
             }
             (Some(lost), Some(_)) if lost.source == Source::Labels => {
-                lost.begin_rebuild(self.node)?;
+                lost.begin_rebuild(self.node, self.has_authorizer)?;
                 metadata_repair::finish_rebuild(self.disk, self.node)
             }
+            // A salvaged log could allow revoked access again, and only a restore can mark its ACLs as unconfirmed.
+            (Some(lost), Some(_)) if lost.readable.may_control_access() => Err(lost.cause),
             (_, Some(accepted))
                 if accepted == AcceptedLoss::All || self.count_cluster_nodes()? < REPLICAS_MIN =>
             {

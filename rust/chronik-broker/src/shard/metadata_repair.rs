@@ -4,7 +4,8 @@
 //!   then lost acknowledgements and perhaps a vote, exactly like one that was restored from an older copy. The node
 //!   therefore recovers in the same way (see `cluster::rollback_recovery`), and needs no consent.
 //! - A single node rebuilds the log from its readable entries and from the labels of the replica directories (see
-//!   `partitions::labels`). That can lose ACLs and users, so the operator must accept it.
+//!   `partitions::labels`). That can lose changes to ACLs and users, so the operator must accept it, and then confirm
+//!   the ACLs.
 //!
 //! Corruption that precedes a snapshot loses nothing, and is left to scrubbing.
 
@@ -13,7 +14,7 @@ use std::sync::Arc;
 use chronik_log::{
     Disk, DiskHistory, LogError, PartitionLog, Salvage, Term, is_marked_diverged, read_identity,
 };
-use chronik_metadata::{Controller, MetaImage, TopicLabel};
+use chronik_metadata::{Controller, MetaImage, TopicLabel, UNCONFIRMED_ACLS};
 use chronik_replica::OfflineReplica;
 use chronik_sorted::SortedSet;
 use chronik_wire::level::Level;
@@ -98,10 +99,14 @@ impl LostMetadata {
     }
 
     /// Stores the rebuilt metadata for [`finish_rebuild`].
-    pub(crate) fn begin_rebuild(self, node: NodeId) -> Result<(), LogError> {
+    pub(crate) fn begin_rebuild(self, node: NodeId, has_authorizer: bool) -> Result<(), LogError> {
+        let mut image = self.rebuilt_image(node);
+        if has_authorizer || image.has_credentials() {
+            image.mark_acls_unconfirmed();
+        }
         let ((dir, name), disk) = (REBUILT, &*self.disk);
         let file = disk.create_or_replace(dir, REBUILT_TEMPORARY)?;
-        file.append(&[metadata_state_machine(self.rebuilt_image(node)).snapshot()])?;
+        file.append(&[metadata_state_machine(image).snapshot()])?;
         file.sync()?;
         disk.rename(dir, REBUILT_TEMPORARY, name)?;
         Ok(disk.sync_dir(dir)?)
@@ -139,8 +144,11 @@ pub(crate) fn finish_rebuild(disk: &Arc<dyn Disk>, node: NodeId) -> Result<(), L
         node = node.0,
         topics,
         copy,
-        "accepting data loss: rebuilt the metadata log, and set its old files aside; check the ACLs and users"
+        "accepting data loss: rebuilt the metadata log, and set its old files aside"
     );
+    if image.has_unconfirmed_acls() {
+        tracing::warn!(node = node.0, "{UNCONFIRMED_ACLS}");
+    }
     disk.remove(dir, name)?;
     Ok(disk.sync_dir(dir)?)
 }

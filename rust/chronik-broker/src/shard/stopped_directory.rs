@@ -7,7 +7,7 @@ use chronik_log::{
     Disk, LogError, PartitionLog, ReplicaRegistry, Salvage, directory_bytes, is_marked_diverged, journal,
     read_identity, read_owner,
 };
-use chronik_metadata::MetaImage;
+use chronik_metadata::{MetaImage, UNCONFIRMED_ACLS};
 use chronik_sorted::SortedSet;
 use chronik_wire::types::{NodeId, Offset, PartitionKey};
 
@@ -127,7 +127,11 @@ pub fn find_faults(
             image = Arc::new(lost.rebuilt_image(node));
             faults.push(Fault::of_node(Cure::AcceptLoss, describe_rebuild(&lost, &image)));
         }
-        Some(lost) if is_replaceable || lost.salvage.kept_offsets().end == Offset::ZERO => {
+        Some(lost)
+            if is_replaceable
+                || lost.salvage.kept_offsets().end == Offset::ZERO
+                || lost.readable.may_control_access() =>
+        {
             return beyond_repair("The metadata log is missing or corrupt.");
         }
         Some(lost) => {
@@ -244,7 +248,8 @@ fn describe_rebuild(lost: &LostMetadata, image: &MetaImage) -> String {
         format!("ACLs that are kept: {}.", image.acls.len()),
         format!("SCRAM users that are kept: {}.", list_names(users.into_iter())),
         format!("Dynamic broker settings that are kept: {}.", list_names(settings)),
-        "All others are lost. If a lost change denied or revoked access, the node allows that access again.".to_owned(),
+        "All others are lost.".to_owned(),
+        format!("If the node has an authorizer, SCRAM users or delegation tokens, {UNCONFIRMED_ACLS}."),
         "A directory that does not name its topic is set aside, unless the log still has that topic.".to_owned(),
     ]);
     lines.join("\n")

@@ -256,6 +256,11 @@ static BROKERS: &[(&str, &str)] = &[
          not set `racks`.",
     ),
     (
+        "chronik.acls.unconfirmed",
+        "Only a repair or a restore sets this to `true`. Only super users then have access, until you \
+         [confirm the ACLs](../operating/restore.md#confirm-the-acls) by unsetting it.",
+    ),
+    (
         "chronik.anonymous.super.user",
         "Whether unauthenticated clients bypass ACLs. By default they do only if no listener uses TLS or \
          SASL and `super.users` is not set.",

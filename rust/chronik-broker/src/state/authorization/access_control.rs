@@ -21,7 +21,7 @@ impl AccessControl {
 
     /// Whether a client's access depends on the metadata: ACLs apply to it, or its credential is stored there.
     pub fn depends_on_metadata(&self, principal: &str, has_stored_credential: bool) -> bool {
-        has_stored_credential || !self.authorizer.is_unrestricted(principal)
+        has_stored_credential || !self.authorizer.is_unrestricted(principal, &self.metadata)
     }
 
     /// Whether a client may inspect and repair the cluster through a node that cannot confirm its users and ACLs.

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use chronik_metadata::Acl;
+use chronik_metadata::{Acl, MetaImage};
 use chronik_security::{ANONYMOUS, AclDecision, AclIndex, is_outdated_principal};
 use chronik_sorted::SortedSet;
 use parking_lot::Mutex;
 
 use crate::state::config::BrokerConfig;
+use crate::state::metadata::MetadataState;
 
 /// The authorizer that all shards of a node share.
 pub(crate) struct Authorizer {
@@ -47,9 +48,20 @@ impl Authorizer {
         }
     }
 
-    /// Whether a principal bypasses ACLs, because authorization is disabled or the principal is a super user.
-    pub(crate) fn is_unrestricted(&self, principal: &str) -> bool {
-        !self.is_enabled || self.super_users.contains(principal)
+    /// Whether a principal bypasses ACLs, because authorization is disabled or the principal is a super user. Recovered
+    /// metadata can contain deleted users, so unconfirmed ACLs restrict authenticated clients even without an authorizer.
+    pub(crate) fn is_unrestricted(&self, principal: &str, metadata: &MetadataState) -> bool {
+        (!self.is_enabled && (principal == ANONYMOUS || !metadata.image().has_unconfirmed_acls()))
+            || self.super_users.contains(principal)
+    }
+
+    /// Returns the ACLs by which requests are authorized.
+    pub(crate) fn effective_acls(&self, image: &MetaImage) -> Arc<AclIndex> {
+        if image.has_unconfirmed_acls() {
+            Arc::new(AclIndex::unconfirmed())
+        } else {
+            self.acl_index(&image.acls)
+        }
     }
 
     pub(crate) fn is_super_user(&self, principal: &str) -> bool {
@@ -63,7 +75,7 @@ impl Authorizer {
     }
 
     /// Returns the index of an image's ACLs. The index is cached, and rebuilt when the ACLs change.
-    pub(crate) fn acl_index(&self, entries: &Arc<SortedSet<Acl>>) -> Arc<AclIndex> {
+    fn acl_index(&self, entries: &Arc<SortedSet<Acl>>) -> Arc<AclIndex> {
         let mut cached = self.cached.lock();
         if !Arc::ptr_eq(&cached.source, entries) {
             *cached = CachedAclIndex {
