@@ -107,7 +107,7 @@ def test_a_single_node_is_salvaged_only_with_consent_and_only_where_selected(tmp
 
 def test_every_step_needs_the_permission_of_an_unclean_election(tmp_path):
     authorizer = "--set=authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"
-    with single_server(tmp_path / "data", authorizer, "--set=chronik.anonymous.super.user=false") as server:
+    with single_server(tmp_path / "data", authorizer) as server:
         assert {request_step(server, action, "any") for action in ACTIONS} == {CLUSTER_AUTHORIZATION_FAILED}
         for line in ("repair", "cluster describe --check"):
             assert "CLUSTER_AUTHORIZATION_FAILED" in run(server, line, 1)

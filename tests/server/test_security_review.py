@@ -46,7 +46,6 @@ def check(config, *arguments, **environment):
         ({"listeners": "SASL_SSL://127.0.0.1:9093", "ssl.client.auth": "required"}, "reads only its own setting"),
         ({"ssl.keystore.location": "node.pem"}, "no listener uses TLS"),
         ({"sasl.enabled.mechanisms": "PLAIN"}, "no listener uses SASL"),
-        (SASL | {"chronik.anonymous.super.user": "true"}, "add User:ANONYMOUS to super.users"),
         ({"authorizer.class.name": "org.openpolicyagent.kafka.OpaAuthorizer"}, "cannot load Java classes"),
         (SASL | {"authorizer.class.name": ""}, "remove the setting to run without ACLs"),
         (SASL | {"listener.name.clients.plain.sasl.jaas.config": JAAS.replace(SECRET, "${env:PW}")}, "placeholder"),
@@ -135,7 +134,6 @@ def test_secret_in_a_malformed_argument_is_not_printed(arguments):
         ({"listener.name.other.max.connections": "5"}, "no listener named other"),
         (SASL | {"sasl.enabled.mechanisms": "SCRAM-SHA-512"}, "listener CLIENTS does not enable PLAIN"),
         ({"super.users": "User:admin"}, "without an authorizer"),
-        (AUTHORIZER, "ACLs are stored but not enforced"),
     ],
 )
 def test_other_questionable_security_settings_are_warnings(config, warning):
@@ -162,12 +160,12 @@ def test_the_check_ends_with_a_summary_of_each_port():
 @pytest.mark.parametrize(
     ("config", "error_code"),
     [
-        ({}, 0),
+        ({}, TOPIC_AUTHORIZATION_FAILED),
         ({"super.users": "User:admin"}, TOPIC_AUTHORIZATION_FAILED),
-        ({"listeners": "SSL://127.0.0.1:0"}, TOPIC_AUTHORIZATION_FAILED),
+        ({"super.users": "User:admin;User:ANONYMOUS"}, 0),
     ],
 )
-def test_anonymous_is_a_super_user_only_without_any_other_security(config, error_code):
+def test_anonymous_is_a_super_user_only_if_it_is_listed(config, error_code):
     with (
         chronik.Cluster(1, security="PLAINTEXT", config=AUTHORIZER | config) as cluster,
         Connection(cluster.bootstrap_servers) as connection,

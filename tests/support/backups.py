@@ -9,11 +9,11 @@ from pathlib import Path
 from confluent_kafka import Consumer, KafkaError, Message, Producer, TopicPartition
 
 from tests.support.ports import free_ports
-from tests.support.servers import ENVIRONMENT, SERVER, single_server
+from tests.support.servers import ENVIRONMENT, SERVER, UNRESTRICTED_ACLS, single_server
 
 TIMEOUT = 60
 SETTINGS = {
-    "authorizer.class.name": "StandardAuthorizer",
+    **UNRESTRICTED_ACLS,
     "offsets.topic.num.partitions": 2,
     "transaction.state.log.num.partitions": 2,
     "log.retention.check.interval.ms": 100,

@@ -26,6 +26,8 @@ NODES = (1, 2, 3)
 ENVIRONMENT = {
     name: value for name, value in os.environ.items() if not name.startswith(("CHRONIK_", "KAFKA_", "RUST_LOG"))
 }
+# The cluster stores ACLs, but does not restrict unauthenticated clients.
+UNRESTRICTED_ACLS = {"authorizer.class.name": "StandardAuthorizer", "super.users": "User:ANONYMOUS"}
 # Short, because a frozen process accepts connections but never responds.
 METADATA_SECONDS = 1.0
 

@@ -68,6 +68,7 @@ TOPICS = {
 }
 
 AUTHORIZER = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
+AUTHORIZER |= {"super.users": "User:ANONYMOUS"}
 # A set is written with a short cleanup interval, so that compaction runs immediately. It is opened with a long one, so
 # that no cleanup runs during the test: the state of an idempotent producer, for example, expires after a day.
 WRITE_CONFIG = AUTHORIZER | {"log.retention.check.interval.ms": "50"}

@@ -13,11 +13,10 @@ from chronik.testing import Connection, encode_batch, wait_for
 from tests.support import journals
 from tests.support.backups import TIMEOUT, command, values
 from tests.support.group_requests import join
-from tests.support.servers import SERVER, server_cluster, single_server
+from tests.support.servers import SERVER, UNRESTRICTED_ACLS, server_cluster, single_server
 
-AUTHORIZER = {"authorizer.class.name": "StandardAuthorizer"}
 FAST_CLEANUP = {"log.retention.check.interval.ms": 50, "log.cleaner.backoff.ms": 50}
-SETTINGS = AUTHORIZER | FAST_CLEANUP | {"producer.id.expiration.ms": 100}
+SETTINGS = UNRESTRICTED_ACLS | FAST_CLEANUP | {"producer.id.expiration.ms": 100}
 # Only the first server has these. The restored one adopts them from the metadata snapshot.
 ADOPTED = {"num.partitions": 3, "offsets.topic.num.partitions": 1, "share.coordinator.state.topic.num.partitions": 1}
 TOPIC_CONFIG = {"retention.ms": "-1", "segment.ms": str(10**15), "segment.bytes": str(1 << 20)}

@@ -194,7 +194,6 @@ pub fn broker_config(node: NodeId, voters: &[NodeId], incarnation: u64, gate_cap
         voters: voters.to_vec(),
         designated: voters.first().copied().unwrap_or(node),
         advertised: endpoint(FIRST_PORT + node.0 as u16),
-        anonymous_is_super_user: true,
         protocol: SecurityProtocol::Plaintext,
         listeners: SortedMap::new(),
         pinned: Some(endpoint(2 * FIRST_PORT + node.0 as u16)),

@@ -25,7 +25,7 @@ type Permission = (Operation, ResourceType);
 
 pub(crate) fn cluster_with_authorizer(config: &[(&str, &str)]) -> TestCluster {
     let authorizer = ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
-    let config = config.iter().chain([&authorizer]);
+    let config = [&authorizer, &("super.users", "User:ANONYMOUS")].into_iter().chain(config);
     let config: SortedMap<_, _> =
         config.map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
     let mut cluster = TestCluster::start(3, &Options { config, ..Options::default() });
@@ -310,8 +310,10 @@ fn a_streams_group_needs_describe_on_every_topic_and_create_to_create_one() {
 
 #[test]
 fn a_deny_acl_in_the_spelling_of_release_0_1_rejects_its_client_at_every_node() {
-    let mut cluster =
-        cluster_with_authorizer(&[("offsets.topic.num.partitions", "1"), ("super.users", "User:OU=a=b")]);
+    let mut cluster = cluster_with_authorizer(&[
+        ("offsets.topic.num.partitions", "1"),
+        ("super.users", "User:ANONYMOUS;User:OU=a=b"),
+    ]);
     let find = FindCoordinatorRequest { coordinator_keys: vec!["g".to_owned()], ..Default::default() };
     cluster.call(NODE, 4, &find);
     // Two of the three nodes forward the request to the coordinator.
@@ -455,7 +457,7 @@ fn allow_everyone_and_super_users_settings_are_applied() {
     // is allowed.
     add_acl_for_mallory(&mut open, (Describe, Cluster), "", ALLOW);
     assert!(!is_denied(&mut open, &InitProducerIdRequest::default()));
-    assert!(can_read(&mut cluster_with_authorizer(&[("super.users", "User:root;User:mallory")])));
+    assert!(can_read(&mut cluster_with_authorizer(&[("super.users", "User:ANONYMOUS;User:mallory")])));
     let description = |cluster: &TestCluster| cluster.node(NODE).broker.node().access.acl_scope_summary();
     assert!(
         description(&open)

@@ -19,6 +19,7 @@ use crate::harness::{Options, TestCluster, new_connection};
 fn cluster_with_tokens_enabled() -> TestCluster {
     let config = [
         ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+        ("super.users", "User:ANONYMOUS"),
         ("delegation.token.secret.key", "tiger"),
         ("chronik.delegation.token.max.per.user", "3"),
         ("delegation.token.expiry.time.ms", "2000"),

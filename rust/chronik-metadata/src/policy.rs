@@ -13,7 +13,9 @@ use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::coded::coded_struct;
 use chronik_wire::types::{DirectoryId, NodeId};
 
-use crate::config_catalogue::{self, ConfigKey, ConfigKind, ConfigOwner, ConflictRule, Synonym};
+use crate::config_catalogue::{
+    self, ANONYMOUS_BYPASS, ConfigKey, ConfigKind, ConfigOwner, ConflictRule, Synonym,
+};
 
 /// Values by the name of their broker key.
 type Settings = SortedMap<String, String>;
@@ -22,7 +24,6 @@ type Settings = SortedMap<String, String>;
 type Vote = Option<(String, String)>;
 
 const AUTHORIZER: &str = "authorizer.class.name";
-const ANONYMOUS: &str = "chronik.anonymous.super.user";
 
 /// The cluster settings with which a node has started.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -85,7 +86,7 @@ impl Setting {
                 let spellings = config_catalogue::spellings(key.name);
                 (spellings[0].name == key.name).then_some(Setting { key, rule, spellings })
             };
-            config_catalogue::broker_keys().iter().filter_map(setting).collect()
+            config_catalogue::broker_keys().iter().chain([&ANONYMOUS_BYPASS]).filter_map(setting).collect()
         });
         ALL.iter()
     }
@@ -157,6 +158,14 @@ impl ClusterPolicy {
         Some(self.applied.as_ref()?.get(AUTHORIZER).is_some_and(|name| !name.is_empty()))
     }
 
+    /// Adds to a node's cluster settings that its authorizer, if it has one, applies to every client. A cluster with
+    /// ACLs rejects a new node that does not declare this, and the stored declarations must keep their results.
+    pub fn declare_enforcement(settings: &mut Settings) {
+        if settings.get(AUTHORIZER).is_some_and(|name| !name.is_empty()) {
+            settings.insert(ANONYMOUS_BYPASS.name.to_owned(), "false".to_owned());
+        }
+    }
+
     pub(crate) fn declared_by(&self, node: NodeId) -> Option<&Settings> {
         self.members.get(&node).map(|member| &member.settings)
     }
@@ -202,7 +211,8 @@ impl ClusterPolicy {
                 }
             })
         };
-        self.settings_in_use().filter_map(disagreement).collect()
+        let configurable = self.settings_in_use().filter(|setting| ClusterPolicy::covers(setting.key.name));
+        configurable.filter_map(disagreement).collect()
     }
 
     /// Returns the settings that a member has declared or that apply. All votes on the others are for the default.
@@ -273,7 +283,7 @@ impl ClusterPolicy {
         Err(format!(
             "The cluster enforces ACLs, but node {node} does not set {}. Start it with the cluster's \
              security settings, or set {AUTHORIZER} to an empty value to let it serve clients without ACLs.",
-            missing.join(", ").replace(ANONYMOUS, &format!("a TLS or SASL listener (or {ANONYMOUS})"))
+            missing.join(", ").trim_suffix(&format!(", {}", ANONYMOUS_BYPASS.name))
         ))
     }
 

@@ -26,7 +26,6 @@ use crate::network::admission::ConnectionLimiter;
 use crate::network::kafka_listeners::ListenerKind;
 use crate::network::ports::BoundPort;
 use crate::peers::tcp::{Peers, PeersConfig, directory};
-use crate::security_review::anonymous_is_super_user;
 use crate::shard::Shard;
 use crate::shard::hosted::{HostedNode, NodePlan};
 use crate::shard::port::ShardPort;
@@ -127,7 +126,6 @@ impl NodeSetup {
             voters: self.voters.clone(),
             designated: self.voters.first().copied().unwrap_or(self.node),
             advertised: self.advertised.clone(),
-            anonymous_is_super_user: anonymous_is_super_user(&self.config, self.security.is_enabled()),
             protocol: self.security.default_listener_protocol(),
             listeners: self.listeners.clone(),
             pinned: self.pinned.clone(),

@@ -23,7 +23,7 @@ from tests.support.advice import (
 from tests.support.listeners import HOST
 from tests.support.platforms import skip_on_windows
 from tests.support.remedies import follow, start_restored
-from tests.support.servers import SERVER
+from tests.support.servers import SERVER, UNRESTRICTED_ACLS, set_flags
 from tests.support.tiers import slow
 
 restarts_nodes = slow("restarts server processes and runs many commands")
@@ -115,7 +115,7 @@ def test_a_member_that_was_started_without_peers_gets_its_configuration(prepare)
     site = prepare(3).seed()
     site.stop(1)
     command, site[1].command = site[1].command, [SERVER, f"--data-dir={site[1].data}", f"--kafka-port={site[1].port}"]
-    site[1].command.append("--set=authorizer.class.name=StandardAuthorizer")
+    site[1].command += set_flags(UNRESTRICTED_ACLS)
     error = site.failed_start(1)
     assert "belongs to a cluster whose other nodes are 2, 3, but no peers are configured" in error
     follow(site, error, "start the node with that cluster's configuration", node=1, command=command)

@@ -84,6 +84,7 @@ def run_kafka_python_suite() -> SuiteResult:
     settings |= {"group_min_session_timeout_ms": 1000, "group_initial_rebalance_delay_ms": 0}
     # The suite's own broker fixture also sets an authorizer, which the ACL tests need.
     settings |= {"authorizer_class_name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
+    settings |= {"super_users": "User:ANONYMOUS"}
     with server(FOLDER / "server-kafka-python", **settings) as port:
         selection = ["test/integration", *(f"--ignore={file}" for file in KAFKA_PYTHON_SECURITY_TESTS)]
         outcomes = run_pytest(sources, selection, {"KAFKA_URI": f"kafka://127.0.0.1:{port}"}, "kafka-python")

@@ -33,9 +33,6 @@ pub struct BrokerConfig {
     pub designated: NodeId,
     /// The address that Metadata responses advertise to clients.
     pub advertised: Endpoint,
-    /// Whether the principal `ANONYMOUS` of unauthenticated clients is a super user, so that ACLs do not
-    /// apply to it.
-    pub anonymous_is_super_user: bool,
     /// The security protocol of the default listener.
     pub protocol: SecurityProtocol,
     /// The advertised addresses of the named listeners, by listener name.
@@ -124,10 +121,7 @@ impl BrokerConfig {
     pub(crate) fn cluster_settings(&self) -> SortedMap<String, String> {
         let mut settings = self.broker_config.clone();
         settings.retain(|name, _| ClusterPolicy::covers(name) && !self.defaulted_keys.contains(name));
-        // The default depends on the listeners, so a node without TLS or SASL would not apply ACLs to its clients.
-        if settings.contains_key("authorizer.class.name") && !self.anonymous_is_super_user {
-            settings.insert("chronik.anonymous.super.user".to_owned(), "false".to_owned());
-        }
+        ClusterPolicy::declare_enforcement(&mut settings);
         settings
     }
 

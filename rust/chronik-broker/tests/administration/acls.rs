@@ -18,7 +18,10 @@ const ALLOW: i8 = 3;
 
 fn cluster_with_authorizer() -> TestCluster {
     let authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer".to_owned();
-    let config = SortedMap::from([("authorizer.class.name".to_owned(), authorizer)]);
+    let config = SortedMap::from([
+        ("authorizer.class.name".to_owned(), authorizer),
+        ("super.users".to_owned(), "User:ANONYMOUS".to_owned()),
+    ]);
     TestCluster::start(3, &Options { config, ..Options::default() })
 }
 

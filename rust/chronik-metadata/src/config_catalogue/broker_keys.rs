@@ -30,8 +30,12 @@ pub(super) static BROKER_KEYS: &[&[ConfigKey]] = &[
     SECURITY,
 ];
 
+/// Not a setting, but a key of the stored declarations of the cluster's policy. Its value `false` means that the node
+/// applies ACLs to unauthenticated clients, which was optional up to release 0.8.
+pub(crate) static ANONYMOUS_BYPASS: ConfigKey =
+    without_default("chronik.anonymous.super.user", ConfigKind::Boolean).policy(Own);
+
 static CHRONIK: &[ConfigKey] = &[
-    without_default("chronik.anonymous.super.user", ConfigKind::Boolean).policy(Own).implemented(),
     boolean("chronik.auto.replica.rebalance.enable", "false")
         .cluster_wide()
         .needs_level(Level::V4)

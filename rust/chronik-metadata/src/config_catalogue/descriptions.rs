@@ -261,11 +261,6 @@ static BROKERS: &[(&str, &str)] = &[
          [confirm the ACLs](../operating/restore.md#confirm-the-acls) by unsetting it.",
     ),
     (
-        "chronik.anonymous.super.user",
-        "Whether unauthenticated clients bypass ACLs. By default they do only if no listener uses TLS or \
-         SASL and `super.users` is not set.",
-    ),
-    (
         "chronik.auto.replica.rebalance.enable",
         "Whether the controller [balances replicas continuously](../operating/scaling.md#continuous-balancing).",
     ),

@@ -24,6 +24,7 @@ mod unknown;
 
 use std::sync::OnceLock;
 
+pub(crate) use broker_keys::ANONYMOUS_BYPASS;
 pub use check::{
     ValidatedBrokerConfig, check_broker_config, check_dynamic_broker_config, check_group_config,
     check_topic_config, is_secret,

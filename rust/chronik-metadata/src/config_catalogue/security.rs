@@ -7,10 +7,9 @@ use super::key::{ConfigEffect, ConfigKey};
 use super::{SettingName, broker_key, broker_keys};
 
 /// Prefixes of the settings that control encryption, authentication or authorization.
-const SECURITY_PREFIXES: [&str; 9] = [
+const SECURITY_PREFIXES: [&str; 8] = [
     "allow.everyone.",
     "authorizer.",
-    "chronik.anonymous.",
     "chronik.raft.",
     "chronik.ssl.",
     "connections.max.reauth.",

@@ -124,11 +124,6 @@ impl ClientSecurity {
         Ok(ClientSecurity { default_listener, named: named_security })
     }
 
-    /// Whether any listener uses TLS or SASL.
-    pub(crate) fn is_enabled(&self) -> bool {
-        self.listeners().any(|listener| listener.protocol() != SecurityProtocol::Plaintext)
-    }
-
     /// Returns the TLS context of each listener. The default listener's context can occur twice.
     pub(crate) fn tls_contexts(&self) -> impl Iterator<Item = Arc<TlsContext>> {
         self.listeners().filter_map(|listener| Some(Arc::clone(&listener.tls.as_ref()?.context)))

@@ -54,7 +54,6 @@ impl ClusterAccess {
         set_default("sasl.enabled.mechanisms", Mechanism::ALL.map(Mechanism::name).join(","));
         if options.acls.is_some() {
             set_default("authorizer.class.name", STANDARD_AUTHORIZER.to_owned());
-            set_default("chronik.anonymous.super.user", "false".to_owned());
         }
         check_plain_is_enabled(options, config)?;
         let listeners = kafka_listeners(config).map_err(ClusterError::InvalidOption)?;

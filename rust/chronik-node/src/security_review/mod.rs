@@ -15,7 +15,6 @@ use chronik_broker::security::SecurityProtocol;
 use chronik_sorted::SortedMap;
 
 use self::review::SecurityReview;
-pub(crate) use self::review::anonymous_is_super_user;
 pub use self::summary::{PortSecurity, SecuritySummary, load_and_summarize_security};
 
 /// Reviews the configuration of a server, without reading files. Returns the warnings.
@@ -28,7 +27,6 @@ pub fn review_security(
 ) -> Result<Vec<String>, Vec<String>> {
     let mut review = SecurityReview::new(config, None).map_err(|error| vec![error])?;
     review.check_listener_prefixes();
-    review.check_anonymous_super_user();
     review.check_server_only_settings(has_raft_listener);
     review.into_result()
 }
@@ -43,6 +41,5 @@ pub(crate) fn review_test_cluster(
     // The caller reports invalid listeners.
     let Ok(mut review) = SecurityReview::new(config, protocol) else { return Ok(Vec::new()) };
     review.check_listener_prefixes();
-    review.check_anonymous_super_user();
     review.into_result()
 }

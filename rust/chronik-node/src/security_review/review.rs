@@ -1,7 +1,7 @@
 //! The state of a security review: the configuration, its listeners, and the errors and warnings found so
 //! far.
 
-use chronik_broker::security::{ANONYMOUS, SecurityProtocol};
+use chronik_broker::security::SecurityProtocol;
 use chronik_sorted::SortedMap;
 
 use crate::client_security::read_client_auth;
@@ -10,15 +10,6 @@ use crate::tls::ClientAuth;
 
 pub(super) const AUTHORIZER: &str = "authorizer.class.name";
 pub(super) const SUPER_USERS: &str = "super.users";
-pub(super) const ANONYMOUS_SUPER_USER: &str = "chronik.anonymous.super.user";
-
-/// Whether unauthenticated clients bypass ACLs. They do so only in a configuration without TLS, SASL or super
-/// users, unless `chronik.anonymous.super.user` is false. Otherwise, ACLs that an early release stored but
-/// did not enforce would lock every client out after an upgrade.
-pub(crate) fn anonymous_is_super_user(config: &SortedMap<String, String>, uses_tls_or_sasl: bool) -> bool {
-    let is_allowed = config.get(ANONYMOUS_SUPER_USER).is_none_or(|text| text.eq_ignore_ascii_case("true"));
-    is_allowed && !uses_tls_or_sasl && config.get(SUPER_USERS).is_none_or(|users| users.trim().is_empty())
-}
 
 /// The properties of a Kafka listener that its security depends on.
 pub(super) struct ReviewedListener {
@@ -85,23 +76,6 @@ impl<'a> SecurityReview<'a> {
     pub(super) fn peer_tls_required(&self) -> Option<bool> {
         let is_required = self.bool_setting("chronik.raft.ssl.required").unwrap_or(true);
         self.setting("chronik.raft.ssl.keystore.location").map(|_| is_required)
-    }
-
-    pub(super) fn anonymous_is_implicit_super_user(&self) -> bool {
-        let is_secured =
-            self.listeners.iter().any(|listener| listener.protocol != SecurityProtocol::Plaintext);
-        anonymous_is_super_user(self.config, is_secured)
-    }
-
-    /// Rejects `chronik.anonymous.super.user=true` where it cannot take effect, because the clients that rely
-    /// on it would be locked out.
-    pub(super) fn check_anonymous_super_user(&mut self) {
-        if self.bool_setting(ANONYMOUS_SUPER_USER) == Some(true) && !self.anonymous_is_implicit_super_user() {
-            self.errors.push(format!(
-                "{ANONYMOUS_SUPER_USER}=true cannot be combined with TLS, SASL or {SUPER_USERS}; remove it, and \
-                 add {ANONYMOUS} to {SUPER_USERS} if unauthenticated clients must bypass ACLs"
-            ));
-        }
     }
 
     /// Records an error or a warning that nothing reads the setting `name`.

@@ -4,7 +4,7 @@
 use chronik_broker::security::{SecurityProtocol, get_listener_override, resolve_listener_option};
 use chronik_metadata::config_catalogue::{SettingName, is_security_critical};
 
-use super::review::{ANONYMOUS_SUPER_USER, AUTHORIZER, ReviewedListener, SUPER_USERS, SecurityReview};
+use super::review::{AUTHORIZER, ReviewedListener, SUPER_USERS, SecurityReview};
 use crate::tls::ClientAuth;
 
 const CLIENT_AUTH: &str = "ssl.client.auth";
@@ -138,19 +138,13 @@ impl SecurityReview<'_> {
                      authorizer, or remove the setting to run without ACLs"
                 ));
             }
-            for name in [SUPER_USERS, "allow.everyone.if.no.acl.found", ANONYMOUS_SUPER_USER] {
+            for name in [SUPER_USERS, "allow.everyone.if.no.acl.found"] {
                 if self.setting(name).is_some() {
                     let reason =
                         format!("without an authorizer every client may do everything; set {AUTHORIZER}");
                     self.report_unused(name, false, &reason);
                 }
             }
-        } else if self.anonymous_is_implicit_super_user() && self.bool_setting(ANONYMOUS_SUPER_USER).is_none()
-        {
-            self.warnings.push(format!(
-                "ACLs are stored but not enforced, because no listener uses TLS or SASL and {SUPER_USERS} is not \
-                 set; set {ANONYMOUS_SUPER_USER}=false to enforce them, or to true to confirm this"
-            ));
         }
     }
 

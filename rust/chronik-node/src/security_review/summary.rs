@@ -88,7 +88,7 @@ impl SecurityReview<'_> {
         if self.bool_setting("allow.everyone.if.no.acl.found") == Some(true) {
             text.push_str(", open where none is defined");
         }
-        if !listener.requires_authentication() && (is_listed || self.anonymous_is_implicit_super_user()) {
+        if !listener.requires_authentication() && is_listed {
             let applies_to_some = listener.client_auth == ClientAuth::Requested;
             text = format!("{} ({ANONYMOUS} is a super user)", if applies_to_some { &text } else { NONE });
         }

@@ -101,7 +101,6 @@ impl Node {
                 designated: params.initial_members[0],
                 voters: params.initial_members,
                 advertised: endpoint(id, 0),
-                anonymous_is_super_user: true,
                 protocol: SecurityProtocol::Plaintext,
                 listeners: SortedMap::new(),
                 pinned: Some(endpoint(id, 10_000)),

@@ -32,13 +32,9 @@ impl Authorizer {
     pub(crate) fn new(config: &BrokerConfig) -> Authorizer {
         let setting = |name: &str| config.broker_config.get(name).map_or("", |value| value.trim());
         let super_users = setting("super.users").split(';').map(str::trim).filter(|user| !user.is_empty());
-        let mut super_users: SortedSet<String> = super_users.map(str::to_owned).collect();
-        if config.anonymous_is_super_user {
-            super_users.insert(ANONYMOUS.to_owned());
-        }
         Authorizer {
             is_enabled: !setting("authorizer.class.name").is_empty(),
-            super_users,
+            super_users: super_users.map(str::to_owned).collect(),
             allow_if_no_acl_found: setting("allow.everyone.if.no.acl.found").eq_ignore_ascii_case("true"),
             has_mapping_rules: config
                 .broker_config

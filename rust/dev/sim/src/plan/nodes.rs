@@ -66,10 +66,11 @@ impl ClusterPlan {
         ];
         // Anonymous clients are super users, so the authorizer restricts only authenticated clients.
         let authorizer = ("authorizer.class.name".to_owned(), "StandardAuthorizer".to_owned());
+        let super_users = ("super.users".to_owned(), "User:ANONYMOUS".to_owned());
         let mut config: SortedMap<_, _> = settings
             .into_iter()
             .map(|(key, value)| (key.to_owned(), value.to_string()))
-            .chain([authorizer])
+            .chain([authorizer, super_users])
             .collect();
         if let Some(balancing) = self.balancing {
             let balances_replicas = balancing == Balancing::LeadersAndReplicas;

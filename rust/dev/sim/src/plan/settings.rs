@@ -13,7 +13,6 @@ use crate::random::Random;
 const EXCLUDED: &[&str] = &[
     // These change what the checkers may expect. Other fields of a plan cover them.
     "allow.everyone.if.no.acl.found",
-    "chronik.anonymous.super.user",
     "chronik.read.consistency",
     "chronik.test.gate",
     "log.cleanup.policy",
