@@ -8,7 +8,7 @@ from tests.support import cli
 from tests.support.backups import TIMEOUT, command
 from tests.support.listeners import HOST
 from tests.support.ports import free_ports
-from tests.support.servers import UNRESTRICTED_ACLS, single_server
+from tests.support.servers import PEER_SECRET, UNRESTRICTED_ACLS, single_server
 
 pytestmark = pytest.mark.extended(reason="starts several server processes")
 
@@ -27,10 +27,10 @@ def test_a_restored_node_deletes_by_the_retention_of_the_backup_and_logs_it(tmp_
 
 def test_a_node_without_the_authorizer_does_not_join(tmp_path):
     raft = [f"{HOST}:{port}" for port in free_ports(2)]
-    authorizer = UNRESTRICTED_ACLS
+    authorizer = UNRESTRICTED_ACLS | PEER_SECRET
     first = single_server(tmp_path / "first", "--node-id=1", f"--raft-addr={raft[0]}", settings=authorizer)
     joining = (tmp_path / "second", "--node-id=2", f"--raft-addr={raft[1]}", f"--join={raft[0]}")
-    with first, contextlib.closing(single_server(*joining)) as second:
+    with first, contextlib.closing(single_server(*joining, settings=PEER_SECRET)) as second:
         second.spawn()
         assert second.process.wait(TIMEOUT) == 1
         assert "does not set authorizer.class.name, super.users. Start" in second.log().splitlines()[-1]

@@ -19,7 +19,7 @@ import chronik
 from chronik.testing import wait_for
 from tests.support.certificates import CertificateAuthority, TokenKey, needs_openssl
 from tests.support.ports import free_ports
-from tests.support.servers import SERVER, set_flags, single_server
+from tests.support.servers import PEER_SECRET, SERVER, set_flags, single_server
 from tests.support.web import WebClient
 from tests.tools.parity.sasl import BEARER, PLAIN, SHA_256, SHA_512, bearer_token, plain_token, try_authentication
 from tests.tools.parity.secured import SaslConnection, credential
@@ -37,6 +37,7 @@ def secured_server(folder, protocol, config):
     """Prepares a node whose Kafka listener uses `protocol`. The web UI takes its security from that listener."""
     port, raft_port, http_port = free_ports(3)
     config = {"listeners": f"{protocol}://127.0.0.1:{port}", "connection.failed.authentication.delay.ms": 0} | config
+    config |= PEER_SECRET
     flags = [f"--raft-addr=127.0.0.1:{raft_port}", f"--http=127.0.0.1:{http_port}", "--durability=os"]
     node = single_server(folder / "data", *flags, settings=config)
     node.ports |= {"http": http_port}

@@ -26,7 +26,7 @@ from tests.support.levels import (
 from tests.support.listeners import HOST
 from tests.support.servers import server_cluster, single_server
 from tests.support.tiers import slow
-from tests.tools.stored_data import DATA_DIR, OPEN_CONFIG, produce_at_leader, unpack
+from tests.tools.stored_data import DATA_DIR, SLOW_CLEANER, produce_at_leader, unpack
 
 REMEDY = "otherwise stop all nodes, and then start them with this release"
 
@@ -34,7 +34,7 @@ REMEDY = "otherwise stop all nodes, and then start them with this release"
 def stored_servers(release, folder, *flags):
     """Prepares three nodes on the data directories of a release."""
     unpack(DATA_DIR / f"release-{release}" / "servers-stopped.tar.xz", folder)
-    servers = server_cluster(folder, lambda _: {"shards": 1, "config": OPEN_CONFIG})
+    servers = server_cluster(folder, lambda _: {"shards": 1, "config": SLOW_CLEANER})
     for server in servers.values():
         server.command += flags
     return servers

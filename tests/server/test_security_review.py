@@ -25,6 +25,8 @@ SASL = {
 TLS = {"listeners": "SSL://127.0.0.1:9093"}
 KEY_SET_URL = "sasl.oauthbearer.jwks.endpoint.url"
 RAFT = "--raft-addr=127.0.0.1:5001"
+OPTIONAL_SECRET = {"chronik.raft.secret": SECRET, "chronik.raft.secret.required": "false"}
+OPTIONAL_TLS = {"chronik.raft.ssl.keystore.location": "node.pem", "chronik.raft.ssl.required": "false"}
 TOPIC_AUTHORIZATION_FAILED = 29
 
 
@@ -98,8 +100,9 @@ def test_an_ignored_kafka_variable_is_a_warning_if_its_key_is_set_or_clients_use
     assert result.stderr.count("this variable is ignored") == len(variables)
 
 
-def test_startup_fails_on_a_configuration_that_check_rejects(tmp_path):
-    command = [SERVER, "--data-dir", tmp_path / "data", "--kafka-port=0", "--set=sasl.enabled.mechanisms=PLAIN"]
+@pytest.mark.parametrize("flags", [["--set=sasl.enabled.mechanisms=PLAIN"], [RAFT, *set_flags(AUTHORIZER)]])
+def test_startup_fails_on_a_configuration_that_check_rejects(tmp_path, flags):
+    command = [SERVER, "--data-dir", tmp_path / "data", "--kafka-port=0", *flags]
     assert subprocess.run(command, capture_output=True, timeout=60, check=False).returncode == 2
     assert not (tmp_path / "data").exists()
 
@@ -128,8 +131,6 @@ def test_secret_in_a_malformed_argument_is_not_printed(arguments):
 @pytest.mark.parametrize(
     ("config", "warning"),
     [
-        (SASL, "the Raft port does not require authentication"),
-        ({"chronik.raft.secret": SECRET, "chronik.raft.secret.required": "false"}, "remove the required=false"),
         (SASL | {"sasl.jaas.config": JAAS}, "define PLAIN users in listener.name.NAME.plain"),
         ({"listener.name.other.max.connections": "5"}, "no listener named other"),
         (SASL | {"sasl.enabled.mechanisms": "SCRAM-SHA-512"}, "listener CLIENTS does not enable PLAIN"),
@@ -137,9 +138,38 @@ def test_secret_in_a_malformed_argument_is_not_printed(arguments):
     ],
 )
 def test_other_questionable_security_settings_are_warnings(config, warning):
-    result = check(config, RAFT)
+    result = check(config)
     assert result.returncode == 0
     assert warning in result.stderr
+
+
+@pytest.mark.parametrize(
+    ("config", "protection"),
+    [
+        (SASL, "listener CLIENTS authenticates clients"),
+        (TLS | {"ssl.client.auth": "required"}, "listener SSL authenticates clients"),
+        (TLS | {"ssl.client.auth": "requested"}, "listener SSL authenticates clients"),
+        (AUTHORIZER, "authorizer.class.name enforces ACLs"),
+    ],
+)
+@pytest.mark.parametrize(
+    ("peers", "cause"),
+    [
+        ({}, "neither chronik.raft.secret nor"),
+        (OPTIONAL_SECRET, "chronik.raft.secret.required=false; remove it"),
+        (OPTIONAL_TLS, "chronik.raft.ssl.required=false; remove it"),
+    ],
+)
+def test_a_node_that_restricts_its_clients_rejects_an_open_raft_port(config, protection, peers, cause):
+    result = check(config | peers, RAFT)
+    assert (result.returncode, result.stdout) == (2, "")
+    assert re.search(f"{protection}, but .* at the Raft port, because {cause}", result.stderr), result.stderr
+
+
+@pytest.mark.parametrize("config", [{}, OPTIONAL_SECRET, {"authorizer.class.name": ""}])
+def test_a_node_without_security_may_have_an_open_raft_port(config):
+    result = check(config, RAFT)
+    assert (result.returncode, result.stderr) == (0, "")
 
 
 def test_the_check_ends_with_a_summary_of_each_port():

@@ -17,7 +17,7 @@ from chronik.testing import Connection, wait_for
 from tests.support.listeners import HOST
 from tests.support.polling import poll_slowly
 from tests.support.ports import free_ports
-from tests.support.servers import SERVER, UNRESTRICTED_ACLS, Server, Servers, server_cluster, to_toml
+from tests.support.servers import PEER_SECRET, SERVER, UNRESTRICTED_ACLS, Server, Servers, server_cluster, to_toml
 
 TIMEOUT = 60
 RECORDS = [b"record-%02d" % number + b"." * 1000 for number in range(12)]
@@ -27,7 +27,7 @@ TOPIC, GROUP, COMMITTED_OFFSET = "ledger", "billing", 5
 TOPIC_CONFIG = {"internal.segment.bytes": "4096", "retention.ms": "987654321"}
 ACL = {"resource_type": 2, "resource_name": TOPIC, "principal": "User:alice", "host": "*"}
 ACL |= {"resource_pattern_type": 3, "operation": 3, "permission_type": 3}
-SETTINGS = UNRESTRICTED_ACLS | {"offsets.topic.num.partitions": "1"}
+SETTINGS = UNRESTRICTED_ACLS | PEER_SECRET | {"offsets.topic.num.partitions": "1"}
 METADATA_DIRECTORY = f"{1:032x}-0"
 TOPIC_RESOURCE = 2
 # `describe` has this remedy while an election is in progress.

@@ -138,7 +138,7 @@ def find_log_line(site: Site, node: int, text: str) -> str:
 
 @step(r"set chronik\.raft\.secret to the same value on all nodes")
 def align_secret(site: Site, node: int) -> None:
-    site[node].environment["CHRONIK_RAFT_SECRET"] = site[1].environment["CHRONIK_RAFT_SECRET"]
+    del site[node].environment["CHRONIK_RAFT_SECRET"]  # The configuration file has the secret of the cluster.
     restart(site, node)
 
 

@@ -28,6 +28,8 @@ ENVIRONMENT = {
 }
 # The cluster stores ACLs, but does not restrict unauthenticated clients.
 UNRESTRICTED_ACLS = {"authorizer.class.name": "StandardAuthorizer", "super.users": "User:ANONYMOUS"}
+# A node with a Raft port needs this if it has ACLs or authenticates clients.
+PEER_SECRET = {"chronik.raft.secret": "the secret of a test cluster"}
 # Short, because a frozen process accepts connections but never responds.
 METADATA_SECONDS = 1.0
 

@@ -32,7 +32,7 @@ from chronik.testing import Connection, FetchResult, ListOffsetsResult, ProduceR
 from tests.support import backups, journals
 from tests.support.levels import cluster_level
 from tests.support.paths import ROOT
-from tests.support.servers import NODES, Server, single_server
+from tests.support.servers import NODES, PEER_SECRET, Server, single_server
 from tests.tools.chaos.servers import ProxiedServers
 from tests.tools.stored_level_7 import trim_journal, write_single_server, write_voter
 from tests.tools.stored_level_8 import write_confirmed_compactions
@@ -72,7 +72,8 @@ AUTHORIZER |= {"super.users": "User:ANONYMOUS"}
 # A set is written with a short cleanup interval, so that compaction runs immediately. It is opened with a long one, so
 # that no cleanup runs during the test: the state of an idempotent producer, for example, expires after a day.
 WRITE_CONFIG = AUTHORIZER | {"log.retention.check.interval.ms": "50"}
-OPEN_CONFIG = AUTHORIZER | {"log.cleaner.backoff.ms": "600000"}
+SLOW_CLEANER = {"log.cleaner.backoff.ms": "600000"}
+OPEN_CONFIG = AUTHORIZER | SLOW_CLEANER
 
 
 @dataclass(frozen=True)
@@ -108,7 +109,7 @@ def run_servers(
     folder: Path, *, kill: bool = False, config: Mapping[str, str] = OPEN_CONFIG
 ) -> Iterator[RunningCluster]:
     """Runs three `chronik-server` processes on the data under `folder`. With `kill`, they end by SIGKILL."""
-    running = ProxiedServers(folder, config)
+    running = ProxiedServers(folder, {**config, **PEER_SECRET})
 
     def has_new_addresses(node: Server) -> bool:
         brokers = metadata.brokers if (metadata := node.metadata()) else ()

@@ -387,10 +387,8 @@ def test_the_log_of_a_node_that_is_not_serving_has_the_remedy(prepare):
 
 @restarts_nodes
 def test_the_log_of_a_running_node_that_its_peers_reject_has_the_remedy(prepare):
-    site = prepare(3)
-    for server in site.nodes.values():
-        server.environment["CHRONIK_RAFT_SECRET"] = "the secret of the cluster"
-    site.seed().stop(3)
+    site = prepare(3).seed()
+    site.stop(3)
     site[3].environment["CHRONIK_RAFT_SECRET"] = "a mistyped secret of the cluster"
     site[3].spawn()
     site[3].wait_for_log("is listening")

@@ -10,6 +10,7 @@ import pytest
 
 from chronik._chronik import encode_columns, encode_request
 from chronik.testing import Connection, encode_batch
+from tests.support.servers import PEER_SECRET, UNRESTRICTED_ACLS
 from tests.support.tiers import slow
 from tests.tools.soak.client import TRANSACTION, Fields, produce_errors, produce_request
 
@@ -23,7 +24,7 @@ LONG_NAMES = [f"{number:0200}" for number in range(40)]
 MEMBER = "m" * 22
 TOPIC = 2
 BATCH = encode_batch([b"value"])
-SETTINGS = {"authorizer.class.name": "StandardAuthorizer", "super.users": "User:ANONYMOUS"}
+SETTINGS = UNRESTRICTED_ACLS | PEER_SECRET
 SETTINGS |= {
     f"group.{kind}.{bound}session.timeout.ms": 600_000
     for kind in ("consumer", "share", "streams")

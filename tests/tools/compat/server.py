@@ -6,7 +6,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from tests.support.ports import free_ports
-from tests.support.servers import single_server
+from tests.support.servers import PEER_SECRET, single_server
 
 
 @contextmanager
@@ -18,6 +18,6 @@ def server(folder: Path, node_id: int = 0, **settings: object) -> Iterator[int]:
     """
     shutil.rmtree(folder, ignore_errors=True)
     flags = [f"--node-id={node_id}", f"--raft-addr=127.0.0.1:{free_ports(1)[0]}"]
-    settings = {name.replace("_", "."): value for name, value in settings.items()}
+    settings = PEER_SECRET | {name.replace("_", "."): value for name, value in settings.items()}
     with single_server(folder / "data", *flags, settings=settings) as node:
         yield node.port

@@ -8,7 +8,7 @@ from pathlib import Path
 import chronik
 from tests.support import apache_kafka, cli
 from tests.support.listeners import HOST, PROTOCOL_MAP_KEY
-from tests.support.servers import ENVIRONMENT, Servers, free_node_ports, server_cluster
+from tests.support.servers import ENVIRONMENT, PEER_SECRET, Servers, free_node_ports, server_cluster
 
 from . import shop
 from .guide import JVM_OPTIONS, Guide
@@ -107,6 +107,7 @@ def _prepare_chronik(folder: Path, guide: Guide) -> Servers:
     def config(id: int) -> dict[str, object]:
         settings = {
             **SECURITY,
+            **PEER_SECRET,
             "listeners": f"CLIENTS://{HOST}:{ports[id]['kafka']}",
             "super.users": "User:admin",
             "group.initial.rebalance.delay.ms": 0,

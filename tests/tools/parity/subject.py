@@ -9,7 +9,7 @@ from pathlib import Path
 import chronik
 from tests.support.listeners import HOST, PROTOCOL_MAP_KEY
 from tests.support.ports import free_ports
-from tests.support.servers import single_server
+from tests.support.servers import PEER_SECRET, single_server
 
 from .broker import wait_for_coordinators
 
@@ -41,6 +41,6 @@ def _server_process(settings: Mapping[str, str]) -> Iterator[str]:
     flags = [f"--raft-addr={HOST}:{free_ports(1)[0]}", "--rack=rack-1", "--durability=os"]
     with (
         tempfile.TemporaryDirectory(prefix="chronik-parity-") as folder,
-        single_server(Path(folder, "data"), *flags, settings=settings) as server,
+        single_server(Path(folder, "data"), *flags, settings={**settings, **PEER_SECRET}) as server,
     ):
         yield server.address

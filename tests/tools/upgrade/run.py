@@ -6,7 +6,7 @@ from pathlib import Path
 
 from tests.support.backups import tree
 from tests.support.levels import HOLD_FLAG, LATEST_LEVEL, NO_DELAY_FLAG, OLDEST_LEVEL, wait_for_latest_level
-from tests.support.servers import NODES, SERVER, Server
+from tests.support.servers import NODES, PEER_SECRET, SERVER, Server
 
 from .admin import Admin
 from .load import Load
@@ -50,6 +50,31 @@ class Upgrade:
             self.exercise_and_check()
         self._check_level_cannot_be_raised()
         self.restart(5, self.old, self._servers.join_flag)
+
+    def protect_raft_port(self) -> None:
+        """The changelog's steps for a cluster with SASL and ACLs whose Raft port is open."""
+        servers = self._servers
+        for id in NODES:
+            servers.stop(id)
+            servers.replace_peer_security(id, {})
+        self._check_start_fails_without_changes(1, SERVER, 2, "neither chronik.raft.secret nor")
+        for id in NODES:
+            servers.spawn(id, self.old)
+        self.exercise_and_check()
+
+        for id in NODES:
+            servers.replace_peer_security(id, PEER_SECRET | {"chronik.raft.secret.required": "false"})
+            self.restart(id, self.old)
+        assert "chronik.raft.secret.required=false" in servers.run(SERVER, 1, "--check", status=2)
+        for id in NODES:
+            servers.replace_peer_security(id, PEER_SECRET)
+            self.restart(id, SERVER, NO_DELAY_FLAG)
+        wait_for_latest_level(*servers.addresses.values())
+
+        servers.run(SERVER, 1, "cluster", "describe", status=0)
+        servers.replace_peer_security(1, {})
+        servers.run(self.old, 1, "cluster", "describe", status=1)
+        servers[2].wait_for_log("does not have the cluster secret")
 
     def stop_all_and_upgrade(self) -> None:
         """From a lower level: a rolling upgrade is rejected, and an upgrade of the stopped cluster succeeds."""
@@ -115,6 +140,7 @@ type Scenario = Callable[[Upgrade], None]
 SCENARIOS: dict[str, tuple[Scenario, *tuple[str, ...]]] = {
     "0.8": (Upgrade.roll_forward_and_back, "0.8"),
     "0.8-joining": (Upgrade.join_mixed_cluster, "0.8"),
+    "0.8-open-raft-port": (Upgrade.protect_raft_port, "0.8"),
     "0.8-at-level-7": (Upgrade.stop_all_and_upgrade, "0.7", "0.8"),
     "0.7": (Upgrade.stop_all_and_upgrade, "0.7"),
     "0.1": (Upgrade.stop_all_and_upgrade, "0.1"),

@@ -3,13 +3,14 @@
 import secrets
 import ssl
 import subprocess
+from collections.abc import Mapping
 from pathlib import Path
 
 from chronik._kafka.connection import credential_registry
 from tests.support.certificates import CertificateAuthority
 from tests.support.listeners import HOST
 from tests.support.ports import free_ports
-from tests.support.servers import ENVIRONMENT, NODES, Servers, server_cluster
+from tests.support.servers import ENVIRONMENT, NODES, Servers, server_cluster, to_toml
 
 TIMEOUT_SECONDS = 90.0
 USER = "admin"
@@ -53,6 +54,12 @@ class SecuredServers(Servers):
             # Every restart makes the client log that it lost a connection.
             "log_level": "0",
         }
+
+    def replace_peer_security(self, id: int, settings: Mapping[str, str]) -> None:
+        """Replaces the settings of the Raft port in a node's file, whose last table is `[config]`."""
+        file = self._folder / f"node{id}.toml"
+        kept = [line for line in file.read_text().splitlines(keepends=True) if not line.startswith('"chronik.raft.')]
+        file.write_text("".join(kept) + to_toml(settings))
 
     def command(self, binary: Path, id: int, *arguments: str) -> list[str | Path]:
         return [binary, "--config", self._folder / f"node{id}.toml", *arguments]

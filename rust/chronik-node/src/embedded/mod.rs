@@ -68,7 +68,7 @@ use crate::security_review::review_test_cluster;
 use crate::shard::{PeerTransport, ShardConfig, ShardThread};
 use crate::system::clock::Clock;
 use crate::system::memory::default_memory_limit;
-use crate::system::random::os_random_u64;
+use crate::system::random::{os_random_u64, secret_text};
 use crate::telemetry::logs::{self, LogScope, NodeLog};
 
 static NEXT_CLUSTER: AtomicU64 = AtomicU64::new(1);
@@ -178,6 +178,7 @@ impl Cluster {
             nodes: Arc::clone(&nodes),
             links: Arc::clone(&links),
             cluster_key,
+            peer_secret: secret_text(),
             limiter,
             registry,
         });

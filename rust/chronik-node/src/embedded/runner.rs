@@ -50,6 +50,8 @@ pub(super) struct NodeRunner {
     /// Identifies the cluster in peer handshakes, so that the nodes of two clusters in one process do not
     /// accept each other when a port is reused.
     pub(super) cluster_key: u128,
+    /// A random secret that keeps other processes out of the peer ports, unless the test configures its own.
+    pub(super) peer_secret: String,
     pub(super) limiter: Arc<ConnectionLimiter>,
     pub(super) registry: RegistryPorts,
 }
@@ -274,7 +276,9 @@ impl NodeRunner {
         let others = records.iter().filter(|other| other.node_id() != record.node_id());
         let addresses = others.filter_map(|other| Some((other.node_id(), other.addresses.peer?.to_string())));
         Ok(PeersConfig {
-            security: PeerSecurity::read(&record.setup.config).map_err(ClusterError::InvalidOption)?,
+            security: PeerSecurity::read(&record.setup.config)
+                .map_err(ClusterError::InvalidOption)?
+                .with_required_secret(&self.peer_secret),
             cluster_key: self.cluster_key,
             node: record.node_id(),
             incarnation,

@@ -19,6 +19,11 @@ pub(super) struct ReviewedListener {
 }
 
 impl ReviewedListener {
+    /// Whether a client can authenticate, even if it does not have to.
+    pub(super) fn authenticates(&self) -> bool {
+        self.protocol.has_sasl() || self.client_auth != ClientAuth::None
+    }
+
     pub(super) fn requires_authentication(&self) -> bool {
         self.protocol.has_sasl() || self.client_auth == ClientAuth::Required
     }

@@ -129,10 +129,9 @@ impl SecurityReview<'_> {
         if self.setting(AUTHORIZER).is_none() {
             // An empty value usually comes from an unset variable. It is also Kafka's default, so it stays valid
             // where all clients are anonymous.
-            let authenticates = |listener: &ReviewedListener| {
-                listener.protocol.has_sasl() || listener.client_auth != ClientAuth::None
-            };
-            if self.config.contains_key(AUTHORIZER) && self.listeners.iter().any(authenticates) {
+            if self.config.contains_key(AUTHORIZER)
+                && self.listeners.iter().any(ReviewedListener::authenticates)
+            {
                 self.errors.push(format!(
                     "{AUTHORIZER} is empty, which would switch ACLs off for authenticated clients; name an \
                      authorizer, or remove the setting to run without ACLs"
@@ -148,21 +147,33 @@ impl SecurityReview<'_> {
         }
     }
 
+    /// Rejects an open Raft port on a node that restricts its clients, because a peer can read and change all data.
+    /// An optional secret or optional TLS leaves the port open.
     fn check_peer_authentication(&mut self) {
-        let configured = [self.peer_secret_required(), self.peer_tls_required()];
-        if configured.contains(&Some(true)) {
+        let (secret, tls) = (self.peer_secret_required(), self.peer_tls_required());
+        if secret == Some(true) || tls == Some(true) {
             return;
         }
-        let remedy = if configured.contains(&Some(false)) {
-            "remove the required=false setting once every node has the secret or TLS"
-        } else if self.listeners.iter().any(ReviewedListener::requires_authentication) {
-            "set chronik.raft.secret or chronik.raft.ssl.keystore.location on all nodes"
-        } else {
-            return;
+        let protection =
+            match (self.listeners.iter().find(|listener| listener.authenticates()), self.setting(AUTHORIZER))
+            {
+                (Some(listener), _) => format!("listener {} authenticates clients", listener.name),
+                (None, Some(_)) => format!("{AUTHORIZER} enforces ACLs"),
+                (None, None) => return,
+            };
+        let (cause, remedy) = match (secret, tls) {
+            (Some(_), _) => {
+                ("chronik.raft.secret.required=false", "remove it once every node has the secret")
+            }
+            (_, Some(_)) => ("chronik.raft.ssl.required=false", "remove it once every node has its keystore"),
+            _ => (
+                "neither chronik.raft.secret nor chronik.raft.ssl.keystore.location is set",
+                "set the same secret on all nodes, such as the output of `openssl rand -hex 32`; for a running \
+                 cluster, follow \"Between nodes\" in the manual",
+            ),
         };
-        self.warnings.push(format!(
-            "the Raft port does not require authentication, so anyone who can reach it can read and change all \
-             data and remove nodes; {remedy}"
+        self.errors.push(format!(
+            "{protection}, but anyone could read and change all data at the Raft port, because {cause}; {remedy}"
         ));
     }
 }

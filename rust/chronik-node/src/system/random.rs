@@ -8,6 +8,11 @@ pub(crate) fn secret_random() -> SecretRandom {
     system_random::<16>().into()
 }
 
+/// Returns a shared secret of 32 hexadecimal digits.
+pub(crate) fn secret_text() -> String {
+    format!("{:032x}", u128::from_be_bytes(secret_random().into_bytes()))
+}
+
 /// Returns a random number for an ID or a seed.
 pub(crate) fn os_random_u64() -> u64 {
     u64::from_ne_bytes(system_random().expose())

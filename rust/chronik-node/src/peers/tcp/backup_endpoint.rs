@@ -28,7 +28,7 @@ use super::stream::PeerStream;
 use crate::network::ports::{BoundPort, ListeningPort};
 use crate::shard::Shard;
 use crate::shard::task_scope::TaskScope;
-use crate::system::random::secret_random;
+use crate::system::random::secret_text;
 use crate::{limits, platform};
 
 /// The name of the file in the data directory. It has the port and the secret, separated by a space.
@@ -92,7 +92,7 @@ impl BackupEndpoint {
     fn listen(node: NodeId, data_dir: &Path, shard: &Rc<Shard>) -> io::Result<()> {
         let Some(hosted) = shard.hosted_node(node) else { return Ok(()) };
         let port = BoundPort::bind_address((Ipv4Addr::LOCALHOST, 0).into())?;
-        let secret = format!("{:032x}", u128::from_be_bytes(secret_random().into_bytes()));
+        let secret = secret_text();
         let endpoint = BackupEndpoint::new(port.address().port(), &secret);
         let (listeners, path) = (port.listen()?, data_dir.join(FILE_NAME));
         // A file that a crash has left may have other links or permissions, so it is not overwritten.

@@ -98,6 +98,14 @@ impl PeerSecurity {
         Ok(PeerSecurity { secret, tls: Some(Arc::new(tls)) })
     }
 
+    /// Makes the shared secret mandatory. If none is configured, the secret is `default`.
+    pub(crate) fn with_required_secret(mut self, default: &str) -> PeerSecurity {
+        let generated =
+            || PeerSecret { secret: SharedSecret::new(default), previous: None, is_required: true };
+        self.secret.get_or_insert_with(generated).is_required = true;
+        self
+    }
+
     pub(crate) fn tls_context(&self) -> Option<Arc<TlsContext>> {
         self.tls.as_ref().map(|tls| Arc::clone(&tls.context))
     }
