@@ -9,4 +9,5 @@ pub mod fork;
 mod journal_thread;
 pub(crate) mod memory;
 pub(crate) mod page_cache;
+pub(crate) mod polling;
 pub(crate) mod random;

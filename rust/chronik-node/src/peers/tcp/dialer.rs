@@ -15,10 +15,10 @@ use super::addresses::AddressChange;
 use super::handshake::{Handshake, HandshakeError};
 use super::inactivity::wait_for_inactivity;
 use super::outbound::Outbound;
-use super::polling::poll_only_when_woken;
 use super::stream::PeerStream;
 use super::{Peers, dial};
 use crate::limits;
+use crate::system::polling::poll_only_when_woken;
 
 /// Maintains the connection to a peer until [`Outbound::stop_dialer`] is called.
 pub(crate) async fn run(outbound: Rc<Outbound>, peers: Rc<Peers>) {

@@ -15,7 +15,6 @@ use tokio::net::TcpStream;
 
 use super::inactivity::wait_for_inactivity;
 use super::outbound::Outbound;
-use super::polling::poll_only_when_woken;
 use super::secret::DialerAuthentication;
 use super::stream::PeerStream;
 use super::{ANY_NODE, Admission, Handshake, HandshakeError, Peers, dial};
@@ -23,6 +22,7 @@ use crate::limits;
 use crate::network::ports::ListeningPort;
 use crate::shard::Shard;
 use crate::shard::task_scope::TaskScope;
+use crate::system::polling::poll_only_when_woken;
 use crate::telemetry::stats::IoCounters;
 
 /// Accepts peer connections on `listener` until the node stops.

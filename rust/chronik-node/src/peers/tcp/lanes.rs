@@ -23,7 +23,6 @@ use tokio::sync::oneshot;
 use tokio::task::AbortHandle;
 
 use super::outbound::Outbound;
-use super::polling::poll_only_when_woken;
 use super::sender::Sender;
 use super::stream::PeerStream;
 use super::{Handshake, Peers, dial, inbound};
@@ -32,6 +31,7 @@ use crate::shard::Shard;
 use crate::shard::hosted::HostedNode;
 use crate::shard::port::ShardEvent;
 use crate::system::descriptors;
+use crate::system::polling::poll_only_when_woken;
 
 /// The open outbound lanes of one node on one shard, by peer.
 #[derive(Default)]

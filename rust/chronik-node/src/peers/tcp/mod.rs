@@ -24,7 +24,6 @@ mod inbound_handlers;
 pub(crate) mod kafka;
 pub(crate) mod lanes;
 mod outbound;
-mod polling;
 mod secret;
 mod security;
 mod sender;
