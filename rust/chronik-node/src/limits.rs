@@ -310,6 +310,8 @@ pub const KEY_DERIVATION_ITERATIONS_MAX: i64 = 5_000_000;
 pub const CERTIFICATE_EXPIRY_NOTICE: Duration = Duration::from_hours(30 * 24);
 /// How often the warning about an expiring certificate is repeated.
 pub const CERTIFICATE_WARNING_INTERVAL: Duration = Duration::from_hours(24);
+/// How often a connection compares the expiry of its certificates with the system clock, which may be changed.
+pub const CERTIFICATE_EXPIRY_CHECK_INTERVAL: Duration = Duration::from_mins(1);
 /// The minimum length of the peer secret. Any dialer can obtain an HMAC made with the secret and test guesses
 /// offline.
 pub const PEER_SECRET_BYTES_MIN: usize = 16;

@@ -3,6 +3,7 @@
 
 use std::io::ErrorKind;
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use chronik_broker::security::{
     PrincipalRules, SecurityProtocol, get_listener_override, resolve_listener_option,
@@ -14,9 +15,11 @@ use tokio_rustls::server::TlsStream;
 
 use super::principals::{PrincipalError, map_certificate};
 use crate::tls::read_ahead::ReadAhead;
-use crate::tls::{ClientAuth, Password, PortRole, Store, TlsContext, TlsSettings, explain_handshake_error};
+use crate::tls::{
+    ChainExpiry, ClientAuth, Password, PortRole, Store, TlsContext, TlsSettings, explain_handshake_error,
+};
 
-/// Why a TLS connection from a client was not accepted.
+/// Why a TLS connection from a client was not accepted, or has been closed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum TlsError {
     /// The handshake failed, usually because one side does not trust the other's certificate.
@@ -30,6 +33,8 @@ pub(crate) enum TlsError {
     /// The client's certificate is trusted, but maps to no principal.
     #[error(transparent)]
     Principal(#[from] PrincipalError),
+    #[error("the client certificate or one of its issuers has expired; renew it")]
+    Expired,
 }
 
 /// The TLS state of one listener. Changed files are reloaded, so certificates can be renewed without a
@@ -68,11 +73,12 @@ impl ListenerTls {
     }
 
     /// Performs the handshake. Returns the stream and, if the client presented a certificate, its principal
-    /// as `User:name`.
+    /// as `User:name` and the time at which the caller must close the connection.
     pub(crate) async fn accept(
         &self,
         stream: TcpStream,
-    ) -> Result<(TlsStream<ReadAhead<TcpStream>>, Option<String>), TlsError> {
+    ) -> Result<(TlsStream<ReadAhead<TcpStream>>, Option<String>, ChainExpiry), TlsError> {
+        let began = SystemTime::now();
         let (acceptor, stream) = (TlsAcceptor::from(self.context.server_config()), ReadAhead::new(stream));
         let handshake =
             tokio::time::timeout(chronik_transport::limits::HANDSHAKE_TIMEOUT, acceptor.accept(stream));
@@ -81,10 +87,12 @@ impl ListenerTls {
                 ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset => TlsError::Disconnected,
                 _ => TlsError::Handshake(error),
             })?;
-        let client_certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
-        let principal =
-            client_certificate.map(|certificate| map_certificate(&self.principal_rules, certificate));
-        Ok((stream, principal.transpose()?))
+        let chain = stream.get_ref().1.peer_certificates();
+        let principal = chain
+            .and_then(<[_]>::first)
+            .map(|certificate| map_certificate(&self.principal_rules, certificate));
+        let expiry = ChainExpiry::of(chain, began);
+        Ok((stream, principal.transpose()?, expiry))
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
@@ -193,8 +194,11 @@ impl Port {
             return self.site.serve(&mut stream, client.ip(), None, activity).await;
         };
         match tls.accept(stream).await {
-            Ok((mut stream, certificate_principal)) => {
-                self.site.serve(&mut stream, client.ip(), certificate_principal.as_deref(), activity).await
+            Ok((mut stream, principal, expiry)) => {
+                let serving = pin!(self.site.serve(&mut stream, client.ip(), principal.as_deref(), activity));
+                if expiry.limit(serving).await.is_none() {
+                    tracing::info!(%client, error = %TlsError::Expired, "HTTP connection closed");
+                }
             }
             Err(error @ (TlsError::Disconnected | TlsError::TimedOut)) => {
                 tracing::debug!(%client, %error, "HTTP connection closed")

@@ -4,6 +4,7 @@
 use std::io;
 use std::mem::DropGuard;
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -181,19 +182,23 @@ fn spawn_connection(
                 .await
             }
             Some(tls) => match tls.accept(stream).await {
-                Ok((mut stream, certificate_principal)) => {
+                Ok((mut stream, certificate_principal, expiry)) => {
                     let service = service(certificate_principal.as_deref());
-                    let end_reason = connection::serve(
-                        (&mut stream, |tls| connection::is_open_and_empty(&tls.get_ref().0.socket)),
-                        service,
-                        counters,
-                        budget,
-                        connection_limits,
-                    )
-                    .await;
+                    let end_reason = expiry
+                        .limit(pin!(connection::serve(
+                            (&mut stream, |tls| connection::is_open_and_empty(&tls.get_ref().0.socket)),
+                            service,
+                            counters,
+                            budget,
+                            connection_limits,
+                        )))
+                        .await;
                     // Send the TLS close_notify alert. Without it, the client treats the closed socket as a
                     // truncation attack.
                     let _ = tokio::time::timeout(limits::TLS_SHUTDOWN_TIMEOUT, stream.shutdown()).await;
+                    let Some(end_reason) = end_reason else {
+                        return tracing::info!(%client, error = %TlsError::Expired, "connection closed");
+                    };
                     end_reason
                 }
                 Err(error @ TlsError::Disconnected) => {

@@ -8,6 +8,7 @@ use std::time::{Instant, UNIX_EPOCH};
 
 use parking_lot::{Mutex, MutexGuard};
 use rustls::client::{Resumption, WebPkiServerVerifier};
+use rustls::server::NoServerSessionStorage;
 use rustls::{ClientConfig, ServerConfig};
 
 use super::certificate::Expiry;
@@ -121,8 +122,7 @@ impl TlsContext {
         self.reload_and_lock_config().stores.expiry_warnings(&self.settings.role)
     }
 
-    /// Reloads changed files and returns the active configuration. A rebuilt server configuration has an
-    /// empty session cache, so a client cannot resume a session after its certificate was revoked.
+    /// Reloads changed files and returns the active configuration.
     fn reload_and_lock_config(&self) -> MutexGuard<'_, ActiveConfig> {
         let settings = &self.settings;
         let with_role = |text: String| settings.role.prefix_message(&text);
@@ -166,7 +166,9 @@ impl LoadedStores {
             }
         };
         let mut server = builder.with_cert_resolver(self.identity.resolver.clone());
-        if settings.role == PortRole::Peer {
+        if settings.client_auth != ClientAuth::None {
+            // A resumed session skips certificate verification, so it would outlive the client's certificate.
+            server.session_storage = Arc::new(NoServerSessionStorage {});
             server.send_tls13_tickets = 0;
         }
         Ok(Arc::new(server))

@@ -8,6 +8,7 @@
 //! Tests: tests/server/test_key_stores.py.
 
 mod certificate;
+mod chain_expiry;
 mod client_verifier;
 mod context;
 mod decryption;
@@ -24,6 +25,7 @@ use std::sync::Arc;
 
 use rustls::crypto::CryptoProvider;
 
+pub(crate) use self::chain_expiry::ChainExpiry;
 pub(crate) use self::client_verifier::explain_handshake_error;
 pub(crate) use self::context::TlsContext;
 pub(crate) use self::decryption::Password;

@@ -19,6 +19,7 @@ use super::stream::PeerStream;
 use super::{Peers, dial};
 use crate::limits;
 use crate::system::polling::poll_only_when_woken;
+use crate::tls::ChainExpiry;
 
 /// Maintains the connection to a peer until [`Outbound::stop_dialer`] is called.
 pub(crate) async fn run(outbound: Rc<Outbound>, peers: Rc<Peers>) {
@@ -162,20 +163,26 @@ async fn run_connection(
     dial::set_dead_peer_timeout(stream.socket(), peers.config.inactivity_timeout);
     dial::limit_unsent_bytes(stream.socket());
     outbound.incarnation.send_replace(theirs.incarnation);
-    let _lanes = peers.start_lanes(outbound, theirs);
+    let (_lanes, expiry) = (peers.start_lanes(outbound, theirs), stream.expiry());
     tokio::select! {
         biased;
-        error = poll_only_when_woken(wait_until_unusable(outbound, peers, theirs)) => error,
+        error = poll_only_when_woken(wait_until_unusable(outbound, peers, theirs, expiry)) => error,
         error = outbound.sender.write_until_error(stream, peers.config.inactivity_timeout, &peers.counters) => error,
     }
 }
 
 /// Completes when the connection must end although it has not failed, and returns the reason.
-async fn wait_until_unusable(outbound: &Outbound, peers: &Peers, theirs: &Handshake) -> io::Error {
+async fn wait_until_unusable(
+    outbound: &Outbound,
+    peers: &Peers,
+    theirs: &Handshake,
+    expiry: ChainExpiry,
+) -> io::Error {
     let mut latest_incarnation = outbound.incarnation.subscribe();
     let count_at_start = outbound.receive_count();
     tokio::select! {
         biased;
+        () = expiry.wait() => io::Error::other("the peer's certificate has expired"),
         () = peers.wait_until_peer_outdated(theirs) => {
             io::Error::other("the peer does not support the new cluster level")
         }

@@ -5,6 +5,7 @@ use std::future::poll_fn;
 use std::io;
 use std::mem::DropGuard;
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::rc::{Rc, Weak};
 
 use chronik_broker::PeerMessage;
@@ -78,11 +79,13 @@ impl Peers {
             }
             Err(_) => return Err(io::Error::from(io::ErrorKind::TimedOut).into()),
         };
+        let expiry = stream.expiry();
         if theirs.to == ANY_NODE {
-            return self.handle_admin_request(&mut stream, &theirs, shard).await;
+            let serving = pin!(self.handle_admin_request(&mut stream, &theirs, shard));
+            return expiry.limit(serving).await.unwrap_or(Ok(()));
         }
         if let Some(lane) = theirs.lane {
-            self.serve_lane_until_main_ends(stream, &theirs, lane).await;
+            expiry.limit(pin!(self.serve_lane_until_main_ends(stream, &theirs, lane))).await;
             return Ok(());
         }
         let from = theirs.from;
@@ -99,6 +102,9 @@ impl Peers {
                 // This also completes when the peer is forgotten, which drops the sender.
                 _ = newest.wait_for(|newest| *newest != connection_id) => {}
                 () = self.wait_until_peer_outdated(&theirs) => {}
+                () = expiry.wait() => {
+                    tracing::info!(peer = from.0, "closing a peer connection whose certificate has expired");
+                }
                 () = wait_for_inactivity(self.config.inactivity_timeout, || outbound.receive_count()) => {
                     tracing::debug!(peer = from.0, "closing the connection of an inactive peer");
                 }

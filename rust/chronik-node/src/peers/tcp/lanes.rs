@@ -10,6 +10,7 @@
 //! reordering that a change between the two causes.
 
 use std::cell::RefCell;
+use std::pin::pin;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
@@ -130,7 +131,8 @@ impl Peers {
             {
                 dial::set_dead_peer_timeout(stream.socket(), timeout);
                 dial::limit_unsent_bytes(stream.socket());
-                self.run_on_shard(index, stream, move |_, hosted, mut stream| {
+                let expiry = stream.expiry();
+                let sending = self.run_on_shard(index, stream, move |_, hosted, mut stream| {
                     let queue = SendQueue::charged_to(&hosted.state.config, peer);
                     let (lane, counters) =
                         (OpenLane::register(&hosted.lanes, peer, queue), Arc::clone(&hosted.counters.io));
@@ -139,8 +141,8 @@ impl Peers {
                         counters.peer_messages_dropped.add(lane.sender.drop_queued_messages() as u64);
                         tracing::debug!(peer = peer.0, shard = index, %error, "lane to peer lost");
                     })
-                })
-                .await;
+                });
+                expiry.limit(pin!(sending)).await;
             }
             tokio::time::sleep(backoff).await;
             backoff = (backoff * 2).min(max_backoff);

@@ -7,6 +7,7 @@
 //! Tests: tests/server/test_security.py.
 
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use chronik_broker::security::SharedSecret;
 use chronik_sorted::SortedMap;
@@ -131,8 +132,9 @@ impl PeerTls {
         let name =
             ServerName::try_from(host.to_owned()).map_err(|error| HandshakeError::Tls(error.to_string()))?;
         let connector = TlsConnector::from(self.context.client_config().map_err(HandshakeError::Tls)?);
+        let began = SystemTime::now();
         let stream = connector.connect(name, ReadAhead::new(socket)).await?;
-        Ok(PeerStream::Tls(Box::new(stream.into())))
+        Ok(PeerStream::tls(stream.into(), began))
     }
 
     /// Performs the TLS handshake as the server. A plaintext connection is rejected without being read if TLS
@@ -143,7 +145,8 @@ impl PeerTls {
         if first != [TLS_HANDSHAKE_RECORD] {
             return if self.is_required { Err(HandshakeError::NoTls) } else { Ok(PeerStream::Plain(socket)) };
         }
+        let began = SystemTime::now();
         let stream = TlsAcceptor::from(self.context.server_config()).accept(ReadAhead::new(socket)).await?;
-        Ok(PeerStream::Tls(Box::new(stream.into())))
+        Ok(PeerStream::tls(stream.into(), began))
     }
 }

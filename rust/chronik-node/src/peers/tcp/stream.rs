@@ -4,12 +4,14 @@
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::task::{Context, Poll};
+use std::time::SystemTime;
 
 use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsStream;
 
+use crate::tls::ChainExpiry;
 use crate::tls::read_ahead::ReadAhead;
 
 trait Duplex: AsyncRead + AsyncWrite + Unpin {}
@@ -19,15 +21,28 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Duplex for T {}
 #[derive(Debug)]
 pub(super) enum PeerStream {
     Plain(TcpStream),
-    Tls(Box<TlsStream<ReadAhead<TcpStream>>>),
+    Tls(Box<TlsStream<ReadAhead<TcpStream>>>, ChainExpiry),
 }
 
 impl PeerStream {
+    pub(super) fn tls(stream: TlsStream<ReadAhead<TcpStream>>, handshake_began: SystemTime) -> PeerStream {
+        let expiry = ChainExpiry::of(stream.get_ref().1.peer_certificates(), handshake_began);
+        PeerStream::Tls(Box::new(stream), expiry)
+    }
+
+    /// Returns when the connection must end because of the peer's certificates.
+    pub(super) fn expiry(&self) -> ChainExpiry {
+        match self {
+            PeerStream::Plain(_) => ChainExpiry::default(),
+            PeerStream::Tls(_, expiry) => *expiry,
+        }
+    }
+
     /// Returns the underlying TCP socket, for setting socket options.
     pub(super) fn socket(&self) -> &TcpStream {
         match self {
             PeerStream::Plain(socket) => socket,
-            PeerStream::Tls(stream) => &stream.get_ref().0.socket,
+            PeerStream::Tls(stream, _) => &stream.get_ref().0.socket,
         }
     }
 
@@ -36,7 +51,7 @@ impl PeerStream {
     pub(super) fn move_to_current_runtime(&mut self) -> io::Result<()> {
         let socket = match self {
             PeerStream::Plain(socket) => socket,
-            PeerStream::Tls(stream) => &mut stream.get_mut().0.socket,
+            PeerStream::Tls(stream, _) => &mut stream.get_mut().0.socket,
         };
         // A TLS stream cannot be rebuilt around another socket, so the socket is replaced with a duplicate.
         let duplicate = SockRef::from(&*socket).try_clone()?;
@@ -48,7 +63,7 @@ impl PeerStream {
     fn inner(self: Pin<&mut Self>) -> Pin<&mut dyn Duplex> {
         match self.get_mut() {
             PeerStream::Plain(socket) => Pin::new(socket),
-            PeerStream::Tls(stream) => Pin::new(stream),
+            PeerStream::Tls(stream, _) => Pin::new(stream),
         }
     }
 }
