@@ -67,6 +67,22 @@ def test_a_setting_that_would_leave_a_protection_off_is_an_error(config, error):
     assert error in result.stderr
 
 
+@pytest.mark.parametrize(
+    ("name", "value", "default"),
+    [
+        ("chronik.sasl.oauthbearer.unsecured", "true", "false"),
+        ("listener.name.clients.chronik.sasl.oauthbearer.unsecured", "TRUE", "false"),
+        ("listener.name.clients.oauthbearer.chronik.sasl.oauthbearer.unsecured", "true", "false"),
+        ("chronik.test.gate", "off", "on"),
+    ],
+)
+def test_a_server_rejects_the_settings_of_test_clusters(name, value, default):
+    result = check(SASL | {name: value})
+    assert (result.returncode, result.stdout) == (2, "")
+    assert f"{name}={value} is only for test clusters" in result.stderr
+    assert check(SASL | {name: default}).returncode == 0
+
+
 def test_an_empty_authorizer_is_valid_where_no_listener_authenticates():
     assert check({"authorizer.class.name": ""}).returncode == 0
 

@@ -60,7 +60,7 @@ def run(
     """
     folder.mkdir(parents=True, exist_ok=True)
     result = RunResult(seed, folder)
-    settings = SETTINGS | ({} if read_gate else {"chronik.test.gate": "off"})
+    settings = SETTINGS | ({} if read_gate else {"chronik.read.consistency": "local"})
     servers = ProxiedServers(folder, settings, draw_shards(seed), pinned=pinned)
     try:
         with Connection(servers.addresses[NODES[0]]) as connection:

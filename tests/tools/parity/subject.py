@@ -7,7 +7,7 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import chronik
-from tests.support.listeners import HOST, PROTOCOL_MAP_KEY
+from tests.support.listeners import HOST, PROTOCOL_MAP_KEY, with_listeners
 from tests.support.ports import free_ports
 from tests.support.servers import PEER_SECRET, single_server
 
@@ -18,16 +18,18 @@ from .broker import wait_for_coordinators
 def chronik_broker(settings: Mapping[str, str]) -> Iterator[str]:
     """Runs a node for the duration of the `with` block and yields its address.
 
-    The node is embedded unless the settings define additional listeners, which only a server process supports.
+    The node is a server process if the settings define additional listeners, unless it must accept unsigned tokens.
     """
-    with (_server_process if PROTOCOL_MAP_KEY in settings else _embedded_cluster)(settings) as address:
+    is_server = PROTOCOL_MAP_KEY in settings and "chronik.sasl.oauthbearer.unsecured" not in settings
+    with (_server_process if is_server else _embedded_cluster)(settings) as address:
         wait_for_coordinators(address)
         yield address
 
 
 @contextmanager
 def _embedded_cluster(settings: Mapping[str, str]) -> Iterator[str]:
-    cluster = chronik.Cluster(1, config=settings)
+    config = with_listeners(settings, {}) if PROTOCOL_MAP_KEY in settings else settings
+    cluster = chronik.Cluster(1, security="PLAINTEXT", config={name: str(value) for name, value in config.items()})
     with ExitStack() as stack:
         with warnings.catch_warnings():
             # Some settings apply only to Kafka, and chronik warns about them.

@@ -372,8 +372,8 @@ static BROKERS: &[(&str, &str)] = &[
     ),
     (
         "chronik.sasl.oauthbearer.unsecured",
-        "Whether OAUTHBEARER accepts unsigned tokens. Any client can then claim to be any user, so use it \
-         only for development.",
+        "Whether OAUTHBEARER accepts unsigned tokens. Any client can then claim to be any user, so only test \
+         clusters allow `true`.",
     ),
     (
         "chronik.scrub.bytes.per.second",
@@ -395,7 +395,7 @@ static BROKERS: &[(&str, &str)] = &[
     (
         "chronik.test.gate",
         "`off` disables the read gate and thereby breaks the [guarantees](../concepts/guarantees.md). It \
-         exists to show that a test detects stale reads.",
+         exists to show that a test detects stale reads, and only test clusters allow it.",
     ),
     (
         "connection.failed.authentication.delay.ms",

@@ -8,7 +8,7 @@ mod tls;
 use std::sync::Arc;
 
 use chronik_broker::Connection;
-use chronik_broker::security::{SaslSettings, SecurityProtocol, TokenRules, UNSECURED_TOKENS};
+use chronik_broker::security::{SaslSettings, SecurityProtocol};
 use chronik_sorted::SortedMap;
 
 pub(crate) use self::certificates::TestCa;
@@ -47,13 +47,6 @@ impl ListenerSecurity {
         } else {
             None
         };
-        if sasl.iter().flat_map(|sasl| &sasl.token_rules).any(TokenRules::accepts_unsecured) {
-            tracing::warn!(
-                listener = name,
-                "unsigned tokens are accepted, so any client can authenticate as any user; remove \
-                 {UNSECURED_TOKENS} outside of tests"
-            );
-        }
         Ok(ListenerSecurity { tls, sasl, is_pinned: false })
     }
 

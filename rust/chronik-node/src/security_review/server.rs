@@ -1,7 +1,9 @@
-//! The checks that apply only to a server: settings for a feature that no listener uses, the authorizer, and
-//! an unauthenticated Raft port.
+//! The checks that apply only to a server: settings for a feature that no listener uses, the authorizer, an
+//! unauthenticated Raft port, and the settings of test clusters.
 
-use chronik_broker::security::{SecurityProtocol, get_listener_override, resolve_listener_option};
+use chronik_broker::security::{
+    SecurityProtocol, UNSECURED_TOKENS, get_listener_override, resolve_listener_option,
+};
 use chronik_metadata::config_catalogue::{SettingName, is_security_critical};
 
 use super::review::{AUTHORIZER, ReviewedListener, SUPER_USERS, SecurityReview};
@@ -27,6 +29,7 @@ impl SecurityReview<'_> {
         self.check_unused_on_listener();
         self.check_client_auth();
         self.check_authorizer();
+        self.check_test_settings();
         if has_raft_listener {
             self.check_peer_authentication();
         }
@@ -34,6 +37,19 @@ impl SecurityReview<'_> {
         if self.config.contains_key(TOKEN_KEY) && self.setting(TOKEN_KEY).is_none() {
             self.warnings
                 .push(format!("{TOKEN_KEY} is empty, so delegation tokens are disabled; set a value"));
+        }
+    }
+
+    fn check_test_settings(&mut self) {
+        for (name, value) in self.config {
+            let consequence = match (SettingName::parse(name).key, value.trim().to_lowercase().as_str()) {
+                (UNSECURED_TOKENS, "true") => {
+                    "any client could authenticate as any user; remove it, and set sasl.oauthbearer.jwks.endpoint.url"
+                }
+                ("chronik.test.gate", "off") => "replicas would serve stale reads; remove it",
+                _ => continue,
+            };
+            self.errors.push(format!("{name}={value} is only for test clusters, because {consequence}"));
         }
     }
 

@@ -1,6 +1,6 @@
 //! Describes what protects each port of a server, for the output of `--check`.
 
-use chronik_broker::security::{ANONYMOUS, TokenRules};
+use chronik_broker::security::ANONYMOUS;
 use chronik_metadata::config_catalogue::check_broker_config;
 use chronik_sorted::SortedMap;
 
@@ -59,12 +59,7 @@ impl SecurityReview<'_> {
     fn describe_listener(&self, listener: &ReviewedListener, security: &ListenerSecurity) -> PortSecurity {
         let sasl = security.sasl.as_ref().map(|sasl| {
             let names: Vec<&str> = sasl.mechanisms.iter().map(|mechanism| mechanism.name()).collect();
-            let is_unsecured = sasl.token_rules.as_ref().is_some_and(TokenRules::accepts_unsecured);
-            format!(
-                "SASL {}{}",
-                names.join(","),
-                if is_unsecured { " (accepts unsigned tokens)" } else { "" }
-            )
+            format!("SASL {}", names.join(","))
         });
         let certificate = (listener.client_auth != ClientAuth::None)
             .then_some(listener.client_auth == ClientAuth::Required);

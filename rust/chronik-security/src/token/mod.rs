@@ -83,8 +83,7 @@ impl TokenRules {
             None if accepts_unsecured => Arc::new(KeySet::default()),
             None => {
                 return Err(format!(
-                    "listener {listener} enables OAUTHBEARER but has no keys to verify tokens; set \
-                     {KEY_SET_URL}, or {UNSECURED_TOKENS}=true in tests"
+                    "listener {listener} enables OAUTHBEARER but has no keys to verify tokens; set {KEY_SET_URL}"
                 ));
             }
         };
@@ -103,11 +102,6 @@ impl TokenRules {
             skew_ms: skew.unwrap_or(DEFAULT_SKEW_SECONDS).saturating_mul(1_000),
             user_claim: option("sasl.oauthbearer.sub.claim.name").unwrap_or("sub").to_owned(),
         })
-    }
-
-    /// Whether unsigned tokens are accepted.
-    pub fn accepts_unsecured(&self) -> bool {
-        self.accepts_unsecured
     }
 
     /// Validates a token's signature and claims at the wall-clock time `now_ms`.

@@ -139,8 +139,8 @@ final class Configuration {
             node.client.use(node.port("SHIM"), "shim");
         }
         if (settings.getProperty("sasl.enabled.mechanisms", "").contains("OAUTHBEARER")) {
-            // Kafka's default, on which its tests rely.
-            settings.put("chronik.sasl.oauthbearer.unsecured", "true");
+            Path keySet = Files.writeString(folder.resolve("jwks.json"), Tokens.keySet());
+            settings.put("sasl.oauthbearer.jwks.endpoint.url", keySet.toUri().toString());
         }
     }
 

@@ -67,6 +67,8 @@ public final class Patcher {
         method(EXTENSIONS, "processClusterTestInternal").insertAfter("$_ = $_.subList(0, 1);");
         // Kafka 4.4 generates RSA keys for every cluster, which takes longer than most tests.
         replace("org.apache.kafka.test.TestSslUtils", "generateKeyPair", "return Hooks.keyPair($1);");
+        method("org.apache.kafka.common.security.oauthbearer.internals.unsecured.OAuthBearerUnsecuredJws", "value")
+                .insertAfter("$_ = Tokens.sign($_);");
         // Tests read this setting to decide whether to send request versions that no release offers yet.
         replace("kafka.server.KafkaConfig", "unstableApiVersionsEnabled", "return ($r) Boolean.FALSE;");
     }
