@@ -46,6 +46,19 @@ def topic_traffic(scrape, topic):
     return [scrape.sum(f"chronik_topic_{name}_total", topic=topic) for name in names]
 
 
+def test_control_characters_in_a_name_are_escaped():
+    labels = {"red\x1b[31m": r"red\u001b[31m", r"red\u001b[31m": r"red\u005cu001b[31m", "\r\x9b": r"\u000d\u009b"}
+    with chronik.Cluster(1, http=True) as cluster:
+        cluster.create_topic("orders")
+        for group in labels:
+            commit(cluster, group, "orders", [0])
+        web = WebClient(cluster.http_url)
+        wait_for(lambda: len(web.scrape().values("chronik_group_lag_records")) == len(labels), 30)
+        found = web.scrape()
+        assert web.request("/metrics")[2].replace("\n", "").isprintable()
+    assert [found.values("chronik_group_lag_records", consumergroup=label) for label in labels.values()] == [[0]] * 3
+
+
 def test_metrics_count_client_activity_once_and_are_all_documented(tmp_path):
     batch = encode_batch([b"v"] * 10)
     tls = {"listeners": "SSL://127.0.0.1:0"}

@@ -70,9 +70,14 @@ impl Exposition {
         let _ = write!(lines, "{name}{suffix}{{node_id=\"{}\"", self.node);
         for (label, text) in labels {
             lines.extend([",", label, "=\""]);
-            for character in text.chars() {
+            for (index, character) in text.char_indices() {
                 match character {
                     '\n' => lines.push_str("\\n"),
+                    // The format has no escape for the other control characters, so the label's value gets the text
+                    // `\u001b`. A name that contains such text is escaped too, so that the series remain distinct.
+                    _ if character.is_control() || text[index..].starts_with("\\u00") => {
+                        let _ = write!(lines, "\\\\u{:04x}", u32::from(character));
+                    }
                     '\\' | '"' => lines.extend(['\\', character]),
                     _ => lines.push(character),
                 }
