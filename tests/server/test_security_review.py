@@ -9,7 +9,7 @@ import subprocess
 import pytest
 
 import chronik
-from chronik.testing import Connection
+from chronik.testing import Connection, History
 from tests.support.platforms import FILE_NOT_FOUND, needs_file_modes
 from tests.support.servers import SERVER, set_flags, single_server
 
@@ -280,7 +280,11 @@ def test_a_readable_data_directory_still_works_with_a_warning(tmp_path):
 
 @needs_file_modes
 @pytest.mark.usefixtures("permissive_umask")
-def test_a_snapshot_file_is_private(tmp_path):
+def test_the_files_that_a_test_saves_are_private(tmp_path):
+    (tmp_path / "overwritten.html").touch()
     with chronik.Cluster(1) as cluster:
-        cluster.snapshot().save(tmp_path / "file")
-    assert file_mode(tmp_path / "file") == 0o600
+        cluster.snapshot().save(tmp_path / "snapshot")
+        cluster.timeline(tmp_path / "new.html")
+        cluster.timeline(tmp_path / "overwritten.html")
+    History().save(tmp_path / "history.jsonl")
+    assert [file_mode(file) for file in tmp_path.iterdir()] == [0o600] * 4

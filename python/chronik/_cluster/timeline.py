@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from .. import _chronik
+from .._common.private_files import write_private_text
 from ..errors import ClusterStateError, InvalidTypeError, SystemRefusedError
 from .base import RuntimeHandle, runtime_of
 lazy from .event_log import EventLog
@@ -72,7 +73,7 @@ def write_events(
     file = Path(path).absolute()
     try:
         file.parent.mkdir(parents=True, exist_ok=True)
-        file.write_text(page, encoding="utf-8")
+        write_private_text(file, page)
     except OSError as error:
         raise SystemRefusedError(
             f"cannot write the timeline to {file}: {error.strerror}; choose a file in a writable directory"

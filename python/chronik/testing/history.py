@@ -8,6 +8,7 @@ from typing import Any
 from .. import _chronik
 from .._cluster.event_log import EventLog
 from .._common.false_passes import warn_of_false_pass
+from .._common.private_files import write_private_text
 from ..errors import HistoryError
 from ..verdict import Verdict
 from ._wrapped import wrap
@@ -78,8 +79,7 @@ class History(Recorder):
 
     def save(self, path: str | os.PathLike[str]) -> None:
         """Writes the events to the file ``path`` in JSON Lines format."""
-        with open(path, "w", encoding="utf-8", newline="\n") as file:
-            file.write(self._log.text())
+        write_private_text(path, self._log.text())
 
     @classmethod
     def load(cls, path: str | os.PathLike[str]) -> History:

@@ -3,8 +3,8 @@
 //! `check FILE...` checks histories and exits with status 1 if it finds an anomaly. `timeline FILE` renders a
 //! history as an HTML page. `bench` measures the speed of the checker.
 
-use std::fs::{self, File};
-use std::io::BufReader;
+use std::fs::File;
+use std::io::{BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Instant;
@@ -96,7 +96,12 @@ fn write_timeline(file: &Path, output: Option<PathBuf>) -> Result<PathBuf, Strin
     let page =
         timeline::render_page(&header.to_string(), &[(&history, began_ns.try_into().unwrap_or(i64::MAX))]);
     let output = output.unwrap_or_else(|| format!("{}.html", file.display()).into());
-    match fs::write(&output, page) {
+    let mut options = File::options();
+    // The page contains the values of records.
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    let opened = options.write(true).create(true).truncate(true).open(&output);
+    match opened.and_then(|mut file| file.write_all(page.as_bytes())) {
         Ok(()) => Ok(output),
         Err(error) => {
             Err(format!("cannot write {}: {error}; name another file with --output", output.display()))
