@@ -135,6 +135,7 @@ impl Broker {
             runtime.spawn(Box::pin(Rc::clone(&registration).register_with_retries()));
             runtime.spawn(Box::pin(readiness::track_catch_up(Rc::clone(&self.parts))));
             runtime.spawn(Box::pin(Rc::clone(&registration).replace_replicas_of_other_disks()));
+            runtime.spawn(Box::pin(Rc::clone(&registration).mark_acls_after_accepted_losses()));
             runtime.spawn(Box::pin(registration.raise_metadata_level_forever()));
             runtime.spawn(Box::pin(Rc::clone(cluster).raise_level_when_due()));
             runtime.spawn(Box::pin(Rc::clone(cluster).warn_if_disk_unadmitted()));

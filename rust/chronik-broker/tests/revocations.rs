@@ -6,6 +6,7 @@ use bytes::Bytes;
 use chronik_broker::limits::{ACCESS_LEASE_MS, ACCESS_RENEWAL_MS};
 use chronik_broker::security::{Mechanism, Operation, ResourceType, salted_password};
 use chronik_broker::{CloseReason, Connection};
+use chronik_log::Disk;
 use chronik_wire::api::Request;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::alter_user_scram_credentials::{
@@ -224,6 +225,37 @@ fn without_a_controller_only_super_users_can_inspect_the_cluster() {
     assert_eq!(directories.error_code, ErrorCode::NONE);
     // The node cannot know whether this user still exists.
     assert_eq!(read(&mut cluster, NODE, &root), Err(CloseReason::AccessUnconfirmed));
+}
+
+/// Revokes Bob's access, and then restores older copies of two disks and loses the third.
+fn cluster_that_lost_a_revocation() -> TestCluster {
+    let mut cluster = secured_cluster();
+    let copies = [NODE, OTHER].map(|node| (node, cluster.node(node).disk.capture_image()));
+    delete_all_acls(&mut cluster);
+    cluster.advance_ms(3_000);
+    for (node, copy) in copies {
+        cluster.kill(node);
+        cluster.stopped_disk(node).restore_image(&copy);
+    }
+    cluster.kill(NodeId(3));
+    cluster
+}
+
+#[test]
+fn an_accepted_loss_of_metadata_does_not_restore_revoked_access() {
+    let mut cluster = cluster_that_lost_a_revocation();
+    for node in [NODE, OTHER] {
+        cluster.stopped_disk(node).create("node", "accept-data-loss").unwrap().write_at(0, b"all").unwrap();
+        cluster.restart(node);
+    }
+    cluster.advance_ms(3_000);
+    let bob = new_connection(true).with_certificate_principal("User:bob");
+    assert_eq!(read(&mut cluster, NODE, &bob), Ok(ErrorCode::TOPIC_AUTHORIZATION_FAILED));
+    assert_eq!(
+        read(&mut cluster, NODE, &new_connection(true)),
+        Ok(ErrorCode::NONE),
+        "a super user is served"
+    );
 }
 
 /// Checks that each scenario fails when its mutant (injected bug) is enabled.

@@ -1,6 +1,9 @@
 //! Marks metadata that a repair or a restore has recovered. It may lack changes that revoked access, so nodes serve only
 //! super users until the operator removes the mark, which is a cluster-wide broker setting.
 
+use crate::command::{
+    Action, AlterConfigs, ConfigChange, ConfigOp, ConfigOpKind, ConfigResource, ConfigUpdate,
+};
 use crate::image::MetaImage;
 
 const KEY: &str = "chronik.acls.unconfirmed";
@@ -10,13 +13,22 @@ pub const UNCONFIRMED_ACLS: &str = "only super users have access, because the re
     revocations; check the ACLs, users and delegation tokens, then run \
     `chronik-server cluster configs unset chronik.acls.unconfirmed`";
 
+impl Action {
+    /// Returns the command that sets the mark in a running cluster.
+    pub fn mark_acls_unconfirmed() -> Action {
+        let set = ConfigOp { name: KEY.to_owned(), kind: ConfigOpKind::Set, value: Some("true".to_owned()) };
+        let (resource, change) = (ConfigResource::Broker(None), ConfigUpdate::Incremental(vec![set]));
+        Action::AlterConfigs(AlterConfigs::new(vec![ConfigChange { resource, change }]))
+    }
+}
+
 impl MetaImage {
     /// Whether the operator has yet to confirm the ACLs, users and delegation tokens.
     pub fn has_unconfirmed_acls(&self) -> bool {
         self.broker_overrides(None).get(KEY).is_some_and(|value| value == "true")
     }
 
-    /// Sets the mark in this copy of the image. No command can set it.
+    /// Sets the mark in this copy of the image.
     pub fn mark_acls_unconfirmed(&mut self) {
         let mut overrides = self.broker_overrides(None).clone();
         overrides.insert(KEY.to_owned(), "true".to_owned());

@@ -10,7 +10,8 @@ from threading import Event, Thread
 
 import pytest
 
-from tests.support.advice import RECORDS, TOPIC, corrupt_bytes
+from chronik.testing import wait_for
+from tests.support.advice import RECORDS, TIMEOUT, TOPIC, corrupt_bytes
 from tests.support.disks import NO_DISK_FAULTS, SYNC, Disk, can_delay_disks
 from tests.support.levels import HOLD_FLAG, LATEST_LEVEL, NO_DELAY_FLAG, OLDEST_LEVEL, RISE_DELAY, cluster_level
 from tests.support.listeners import HOST
@@ -166,6 +167,7 @@ def test_two_restored_disks_continue_from_the_most_recent_log(prepare):
         site[node].spawn()
         site[node].wait_for_log("restored from an older copy")
     site.repair_without_controller(site.remedy("disk_rollback", "no_controller"))
+    wait_for(lambda: any(site[node].log_lines("only super users have access") for node in copies), TIMEOUT)
     site.verify()
 
 

@@ -17,8 +17,7 @@ from tests.tools.parity.sasl import SHA_256
 from tests.tools.parity.secured import credential
 
 REMEDY = "only super users have access"
-TOPIC_AUTHORIZATION_FAILED, INVALID_REQUEST = 29, 42
-BROKER_RESOURCE = 4
+TOPIC_AUTHORIZATION_FAILED = 29
 PLAIN_USERS = 'org.apache.kafka.common.security.plain.PlainLoginModule required user_alice="secret";'
 
 
@@ -114,10 +113,6 @@ def test_a_restored_user_has_no_access_even_without_an_authorizer(tmp_path):
 def test_a_cluster_without_security_has_nothing_to_confirm(tmp_path):
     with single_server(tmp_path / "old") as old, Connection(old.address) as operator:
         operator.create_topic(TOPIC)
-        mark = {"name": "chronik.acls.unconfirmed", "value": "true"}
-        cluster = {"resource_type": BROKER_RESOURCE, "resource_name": "", "configs": [mark]}
-        (response,) = operator.ask("IncrementalAlterConfigs", 1, resources=[cluster])["responses"]
-        assert response["error_code"] == INVALID_REQUEST
         old.terminate()
     assert REMEDY not in command(tmp_path / "new", "restore", tmp_path / "old")
 

@@ -118,7 +118,8 @@ impl AccessLease {
         timeout_at(&**runtime, deadline.at_ms, node.membership.startup.await_registration()).await??;
         let entered_ms = runtime.now_ms();
         self.controller.pass_metadata_gate_by(deadline).await.ok()?;
-        node.membership.has_caught_up().then_some(entered_ms)
+        (node.membership.has_caught_up() && !*node.membership.startup.may_lack_revocations.borrow())
+            .then_some(entered_ms)
     }
 
     /// Waits until no node serves a client without the change that has been committed at `offset`.

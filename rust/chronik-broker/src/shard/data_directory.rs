@@ -172,6 +172,7 @@ impl DataDirectory<'_> {
                 DiskHistory::accept_rollbacks(&**self.disk)?;
                 unclean_stop::end_unsynced_writes(&**self.disk)?;
                 unclean_stop::forget(&**self.disk)?;
+                self.membership.startup.may_lack_revocations.send_replace(true);
             }
             let (dir, name) = ACCEPT_DATA_LOSS;
             self.disk.remove(dir, name)?;

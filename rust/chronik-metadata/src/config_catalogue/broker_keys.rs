@@ -40,11 +40,7 @@ static CHRONIK: &[ConfigKey] = &[
         .cluster_wide()
         .needs_level(Level::V4)
         .implemented(),
-    boolean("chronik.acls.unconfirmed", "false")
-        .only_false("only a repair or a restore sets it")
-        .cluster_wide()
-        .needs_level(Level::V9)
-        .implemented(),
+    boolean("chronik.acls.unconfirmed", "false").cluster_wide().needs_level(Level::V9).implemented(),
     long("chronik.dead.node.timeout.ms", "900000")
         .at_least(1_000)
         .cluster_wide()

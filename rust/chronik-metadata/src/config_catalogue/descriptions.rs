@@ -257,8 +257,8 @@ static BROKERS: &[(&str, &str)] = &[
     ),
     (
         "chronik.acls.unconfirmed",
-        "Only a repair or a restore sets this to `true`. Only super users then have access, until you \
-         [confirm the ACLs](../operating/restore.md#confirm-the-acls) by unsetting it.",
+        "Whether only super users have access. A repair or a restore sets it, and you unset it to \
+         [confirm the ACLs](../operating/restore.md#confirm-the-acls).",
     ),
     (
         "chronik.auto.replica.rebalance.enable",

@@ -137,6 +137,7 @@ async fn resume_vote(broker: &BrokerParts, key: PartitionKey, topic: &str, conse
     if key == PartitionKey::META && broker.node.membership.is_recovering_from_rollback() {
         check_no_label_is_newer(broker, committed).await?;
     }
+    let membership = Arc::clone(&broker.node.membership);
     let resume = move |host: &mut Host| {
         let replica =
             host.replica(key).filter(|replica| replica.is_suspended() && replica.leader().is_none())?;
@@ -155,6 +156,9 @@ async fn resume_vote(broker: &BrokerParts, key: PartitionKey, topic: &str, conse
             replica.high_watermark().max(committed)
         );
         if consent == Consent::AcceptLoss {
+            if key == PartitionKey::META {
+                membership.startup.may_lack_revocations.send_replace(true);
+            }
             host.end_suspension(key);
         }
         Some(message)

@@ -14,9 +14,11 @@ use std::sync::Arc;
 
 use chronik_metadata::{
     Action, BrokerListeners, BrokerRegistration, CommandReply, ItemError, MetaImage, PolicyDeclaration,
+    UNCONFIRMED_ACLS,
 };
 use chronik_mutants::{Mutant, is_injected};
 use chronik_sorted::SortedMap;
+use chronik_wire::level::Level;
 use chronik_wire::types::{DirectoryId, Offset};
 
 use super::Cluster;
@@ -105,6 +107,28 @@ impl Registration {
                 );
             }
             self.runtime.sleep_until(deadline_ms).await;
+        }
+    }
+
+    /// Marks the ACLs as unconfirmed whenever the operator has let this node vote with a metadata log that may lack entries.
+    pub(crate) async fn mark_acls_after_accepted_losses(self: Rc<Self>) {
+        let startup = &self.membership.startup;
+        let (mut is_due, mut images) = (startup.may_lack_revocations.subscribe(), self.metadata.subscribe());
+        while is_due.wait_for(|is_due| *is_due).await.is_ok() {
+            let Some(registered_at) = startup.await_registration().await else { return };
+            if images.wait_for(|image| image.offset >= registered_at).await.is_err() {
+                return;
+            }
+            let (image, deadline_ms) =
+                (self.metadata.image(), self.runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS);
+            if image.level >= Level::V9 && image.may_control_access() {
+                if self.controller.call(Action::mark_acls_unconfirmed(), deadline_ms).await.is_err() {
+                    self.runtime.sleep_until(deadline_ms).await;
+                    continue;
+                }
+                tracing::warn!(node = self.config.node.0, "{UNCONFIRMED_ACLS}");
+            }
+            startup.may_lack_revocations.send_replace(false);
         }
     }
 

@@ -18,6 +18,8 @@ pub(crate) struct StartupState {
     /// Whether the metadata log on the disk had entries at startup.
     had_metadata: AtomicBool,
     stopped_uncleanly: AtomicBool,
+    /// Set from the operator's consent to a loss of metadata until the ACLs have been marked as unconfirmed.
+    pub(crate) may_lack_revocations: watch::Sender<bool>,
 }
 
 impl StartupState {
