@@ -35,6 +35,8 @@ DEFAULT_SECONDS = {REGULAR: 120.0, PINNED: 120.0, REASSIGNMENTS: 45.0, ACCESS: 6
 # A run of applications waits for most of its time.
 DEFAULT_JOBS = 2 * (os.process_cpu_count() or 1)
 DEFAULT_RUNS_OF_ONE_MODE = 5
+# A turn of applications takes many seeds, which must differ from those of the next turn.
+APPLICATION_SEEDS_PER_TURN = 10_000
 
 
 def main() -> int:
@@ -113,7 +115,11 @@ def plan_runs(options: argparse.Namespace) -> list[tuple[str, int, float]]:
     modes = [options.mode or REGULAR] * DEFAULT_RUNS_OF_ONE_MODE if options.mode or is_measurement else DEFAULT_MODES
     runs = islice(cycle(modes), len(modes) if options.runs is None else options.runs)
     return [
-        (mode, seed, DEFAULT_SECONDS[mode] if options.seconds is None else options.seconds)
+        (
+            mode,
+            seed * APPLICATION_SEEDS_PER_TURN if mode == APPLICATIONS else seed,
+            DEFAULT_SECONDS[mode] if options.seconds is None else options.seconds,
+        )
         for seed, mode in enumerate(runs, options.seed)
     ]
 
