@@ -79,3 +79,13 @@ def test_topic_of_a_lost_node_is_deleted_by_removing_the_node():
         cluster.remove_node(lost)
         cluster.create_topic("orders", replication_factor=1)
         assert cluster.records("orders") == []
+
+
+def test_a_controller_whose_disk_stalls_deletes_and_creates_a_topic():
+    with chronik.Cluster(3, topics=["orders"]) as cluster:
+        cluster.produce("orders", "old")
+        controller = cluster.controller()
+        with Connection(controller.bootstrap_servers, timeout=TIMEOUT) as admin, controller.stall_disk():
+            admin.delete_topic("orders", timeout_ms=20_000)
+            admin.create_topic("orders")
+        assert cluster.records("orders") == []

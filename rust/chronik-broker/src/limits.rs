@@ -157,6 +157,8 @@ pub const FENCED_OWNERS_MAX: usize = 57_000;
 /// The turns of its shard for which a request with a stale fence waits until its connection is found open. One is enough,
 /// unless the client sends more at that moment.
 pub const FENCE_RENEWAL_TURNS_MAX: usize = 8;
+/// How often a waiting request checks whether the node's disk has stalled.
+pub const DISK_STALL_CHECK_MS: u64 = 100;
 /// Delay before a call to the controller or another node is resent if it got no response. Also the maximum
 /// backoff after a failed attempt to call the controller.
 pub const CALL_RESEND_MS: u64 = 500;

@@ -11,6 +11,7 @@ pub(crate) mod context;
 pub(crate) mod coordinators;
 pub(crate) mod data_directory;
 mod directory_names;
+pub(crate) mod disk_stall;
 pub(crate) mod errors;
 pub(crate) mod expiry;
 pub(crate) mod expiry_evidence;

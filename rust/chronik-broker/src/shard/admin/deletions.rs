@@ -8,7 +8,7 @@
 //!    name.
 //!
 //! Any node can take steps 2 and 3. The controller does so for a deletion whose request has failed. A request that finds the
-//! name reserved takes them too, and then repeats its command.
+//! name reserved takes them too, and then repeats its command. A node with a stalled disk cannot, and asks the controller.
 
 use std::collections::HashMap;
 use std::rc::Rc;
@@ -25,6 +25,7 @@ use chronik_wire::types::{NodeId, Offset, TopicId};
 
 use super::topics::{TopicAdmin, is_pending_deletion, timeout_error};
 use crate::limits;
+use crate::shard::disk_stall::await_disk_stall;
 use crate::shard::errors;
 use crate::shard::internal_rpc::controller::ControllerError;
 use crate::state::fences::requester::Requester;
@@ -112,8 +113,15 @@ impl TopicAdmin {
             Err(error) => is_pending_deletion(error).then(|| topic.clone()),
         });
         let down_ms = self.runtime.now_ms() + limits::DELETION_WAIT_MS;
-        let Confirmation { complete, blocked, is_on_live_nodes } =
-            self.confirm_deletions(reply.offset, &affected.collect::<Vec<_>>(), down_ms, deadline_ms).await;
+        let affected: Vec<TopicRef> = affected.collect();
+        let Confirmation { complete, blocked, is_on_live_nodes } = tokio::select! {
+            biased;
+            confirmation = self.confirm_deletions(reply.offset, &affected, down_ms, deadline_ms) => confirmation,
+            () = await_disk_stall(&self.controller.disk, &*self.runtime) => {
+                let deleted = outcomes.iter().filter_map(|(_, outcome)| outcome.as_ref().ok());
+                self.await_controller(reply.offset, deleted.collect(), deadline_ms).await
+            }
+        };
         if outcomes.iter().any(|(_, outcome)| outcome.as_ref().is_err_and(is_pending_deletion)) {
             self.complete_deletions(complete, deadline_ms).await;
         } else if !complete.is_empty() {
@@ -145,7 +153,11 @@ impl TopicAdmin {
         deadline_ms: u64,
     ) -> SortedMap<String, ItemError> {
         let topics: Vec<TopicRef> = names.cloned().map(TopicRef::Name).collect();
-        let confirmation = self.confirm_deletions(applied, &topics, 0, deadline_ms).await;
+        let confirmation = tokio::select! {
+            biased;
+            confirmation = self.confirm_deletions(applied, &topics, 0, deadline_ms) => confirmation,
+            () = await_disk_stall(&self.controller.disk, &*self.runtime) => Confirmation::default(),
+        };
         self.complete_deletions(confirmation.complete, deadline_ms).await;
         confirmation.blocked
     }
@@ -206,6 +218,39 @@ impl TopicAdmin {
         confirmation
     }
 
+    /// Waits until the controller has completed the deletions that began at `applied`, without reading this node's metadata.
+    async fn await_controller(
+        &self,
+        applied: Offset,
+        mut pending: Vec<&DeletedTopic>,
+        deadline_ms: u64,
+    ) -> Confirmation {
+        if self.metadata.image().level < Level::V9 {
+            pending.clear();
+        }
+        while !pending.is_empty() && self.runtime.now_ms() < deadline_ms {
+            self.runtime
+                .sleep_until(deadline_ms.min(self.runtime.now_ms() + limits::DELETION_RETRY_MS))
+                .await;
+            // Ids are not used again, so this cannot delete another topic.
+            let topics = pending.iter().map(|topic| TopicRef::Id(topic.id)).collect();
+            let reply =
+                self.controller.call(Action::StartDeletions(DeleteTopics { topics }), deadline_ms).await;
+            if let Ok(ReplyBody::TopicsDeleted(outcomes)) = reply.map(|reply| reply.body) {
+                let mut outcomes = outcomes.into_iter().map(|(_, outcome)| outcome);
+                let is_gone = |outcome: DeletionResult| {
+                    outcome.is_err_and(|error| error.code == ErrorCode::UNKNOWN_TOPIC_ID)
+                };
+                pending.retain(|_| !outcomes.next().is_some_and(is_gone));
+            }
+        }
+        Confirmation {
+            complete: Vec::new(),
+            blocked: pending.iter().map(|topic| (topic.name.clone(), not_applied_error())).collect(),
+            is_on_live_nodes: self.controller.await_topics_on_live_nodes(applied, &[], deadline_ms).await,
+        }
+    }
+
     async fn complete_deletions(&self, topics: Vec<TopicId>, deadline_ms: u64) {
         for topics in topics.chunks(chronik_metadata::limits::ITEMS_PER_COMMAND_MAX) {
             // After a failure, the controller completes them.
@@ -231,8 +276,9 @@ fn may_run_replicas(
 fn blocked_error(name: &str, nodes: &SortedSet<NodeId>) -> ItemError {
     timeout_error(format!(
         "Topic '{name}' is marked for deletion, but {} unavailable and could still serve it. The deletion \
-         completes when enough of its replicas' nodes return. If a node is permanently gone, remove it with \
-         `chronik-server remove`. If it has a new disk, run `chronik-server repair`.",
+         completes when enough of its replicas' nodes return. If a node has lost its disk, start it on an empty one \
+         and run `chronik-server repair`. If it is permanently gone, run `chronik-server remove --node-id ID` with \
+         the settings of another node.",
         format_nodes_with_verb(nodes)
     ))
 }

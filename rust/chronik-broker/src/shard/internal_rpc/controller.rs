@@ -78,7 +78,7 @@ pub(crate) struct ControllerClient {
     pub(super) rpc: Arc<NodeRpc>,
     pub(crate) calls: PeerCalls,
     pub(super) replicas: Arc<LocalReplicas>,
-    pub(super) disk: Arc<DiskMonitor>,
+    pub(crate) disk: Arc<DiskMonitor>,
     pub(super) hosts: Hosts,
     pub(super) runtime: Rc<dyn Runtime>,
 }
