@@ -279,3 +279,17 @@ def test_produce_is_rejected_when_isr_is_below_min_insync_replicas(chronik_clust
             return connection.produce(chronik_topic, [b"x"], timeout_ms=1000).error_code in {19, 20}
 
         wait_for(is_rejected, 40)
+
+
+@pytest.mark.parametrize("fault", ["isolation", "stalled_disk"])
+def test_a_failing_leader_does_not_hold_an_offset_lookup(chronik_cluster_factory, fault):
+    """A response that follows the new leader's would make librdkafka skip to the end of the log again."""
+    cluster = chronik_cluster_factory(3, topics=["orders"], config={"chronik.fetch.follower.max.wait.ms": "60000"})
+    leader = cluster.leader("orders")
+    with Connection(leader.bootstrap_servers, timeout=20) as connection:
+        epoch = connection.list_offsets("orders", -1).leader_epoch
+        partition = {"partition_index": 0, "current_leader_epoch": epoch, "timestamp": -1}
+        with cluster.isolate(leader) if fault == "isolation" else leader.stall_disk():
+            connection.produce("orders", [b"starts a sync"], acks=1, timeout_ms=100)
+            lookup = connection.ask("ListOffsets", 7, topics=[{"name": "orders", "partitions": [partition]}])
+        assert lookup["topics"][0]["partitions"][0]["error_code"] in {6, 78}

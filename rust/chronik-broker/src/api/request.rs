@@ -65,12 +65,16 @@ impl Context {
         self.broker.node.release_for(&self.connection)
     }
 
+    /// Whether the client can turn to another node.
+    pub(crate) fn can_move(&self) -> bool {
+        !self.connection.pinned && !self.connection.is_forwarded
+    }
+
     /// Returns where the client should retry a read that this node's replica cannot confirm.
     pub(crate) fn retry_for(&self, key: PartitionKey) -> Retry {
         let node = &self.broker.node;
         let leader = node.with_cluster_view(|view| view.live_leader(key));
-        let can_move = !self.connection.pinned && !self.connection.is_forwarded;
-        if can_move && leader.is_some_and(|(leader, _)| leader != node.config.node) {
+        if self.can_move() && leader.is_some_and(|(leader, _)| leader != node.config.node) {
             Retry::Elsewhere
         } else {
             Retry::Here

@@ -16,7 +16,7 @@ impl Context {
     /// itself. The caller must pass each address in the response to [`Context::use_client_listener`].
     pub(crate) async fn forward_if_stalled<Q: Request>(&self, request: &Q) -> Option<Q::Response> {
         let (node, peers) = (&self.broker.node, &self.broker.peers);
-        if self.connection.pinned || self.connection.is_forwarded || node.disk.disabling_stall().is_none() {
+        if !self.can_move() || node.disk.disabling_stall().is_none() {
             return None;
         }
         let (controller, _) = node.view.with(|view| view.live_leader(PartitionKey::META))?;

@@ -5,6 +5,10 @@
 //! no gate, so that a replica that is cut off can still serve its history. A lookup by timestamp returns the exact
 //! record, not just its batch, and ignores records below the log start offset.
 //!
+//! A request that names a leader epoch is meant for that leader, and fails as soon as this node is cut off or stalled. If
+//! librdkafka gets any response from a former leader after it has moved to the new one, it resets its position again, and
+//! skips or repeats records.
+//!
 //! Special timestamps:
 //!
 //! - -1: the high watermark, or the last stable offset for `read_committed`.
@@ -26,6 +30,7 @@
 //! Tests: tests/offset_queries.rs, tests/read_your_writes.rs, tests/broker/test_read_your_writes.py.
 
 use std::collections::{HashMap, HashSet};
+use std::rc::Rc;
 
 use chronik_log::FoundBatch;
 use chronik_metadata::ReadConsistency;
@@ -34,7 +39,7 @@ use chronik_replica::{GateDeadline, Host, Index};
 use chronik_wire::api::ApiKey;
 use chronik_wire::batch::{BatchView, find_first_record_since};
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::error_response::TopicNameOrId;
+use chronik_wire::error_response::{ErrorResponse, TopicNameOrId};
 use chronik_wire::messages::list_offsets::{
     EARLIEST_LOCAL_TIMESTAMP, EARLIEST_PENDING_UPLOAD_TIMESTAMP, EARLIEST_TIMESTAMP, LATEST_TIERED_TIMESTAMP,
     LATEST_TIMESTAMP, ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest,
@@ -44,6 +49,7 @@ use chronik_wire::types::{LeaderEpoch, Offset, PartitionKey};
 
 use super::{Context, HandlerResult};
 use crate::limits;
+use crate::shard::disk_stall::await_disk_stall;
 use crate::shard::errors;
 use crate::shard::metadata::lookup::PartitionLookupError;
 use crate::state::connection::CloseReason;
@@ -64,12 +70,23 @@ pub(crate) async fn handle(
     if count > limits::REQUEST_PARTITIONS_MAX {
         return Err(CloseReason::TooManyItems("too many partitions in ListOffsets request"));
     }
-    context.serve_or_forward(request, serve).await
+    let names_epoch =
+        |requested: &ListOffsetsPartition| requested.current_leader_epoch != LeaderEpoch::NONE.0;
+    if !context.can_move() || !request.topics.iter().flat_map(|topic| &topic.partitions).any(names_epoch) {
+        let deadline = GateDeadline::at(context.gate_deadline_ms());
+        return context.serve_or_forward(request, |context, request| serve(context, request, deadline)).await;
+    }
+    let (broker, deadline) = (Rc::clone(&context.broker), context.fetch_gate_deadline(0));
+    let redirect = request.clone().error_response(context.version, ErrorCode::NOT_LEADER_OR_FOLLOWER);
+    Ok(Some(tokio::select! {
+        biased;
+        response = serve(context, request, deadline) => response,
+        () = await_disk_stall(&broker.node.disk, &*broker.runtime) => redirect,
+    }))
 }
 
-async fn serve(context: Context, request: ListOffsetsRequest) -> ListOffsetsResponse {
+async fn serve(context: Context, request: ListOffsetsRequest, deadline: GateDeadline) -> ListOffsetsResponse {
     let committed_only = request.isolation_level == READ_COMMITTED;
-    let deadline_ms = context.gate_deadline_ms();
     let name = |topic: &ListOffsetsTopic| TopicNameOrId::Name(topic.name.clone());
     let requested: Vec<_> = request
         .topics
@@ -87,21 +104,23 @@ async fn serve(context: Context, request: ListOffsetsRequest) -> ListOffsetsResp
         .collect();
     // Enter all read gates before awaiting any, so that they proceed concurrently.
     let broker = &context.broker;
-    let (ticket, deadline) = (broker.node.statuses.ticket(), GateDeadline::at(deadline_ms));
+    let ticket = broker.node.statuses.ticket();
     let timestamps: Vec<i64> = request
         .topics
         .iter()
         .flat_map(|topic| &topic.partitions)
         .map(|requested| requested.timestamp)
         .collect();
-    let gates = broker.lookup.resolve_partitions(deadline_ms, &requested, |position, image, target| {
-        let key = target.key;
-        let consistency =
-            broker.topic_configs.get(image, &target.topic, &broker.node.config).read_consistency;
-        let needs_gate = consistency == ReadConsistency::Linearizable || !is_earliest(timestamps[position]);
-        let enter = move |host: &mut Host| host.enter_gate_with_ticket(key, ticket, deadline);
-        (key, needs_gate.then(|| broker.hosts.run_on_host(key, enter)))
-    });
+    let gates =
+        broker.lookup.resolve_partitions(deadline.if_silent_ms, &requested, |position, image, target| {
+            let key = target.key;
+            let consistency =
+                broker.topic_configs.get(image, &target.topic, &broker.node.config).read_consistency;
+            let needs_gate =
+                consistency == ReadConsistency::Linearizable || !is_earliest(timestamps[position]);
+            let enter = move |host: &mut Host| host.enter_gate_with_ticket(key, ticket, deadline);
+            (key, needs_gate.then(|| broker.hosts.run_on_host(key, enter)))
+        });
     let gates = gates.await;
     let mut gates = gates.into_iter();
     // A partition that is listed twice is rejected, and appears only once in the response.
@@ -123,7 +142,7 @@ async fn serve(context: Context, request: ListOffsetsRequest) -> ListOffsetsResp
                 continue;
             }
             let found = match pending_gate {
-                Some(Ok(gate)) => read_after_gate(&context, gate, &requested, committed_only).await,
+                Some(Ok(gate)) => read_after_gate(&context, gate, deadline, &requested, committed_only).await,
                 Some(Err(PartitionLookupError::Unknown(code))) => Err(code),
                 Some(Err(PartitionLookupError::Unconfirmed)) => Err(ErrorCode::LEADER_NOT_AVAILABLE),
                 None => Err(ErrorCode::UNKNOWN_SERVER_ERROR),
@@ -142,6 +161,7 @@ type PendingGate = crate::state::hosts::HostReply<
 async fn read_after_gate(
     context: &Context,
     (key, gate): (PartitionKey, Option<PendingGate>),
+    deadline: GateDeadline,
     requested: &ListOffsetsPartition,
     committed_only: bool,
 ) -> Result<FoundOffset, ErrorCode> {
@@ -162,7 +182,6 @@ async fn read_after_gate(
             let pass = gate.await.map_err(|_| not_hosted)?.await.map_err(|_| not_hosted)?;
             let mut pass = pass.map_err(|error| to_code(error.kind))?;
             if !is_earliest(requested.timestamp) {
-                let deadline = GateDeadline::at(context.gate_deadline_ms());
                 pass = context.broker.hosts.await_acknowledged(key, pass, deadline).await.map_err(to_code)?;
             }
             pass.index
