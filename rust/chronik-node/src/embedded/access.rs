@@ -1,7 +1,9 @@
 //! The security of an embedded cluster: its test CA and token issuer, and the calls that change users and
 //! ACLs.
 
+use std::panic::resume_unwind;
 use std::sync::Arc;
+use std::thread;
 
 use bytes::Bytes;
 use chronik_broker::security::{
@@ -227,8 +229,7 @@ pub(super) fn set_password(shards: &Shards, user: &str, password: Option<&str>) 
     };
     let deletion =
         |mechanism| ScramCredentialDeletion { name: user.to_owned(), mechanism: number(mechanism) };
-    // A request may name a user only once, so each mechanism needs its own request.
-    SCRAM_MECHANISMS.into_iter().try_for_each(|mechanism| {
+    let change = |mechanism| {
         let mut change = AlterUserScramCredentialsRequest::default();
         match password {
             Some(password) => change.upsertions.push(upsertion(mechanism, password)),
@@ -237,11 +238,15 @@ pub(super) fn set_password(shards: &Shards, user: &str, password: Option<&str>) 
         let response = execute_request(shards, &change, 0, "a password change")?;
         let results = response.results.into_iter().map(|result| (result.error_code, result.error_message));
         check_results(&format!("changing the password of {user:?}"), results)
+    };
+    // A request may name a user only once, so each mechanism needs its own. Each can take a lease to complete.
+    thread::scope(|scope| {
+        let changes = SCRAM_MECHANISMS.map(|mechanism| scope.spawn(move || change(mechanism)));
+        changes.into_iter().try_for_each(|change| change.join().unwrap_or_else(|panic| resume_unwind(panic)))
     })
 }
 
-/// Creates the ACLs if `add` is true, and deletes them otherwise. Returns when every live node has applied
-/// the change.
+/// Creates the ACLs if `add` is true, and deletes them otherwise. Returns when every node enforces the change.
 pub(super) fn create_or_delete_acls(
     shards: &Shards,
     entries: &[AclEntry],
