@@ -102,7 +102,7 @@ impl<'a> RemovalClient<'a> {
     /// Returns the response of the first node that handles the request. The error is the reason for a rejection, or the
     /// last failure if no node responds.
     fn request_from_any_node(&mut self, request: AdminRequest) -> Result<AdminResponse, String> {
-        let mut failure = "no address was given".to_owned();
+        let mut failure = "no address was given; pass --join, or the --config of a node".to_owned();
         let mut position = 0;
         while let Some(address) = self.addresses.get(position).cloned() {
             match self.request_at(&address, request) {
@@ -135,6 +135,11 @@ impl<'a> RemovalClient<'a> {
     fn send(&self, address: &str, request: AdminRequest) -> Result<(NodeId, AdminResponse), String> {
         let own = admin_handshake(ANY_NODE, self.cluster_name, String::new());
         let response = self.runtime.block_on(admin::send_request(address, own, &self.security, &request));
-        response.map_err(|error| error.to_string())
+        response.map_err(|error| {
+            format!(
+                "{error}; check that this is the Raft port of a running node, and that the settings \
+            have the peer secret or certificate"
+            )
+        })
     }
 }
