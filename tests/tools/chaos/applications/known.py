@@ -45,6 +45,12 @@ KNOWN_FAULTS = (
         roles=[Role.TRANSACTIONAL],
         logged="Got an exception when trying to find a node to send a transactional request",
     ),
+    KnownFault(
+        "kafka-python 3.0 loses the class of a response if two threads create it at the same time",
+        [Violation.STUCK, Violation.DIED],
+        libraries=["kafka-python"],
+        logged="ReferenceError: weakly-referenced object no longer exists",
+    ),
 )
 
 
