@@ -46,18 +46,19 @@ impl ClassicGroup {
             return;
         }
         self.initial_delay_left_ms = None;
-        if self.all_joined() {
+        if self.members.have_all_joined() {
             self.complete_join_phase(ctx);
         } else {
             ctx.set_timer(&self.name, Timer::Rebalance, self.members.rebalance_timeout_ms());
         }
     }
 
-    /// Ends the join phase if every member has joined and no member id is pending. An initial rebalance
-    /// always waits for its delay instead.
+    /// Ends the join phase if every member has joined. An initial rebalance always waits for its delay instead.
+    ///
+    /// Kafka also waits for the pending member ids. One lost response would then stop the group for a session timeout.
     pub(super) fn complete_if_all_joined(&mut self, ctx: &mut Context<'_>) {
         let preparing = self.state == ClassicState::PreparingRebalance;
-        if preparing && self.initial_delay_left_ms.is_none() && self.all_joined() {
+        if preparing && self.initial_delay_left_ms.is_none() && self.members.have_all_joined() {
             self.complete_join_phase(ctx);
         }
     }
@@ -77,10 +78,6 @@ impl ClassicGroup {
             }
             _ => self.complete_join_phase(ctx),
         }
-    }
-
-    fn all_joined(&self) -> bool {
-        self.pending.is_empty() && self.members.have_all_joined()
     }
 
     fn complete_join_phase(&mut self, ctx: &mut Context<'_>) {
@@ -193,7 +190,6 @@ impl ClassicGroup {
             }
             Timer::PendingMember(id) => {
                 self.pending.remove(id);
-                self.complete_if_all_joined(ctx);
             }
             Timer::Revocation(_) | Timer::ClassicJoin(_) | Timer::ClassicSync(_) => {}
         }

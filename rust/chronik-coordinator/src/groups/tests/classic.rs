@@ -127,17 +127,14 @@ fn full_group_rejects_new_members_but_allows_rejoin() {
 }
 
 #[test]
-fn unused_pending_member_id_expires_and_unblocks_rebalance() {
+fn unused_pending_member_id_delays_no_rebalance_and_expires() {
     let mut broker = TestBroker::new();
     let first = broker.create_single_member_group();
     let pending = broker.join(join_request());
     assert_eq!(pending.error_code, ErrorCode::MEMBER_ID_REQUIRED);
     let rejoin = broker.send_join(JoinGroupRequest { member_id: first.member_id.clone(), ..join_request() });
-    assert!(broker.take_reply(rejoin).is_none(), "the rebalance waits for the pending member");
-    broker.advance_clock(9_999);
-    assert!(broker.take_reply(rejoin).is_none());
-    broker.advance_clock(1);
     assert_eq!(broker.take_join_reply(rejoin).generation_id, 2);
+    broker.advance_clock(10_000);
     let late = broker.join(JoinGroupRequest { member_id: pending.member_id, ..join_request() });
     assert_eq!(late.error_code, ErrorCode::UNKNOWN_MEMBER_ID);
 }
