@@ -51,6 +51,13 @@ KNOWN_FAULTS = (
         libraries=["kafka-python"],
         logged="ReferenceError: weakly-referenced object no longer exists",
     ),
+    KnownFault(
+        "aiokafka 0.15 stops a transactional producer if a connection is reset during FindCoordinator",
+        [Violation.DIED],
+        libraries=["aiokafka"],
+        roles=[Role.TRANSACTIONAL],
+        logged="aiokafka.producer.sender FindCoordinator Request failed: KafkaConnectionError",
+    ),
 )
 
 
