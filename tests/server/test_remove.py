@@ -85,5 +85,7 @@ def test_an_offline_partition_does_not_block_the_other_moves(processes, remedy):
         cli.run(address, "produce scratch", input=b"new\n")
         assert values(address, "scratch") == [b"new"]
     else:
-        cli.run(address, "topics delete scratch")
+        assert "chronik-server remove --node-id" in cli.run(address, "topics delete scratch", code=1).errors
     assert run(processes.remove_command(3))[0] == 0
+    if remedy == "delete the topic":
+        cli.run(address, "topics create scratch")
