@@ -115,7 +115,7 @@ impl TopicAdmin {
         let outcomes = if let Err(error) = self.confirm_cluster_size(&topics, deadline_ms).await {
             Err(error)
         } else {
-            self.submit_creation(Some(requester).filter(|_| !validate_only), topics, deadline_ms).await
+            self.submit_creation((!validate_only).then_some(requester), topics, deadline_ms).await
         };
         match outcomes {
             Ok(outcomes) => outcomes,
