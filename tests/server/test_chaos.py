@@ -19,6 +19,7 @@ from tests.tools.chaos.run import HISTORY_FILE, TIMELINE_FILE, run
 pytestmark = pytest.mark.extended(reason="runs the chaos tool")
 
 SEED = 7
+CONTROL_ISOLATIONS = 5
 
 
 def test_each_kind_of_fault_violates_no_guarantee(tmp_path: Path):
@@ -74,9 +75,14 @@ def test_reassignment_run_reports_only_a_foreign_record_and_keeps_the_evidence(t
 
 
 def test_control_without_read_gate_chaos_finds_stale_reads(tmp_path: Path):
-    outcome = run(tmp_path, SEED, Faults.isolate, read_gate=False)
+    # One isolation can end before any write is acknowledged without its node.
+    def isolate_repeatedly(faults: Faults) -> None:
+        for _ in range(CONTROL_ISOLATIONS):
+            faults.isolate()
+
+    outcome = run(tmp_path, SEED, isolate_repeatedly, read_gate=False)
     assert any("stale-read" in problem for problem in outcome.problems)
-    assert outcome.faults["isolate"] == 1
+    assert outcome.faults["isolate"] == CONTROL_ISOLATIONS
     kinds = set(re.findall(r'"kind": ?"(\w+)"', (tmp_path / TIMELINE_FILE).read_text()))
     assert {"anomaly", "request", "fault", "leader", "node", "log"} <= kinds
 
