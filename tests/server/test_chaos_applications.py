@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from tests.tools.chaos.applications import run
-from tests.tools.chaos.applications.checks import Violation
-from tests.tools.chaos.applications.known import known_fault_of
+from tests.tools.chaos.applications.checks import Finding, Violation
+from tests.tools.chaos.applications.known import KNOWN_FAULTS, known_fault_of
 from tests.tools.chaos.applications.plan import (
     OWN,
     PRODUCERS,
@@ -65,3 +65,14 @@ def test_control_without_read_gate_a_scan_ends_too_early(tmp_path: Path, monkeyp
     findings = run.run_plan(plan, tmp_path / "run")
     assert [finding.violation for finding in findings] == [Violation.FALSE_END]
     assert (tmp_path / "run" / "timeline.html").exists()
+
+
+@pytest.mark.parametrize("fault", KNOWN_FAULTS, ids=lambda fault: fault.name)
+def test_a_known_fault_explains_a_finding_only_with_its_library_and_its_line_in_the_log(fault, tmp_path: Path):
+    (library,) = fault.libraries
+    finding = Finding(next(iter(fault.violations)), "", library, Role.TRANSACTIONAL)
+    assert known_fault_of(finding, tmp_path) is None
+    for name in (library, "java"):
+        (tmp_path / f"{name}.log").write_text(fault.logged)
+    assert known_fault_of(finding, tmp_path) == fault.name
+    assert known_fault_of(replace(finding, library="java"), tmp_path) is None
