@@ -11,7 +11,7 @@ import kafka
 import pytest
 
 import chronik
-from chronik.testing import wait_for
+from chronik.testing import Connection, wait_for
 from tests.support.readers import stop_aiokafka_consumer
 
 TIMEOUT_SECONDS = 60
@@ -218,3 +218,16 @@ def test_clients_reconnect_after_a_disconnect(cluster, client):
         app.send(b"b")
         assert receive(app, 1) == [b"b"]
         assert cluster.stats()["connections_accepted"] >= accepted + 2
+
+
+def test_a_transactional_producer_leaves_its_only_node_when_that_is_cut_off():
+    """librdkafka opens one connection, and sends every FindCoordinator request on it."""
+    with chronik.Cluster(3) as cluster:
+        options = {"bootstrap.servers": cluster.bootstrap_servers, "transactional.id": "billing", "log_level": 0}
+        confluent_kafka.Producer(options).init_transactions(TIMEOUT_SECONDS)
+        producer = confluent_kafka.Producer(options)
+        wait_for(lambda: producer.list_topics(timeout=TIMEOUT_SECONDS).orig_broker_id > 0)
+        node = cluster.node(producer.list_topics(timeout=TIMEOUT_SECONDS).orig_broker_id)
+        with cluster.isolate(node), Connection(node.bootstrap_servers) as probe:
+            wait_for(lambda: probe.ask("FindCoordinator", 1, key="billing", key_type=1)["error_code"] != 0)
+            producer.init_transactions(30)

@@ -204,6 +204,9 @@ pub const REQUEST_GROUPS_MAX: usize = 10_000;
 /// Timeout for finding a coordinator, including the creation of its topic, after which the client gets a
 /// retriable error.
 pub const COORDINATOR_SEARCH_MS: u64 = 5_000;
+/// How long a client may keep asking a node that is cut off for a coordinator on one connection. It outlasts an election,
+/// and keeps the client's reconnection backoff short if every node is cut off.
+pub const CUT_OFF_COORDINATOR_SEARCH_MS: u64 = 2_000;
 /// Maximum time for which a request waits for a coordinator that is starting, before the client gets a
 /// retriable error. No longer than [`PRODUCER_ID_TIMEOUT_MS`], because InitProducerId is one of these
 /// requests.

@@ -4,6 +4,7 @@
 use crate::harness::client::{PRODUCE_VERSION, produce_request, single_record};
 use crate::harness::{Options, TestCluster, new_connection};
 use bytes::Bytes;
+use chronik_broker::CloseReason;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
 use chronik_wire::messages::find_coordinator::{Coordinator, FindCoordinatorRequest};
@@ -425,4 +426,25 @@ fn a_node_that_restarts_isolated_does_not_wait_for_a_coordinator() {
     let request = FindCoordinatorRequest { coordinator_keys: vec![GROUP.to_owned()], ..Default::default() };
     let found = cluster.call(node, 4, &request).coordinators.remove(0);
     assert_eq!((found.error_code, cluster.now_ms() - started_ms), (ErrorCode::COORDINATOR_NOT_AVAILABLE, 0));
+}
+
+/// librdkafka repeats FindCoordinator on the connection that it has, whatever the error is.
+#[test]
+fn a_cut_off_node_closes_a_connection_that_keeps_searching_for_a_coordinator() {
+    let mut cluster = start_cluster();
+    let node = NodeId(cluster.await_group_coordinator(NodeId(1)).0 % 3 + 1);
+    cluster.isolate(node);
+    cluster.advance_ms(3_000);
+    let request = FindCoordinatorRequest { coordinator_keys: vec![GROUP.to_owned()], ..Default::default() };
+    for pinned in [false, true] {
+        let connection = new_connection(pinned);
+        let closed_at = (0..20).position(|_| {
+            let response = cluster.start_request_on(&connection, node, 4, &request);
+            let outcome = cluster.run(response);
+            cluster.advance_ms(500);
+            matches!(outcome, Err(CloseReason::CutOff { response }) if !response.is_empty())
+        });
+        // The client of a pinned address has no other node.
+        assert_eq!(closed_at, (!pinned).then_some(4));
+    }
 }

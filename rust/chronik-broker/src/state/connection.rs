@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::Bytes;
 use chronik_replica::BatchOrder;
@@ -10,6 +10,7 @@ use chronik_security::SaslSettings;
 use chronik_wire::api::ApiKey;
 use tokio::sync::{Mutex, OwnedMutexGuard, watch};
 
+use crate::limits;
 use crate::state::authentication::state::AuthenticationState;
 use crate::state::batch_streams::BatchStreams;
 use crate::state::fences::requester::Requester;
@@ -45,6 +46,7 @@ pub struct Connection {
     pub(crate) forwarded_order: Option<BatchOrder>,
     mute: Arc<MuteState>,
     is_disconnected: watch::Sender<bool>,
+    pub(crate) coordinator_search: Arc<CoordinatorSearch>,
     /// The authentication state, including the client's principal.
     pub(crate) auth: Arc<AuthenticationState>,
     /// The share sessions opened on this connection.
@@ -60,6 +62,31 @@ struct MuteState {
     delay_ended_ms: AtomicU64,
     /// Held by the first waiting request. The lock is fair, so requests resume in arrival order.
     wait_order: Mutex<()>,
+}
+
+/// How long a client has asked a node that is cut off for a coordinator.
+#[derive(Debug, Default)]
+pub(crate) struct CoordinatorSearch {
+    /// When the connection is closed if the search keeps failing, or 0.
+    deadline_ms: AtomicU64,
+    has_expired: AtomicBool,
+}
+
+impl CoordinatorSearch {
+    /// Records the end of a FindCoordinator request.
+    pub(crate) fn record(&self, is_cut_off: bool, arrived_ms: u64, now_ms: u64) {
+        let deadline_ms = match self.deadline_ms.load(Ordering::Relaxed) {
+            _ if !is_cut_off => 0,
+            0 => arrived_ms + limits::CUT_OFF_COORDINATOR_SEARCH_MS,
+            deadline_ms => deadline_ms,
+        };
+        self.deadline_ms.store(deadline_ms, Ordering::Relaxed);
+        self.has_expired.store(is_cut_off && now_ms >= deadline_ms, Ordering::Relaxed);
+    }
+
+    pub(crate) fn has_expired(&self) -> bool {
+        self.has_expired.load(Ordering::Relaxed)
+    }
 }
 
 impl Connection {
@@ -78,6 +105,7 @@ impl Connection {
             forwarded_order: None,
             mute: Arc::default(),
             is_disconnected: watch::Sender::new(false),
+            coordinator_search: Arc::default(),
             auth: Arc::default(),
             share_sessions: Arc::default(),
         }
@@ -221,6 +249,12 @@ pub enum CloseReason {
         /// The response frame to send before closing, without its length prefix.
         response: Vec<Bytes>,
     },
+    /// The client keeps asking this node for a coordinator. See `api::handlers::find_coordinator`.
+    #[error("this node is cut off and cannot find a coordinator; use another node")]
+    CutOff {
+        /// The response frame to send before closing, without its length prefix.
+        response: Vec<Bytes>,
+    },
     /// The request requires authentication, but the client has not authenticated or its SASL session has
     /// expired.
     #[error("{0} request without a valid SASL session; authenticate first")]
@@ -250,6 +284,18 @@ pub enum CloseReason {
     /// The request names more partitions, topics or groups than the limit.
     #[error("{0}; split the request")]
     TooManyItems(&'static str),
+}
+
+impl CloseReason {
+    /// Takes the response to send before closing. It is empty if there is none.
+    pub fn take_response(&mut self) -> Vec<Bytes> {
+        match self {
+            CloseReason::AuthenticationFailed { response } | CloseReason::CutOff { response } => {
+                std::mem::take(response)
+            }
+            _ => Vec::new(),
+        }
+    }
 }
 
 /// How a request is ordered relative to the other requests of its connection.

@@ -255,17 +255,13 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service, D: Driver> Session<T, S, D> 
             match outcome {
                 Ok(Some(response)) => self.queue_response(response),
                 Ok(None) | Err(CloseReason::Abandoned) => {}
-                Err(CloseReason::AuthenticationFailed { response }) => {
-                    // A rejected raw SASL token (one without a Kafka request header) gets no response. The
-                    // connection is just closed.
+                Err(mut reason) => {
+                    let response = reason.take_response();
                     if !response.is_empty() {
                         self.queue_response(response);
                     }
-                    self.closing = Some(DisconnectReason::Broker(CloseReason::AuthenticationFailed {
-                        response: Vec::new(),
-                    }));
+                    self.closing = Some(DisconnectReason::Broker(reason));
                 }
-                Err(reason) => self.closing = Some(DisconnectReason::Broker(reason)),
             }
             if !self.is_authenticated && self.service.is_authenticated() {
                 self.is_authenticated = true;

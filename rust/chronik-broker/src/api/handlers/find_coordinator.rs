@@ -5,6 +5,10 @@
 //! is COORDINATOR_NOT_AVAILABLE. On the pinned address, this node is returned for every key and forwards the
 //! client's requests to the real coordinator. A node with a stalled disk forwards the request.
 //!
+//! No error code makes librdkafka ask another node: it repeats the request on the connection that it has. A node that
+//! knows no controller therefore closes a connection on which the search keeps failing. It responds first, because
+//! aiokafka and kafka-python do not recover from a disconnect during this request.
+//!
 //! Versions:
 //!
 //! - 1: key types and error messages.
@@ -20,6 +24,7 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::find_coordinator::{
     Coordinator, FindCoordinatorRequest, FindCoordinatorResponse, GROUP, SHARE, TRANSACTION,
 };
+use chronik_wire::types::PartitionKey;
 
 use super::{Context, HandlerResult};
 use crate::limits;
@@ -79,7 +84,17 @@ async fn find_coordinator(context: &Context, key_type: i8, key: String) -> Coord
         }
     };
     let deadline_ms = context.arrived_ms + limits::COORDINATOR_SEARCH_MS;
-    let node = match context.broker.coordinators.find(topic, &key, deadline_ms).await {
+    let found = context.broker.coordinators.find(topic, &key, deadline_ms).await;
+    let is_cut_off = found.is_err()
+        && context.can_move()
+        && context.connection.is_client()
+        && context.broker.node.view.with(|view| view.live_leader(PartitionKey::META)).is_none();
+    context.connection.coordinator_search.record(
+        is_cut_off,
+        context.arrived_ms,
+        context.broker.runtime.now_ms(),
+    );
+    let node = match found {
         Ok(_) if context.connection.pinned => context.broker.node.config.node,
         Ok(node) => node,
         Err(code) => {
