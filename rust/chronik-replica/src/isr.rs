@@ -80,7 +80,7 @@ impl IsrTracker {
     }
 
     /// Adds a member that was just promoted to voter. It counts as caught up, because promotion requires that
-    /// it lacks only a few entries.
+    /// it has what was committed an election timeout ago.
     pub(crate) fn add_voter(&mut self, node: NodeId, log_end: Index, now_ms: u64) {
         self.remove_voter(node);
         self.members.push(FollowerState::caught_up(node, log_end, now_ms));

@@ -140,8 +140,6 @@ pub const COMMIT_WRITES_PER_TICK_MAX: usize = 4;
 
 /// Maximum number of members in one group, including those without a vote.
 pub const RAFT_MEMBERS_MAX: usize = 192;
-/// Maximum number of entries that a new member may lack when it is promoted to voter.
-pub const PROMOTION_LAG_MAX: u64 = 256;
 /// Maximum number of new members on one node that catch up at the same time with the groups that one shard
 /// leads. The others wait. Unthrottled members, throttled repairs and throttled moves are counted separately.
 pub const NEW_MEMBERS_PER_NODE_MAX: usize = 8;

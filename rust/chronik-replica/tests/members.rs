@@ -575,3 +575,23 @@ mod mutants {
         );
     }
 }
+
+/// Few entries can be a lot of data, so their number says nothing about how long the copy takes.
+#[test]
+fn a_new_member_gets_no_vote_while_it_lacks_committed_entries() {
+    let mut world = world_with_three_members(4);
+    for _ in 0..4 {
+        world.produce(1, batch(&[&"x".repeat(limits::APPEND_MESSAGE_BYTES_MAX as usize)])).unwrap();
+    }
+    world.create_member(4, 1);
+    world.hold = Some(Box::new(|envelope| {
+        let ReplicaMessage::Raft(message) = &envelope.message else { return false };
+        envelope.to == NodeId(4) && (2..=4).contains(&message.index) && !message.entries.is_empty()
+    }));
+    world.set_target_voters(&[(1, 0), (2, 0), (4, 1)]);
+    world.run_ticks(100);
+    assert!(world.host(4).replica(KEY).unwrap().log().last_index().0 > 0, "the copy has begun");
+    assert_eq!(world.voters(1), [1, 2, 3]);
+    world.release_held_messages();
+    wait_for_target(&mut world);
+}

@@ -8,7 +8,7 @@
 //! For example, leader 1 moves a partition from nodes 1, 2, 3 to nodes 1, 2, 4:
 //!
 //! 1. It proposes `Add(4)`. Node 4 receives the log, but has no vote.
-//! 2. When node 4 has nearly caught up, the leader proposes `Promote(4)`. The group then has four voters.
+//! 2. When node 4 has what was committed one election timeout ago, the leader proposes `Promote(4)`.
 //! 3. When a majority of nodes 1, 2 and 4 is live, it proposes `Remove(3)`.
 //! 4. When a majority knows that this change is committed, it reports the reassignment as complete.
 //!

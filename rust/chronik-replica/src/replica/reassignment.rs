@@ -4,6 +4,8 @@
 //! A leader promotes or removes a voter only if a majority of the resulting voters is live. Otherwise the
 //! group would commit the change and then be unable to commit anything else, including a change that reverts
 //! it.
+//!
+//! A new member gets its vote only when it has the data, because a majority may need it from then on.
 
 use chronik_log::Index;
 use chronik_mutants::{Mutant, is_injected};
@@ -11,7 +13,7 @@ use raft::ProgressState;
 
 use super::leader::Followers;
 use super::raft_member::RaftMember;
-use crate::ids::{node_of, raft_id};
+use crate::ids::{MemberId, node_of, raft_id};
 use crate::limits;
 use crate::members::{MemberChange, MembershipStep, TargetMember};
 use crate::new_members::NewMember;
@@ -42,6 +44,17 @@ struct ReassignmentProgress {
     /// When this leader began to wait for the next step. Only later responses prove that a voter is live,
     /// because a new or waking leader treats all followers as if they had just responded.
     since_ms: Option<u64>,
+    /// A recent commit index, and when it was the latest.
+    recent_commit: Option<(Index, u64)>,
+}
+
+impl ReassignmentProgress {
+    /// Returns an index that includes everything that was committed `age_ms` ago. Under constant load no member is ever
+    /// at the commit index, so the index stays the same for that long.
+    fn recent_commit(&mut self, commit: Index, age_ms: u64, now_ms: u64) -> Index {
+        self.recent_commit.take_if(|(_, at_ms)| now_ms > *at_ms + age_ms);
+        self.recent_commit.get_or_insert((commit, now_ms)).0
+    }
 }
 
 impl Reassignment {
@@ -170,7 +183,9 @@ impl Reassignment {
         queues.new_member_slots.update_lanes(key, is_throttled);
 
         let waited_ms = now_ms - *self.progress.since_ms.get_or_insert(now_ms);
-        let within_ms = waited_ms.checked_sub(1).map(|ms| ms.min(queues.unresponsive_timeout_ms(env)));
+        let timeout_ms = queues.unresponsive_timeout_ms(env);
+        let within_ms = waited_ms.checked_sub(1).map(|ms| ms.min(timeout_ms));
+        let required = self.progress.recent_commit(member.commit_index(), timeout_ms, now_ms);
         let adding_members = &mut queues.new_member_slots;
         let is_in_sync = |id: u64| {
             let in_sync = |node| !env.is_down(node) && followers.isr.contains(node, lag_max_ms, now_ms);
@@ -180,6 +195,12 @@ impl Reassignment {
             let responds =
                 |node| within_ms.is_some_and(|ms| followers.isr.has_responded_within(node, ms, now_ms));
             id == member.raft_id() || (is_in_sync(id) && node_of(id).is_some_and(responds))
+        };
+        let is_ready_to_vote = |new: MemberId| {
+            !env.is_down(new.node)
+                && has_replicated(required, new, member, followers)
+                // A voter in the ISR would receive the remaining entries unthrottled.
+                && !member.has_throttled_backlog(new.node)
         };
         let is_unchecked = is_injected(Mutant::RemovalIgnoresMajority);
         members.next_step(&self.target, member.raft_id(), |change| match change {
@@ -191,10 +212,7 @@ impl Reassignment {
             // ISR and does not wait for new responses.
             MemberChange::Promote(new) => {
                 let promoted = raft_id(new);
-                !env.is_down(new.node)
-                    && has_caught_up(promoted, member, followers)
-                    // A voter in the ISR would receive the remaining entries unthrottled.
-                    && !member.has_throttled_backlog(new.node)
+                is_ready_to_vote(new)
                     && members.has_majority_after(change, |id| id == promoted || is_in_sync(id))
             }
             MemberChange::Reset(_) => false,
@@ -270,13 +288,12 @@ impl Reassignment {
     }
 }
 
-/// Whether a joining member is replicating and lags by at most `PROMOTION_LAG_MAX` entries.
-fn has_caught_up(id: u64, member: &RaftMember, followers: &Followers) -> bool {
-    let Some(progress) = member.progress(id) else { return false };
+/// Whether a joining member is replicating and has the log up to `required`.
+fn has_replicated(required: Index, new: MemberId, member: &RaftMember, followers: &Followers) -> bool {
+    let Some(progress) = member.progress(raft_id(new)) else { return false };
     // A replica on a replaced or rolled-back disk of that node responds as a learner, and its
     // acknowledgements do not count for this member.
-    let is_learner = node_of(id).is_some_and(|node| followers.learners.last_index_of(node).is_some());
+    let is_learner = followers.learners.last_index_of(new.node).is_some();
     let is_replicating = progress.state == ProgressState::Replicate && progress.recent_active;
-    let lag = member.last_index().0.saturating_sub(progress.matched);
-    !is_learner && is_replicating && lag <= limits::PROMOTION_LAG_MAX
+    !is_learner && is_replicating && progress.matched >= required.0
 }
