@@ -289,3 +289,17 @@ fn readmission_waits_while_a_partition_needs_the_lost_disk() {
     cluster.heal_links();
     wait_until_ready(&mut cluster, NodeId(3));
 }
+
+#[test]
+fn the_replacement_of_a_dead_node_is_ready_and_can_stop_without_an_outage() {
+    let mut cluster = start();
+    cluster.kill(NodeId(3));
+    cluster.advance_ms(1_000);
+    cluster.add_node(NodeId(4));
+    wait_until_ready(&mut cluster, NodeId(4));
+    cluster.advance_ms(LONG_MS);
+    cluster.kill(NodeId(4));
+    cluster.advance_ms(LONG_MS);
+    assert!(is_ready(&cluster, NodeId(1)) && is_ready(&cluster, NodeId(2)));
+    assert!(cluster.leader(PartitionKey::META).is_some());
+}

@@ -595,3 +595,33 @@ fn a_new_member_gets_no_vote_while_it_lacks_committed_entries() {
     world.release_held_messages();
     wait_for_target(&mut world);
 }
+
+#[test]
+fn a_replacement_for_a_dead_voter_is_never_needed_for_the_majority() {
+    let mut world = world_with_three_members(4);
+    produce_records(&mut world, 3);
+    world.kill(3);
+    world.create_member(4, 1);
+    // A node joins the metadata quorum before the node that it replaces is removed.
+    world.set_target_voters(&[(1, 0), (2, 0), (3, 0), (4, 1)]);
+    world.run_ticks(100);
+    assert_eq!((world.voters(1), world.view(4).high_watermark), (vec![1, 2, 3], Offset(3)));
+    for node in [1, 2, 4] {
+        world.set_target_voters_at(node, &[(1, 0), (2, 0), (4, 1)]);
+    }
+    for _ in 0..100 {
+        world.settle_with(&mut |world, _| assert_ne!(world.voters(1), [1, 2, 3, 4]));
+        world.advance_clock();
+    }
+    assert_eq!(world.voters(1), [1, 2, 4]);
+}
+
+#[test]
+fn two_new_members_get_their_votes_although_a_voter_is_down() {
+    let mut world = world_with_three_members(5);
+    world.kill(3);
+    world.create_member(4, 1);
+    world.create_member(5, 2);
+    world.set_target_voters(&[(1, 0), (2, 0), (3, 0), (4, 1), (5, 2)]);
+    wait_for_target(&mut world);
+}

@@ -5,7 +5,9 @@
 //! group would commit the change and then be unable to commit anything else, including a change that reverts
 //! it.
 //!
-//! A new member gets its vote only when it has the data, because a majority may need it from then on.
+//! A new member gets its vote only when it has the data, because a majority may need it from then on. While a voter is
+//! down, one more voter can raise the majority: of 1, 2, 3 and 4 with 3 down, every running node is needed. The leader
+//! therefore removes a leaving voter that is down first. If no voter is leaving, it postpones such a promotion.
 
 use chronik_log::Index;
 use chronik_mutants::{Mutant, is_injected};
@@ -13,7 +15,7 @@ use raft::ProgressState;
 
 use super::leader::Followers;
 use super::raft_member::RaftMember;
-use crate::ids::{MemberId, node_of, raft_id};
+use crate::ids::{MemberId, member_of, node_of, raft_id};
 use crate::limits;
 use crate::members::{MemberChange, MembershipStep, TargetMember};
 use crate::new_members::NewMember;
@@ -202,8 +204,27 @@ impl Reassignment {
                 // A voter in the ISR would receive the remaining entries unthrottled.
                 && !member.has_throttled_backlog(new.node)
         };
+        let is_gone = |id: u64| {
+            let is_silent =
+                |node| env.is_down(node) || !followers.isr.has_responded_within(node, timeout_ms, now_ms);
+            id != member.raft_id() && node_of(id).is_some_and(is_silent)
+        };
+        let voters = || members.voters().iter().copied();
+        let leaving = || voters().filter(|id| !self.target.iter().any(|target| raft_id(target.id) == *id));
+        let would_be_needed = |new: MemberId| {
+            let is_next = |other: &TargetMember| {
+                other.is_voter
+                    && other.id != new
+                    && !members.is_voter(raft_id(other.id))
+                    && is_ready_to_vote(other.id)
+            };
+            voters().any(is_gone)
+                && !members
+                    .has_majority_after(MemberChange::Promote(new), |id| members.is_voter(id) && !is_gone(id))
+                && !self.target.iter().any(is_next)
+        };
         let is_unchecked = is_injected(Mutant::RemovalIgnoresMajority);
-        members.next_step(&self.target, member.raft_id(), |change| match change {
+        let step = members.next_step(&self.target, member.raft_id(), |change| match change {
             MemberChange::Add(new) => {
                 let kind = NewMember { is_throttled: is_throttled(new.node), is_repair };
                 adding_members.try_take(key, new.node, kind, env.board.live_nodes())
@@ -213,13 +234,24 @@ impl Reassignment {
             MemberChange::Promote(new) => {
                 let promoted = raft_id(new);
                 is_ready_to_vote(new)
+                    && (leaving().next().is_some() || !would_be_needed(new))
                     && members.has_majority_after(change, |id| id == promoted || is_in_sync(id))
             }
             MemberChange::Reset(_) => false,
             MemberChange::Remove(old) => {
                 is_unchecked || !members.is_voter(raft_id(old)) || members.has_majority_after(change, is_live)
             }
-        })
+        });
+        match (step, leaving().find(|id| is_gone(*id)).and_then(member_of).map(MemberChange::Remove)) {
+            (MembershipStep::Propose(MemberChange::Promote(_)), Some(removal)) => {
+                if members.has_majority_after(removal, is_live) {
+                    MembershipStep::Propose(removal)
+                } else {
+                    MembershipStep::Wait
+                }
+            }
+            _ => step,
+        }
     }
 
     /// Logs the target members that this group waits for because they are down or do not respond.

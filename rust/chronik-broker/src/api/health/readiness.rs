@@ -13,6 +13,7 @@
 use std::rc::Rc;
 
 use chronik_metadata::MetaImage;
+use chronik_replica::{MemberId, Membership};
 use chronik_wire::types::{NodeId, PartitionKey};
 
 use super::problem::{HealthProblem, count_groups};
@@ -115,22 +116,30 @@ pub(crate) fn observe_metadata_replica(broker: &BrokerParts, now_ms: u64) {
             .is_some_and(|(controller, _)| replica.leader() == Some(controller) && view.is_alive(controller))
     });
     node.readiness.observe_controller(is_following, now_ms);
+    node.readiness.observe_quorum(replica.membership());
 }
 
 /// Whether a majority of the metadata quorum is alive, and has a leader or has only just lost it. Without that
 /// tolerance, every controller election would make all nodes unready at once.
 fn has_or_is_electing_controller(node: &NodeState) -> bool {
-    let voters = metadata_voters(node, &node.image());
+    let voters = node.readiness.quorum().map(|quorum| quorum.voters).unwrap_or_default();
     let is_electing = node.readiness.has_had_controller_recently();
     node.view.with(|view| {
-        2 * voters.iter().filter(|voter| view.is_alive(**voter)).count() > voters.len()
+        2 * voters.iter().filter(|voter| view.is_alive(voter.node)).count() > voters.len()
             && (is_electing || view.live_leader(PartitionKey::META).is_some())
     })
 }
 
-fn metadata_voters(node: &NodeState, image: &MetaImage) -> Vec<NodeId> {
-    let quorum = image.target_quorum(&node.config.voters).into_iter();
-    quorum.filter(|(_, votes)| *votes).map(|(member, _)| member.node).collect()
+/// Whether this node has joined the metadata quorum while a voter is down. It may then get its vote only when that voter
+/// has returned or has been removed.
+fn has_joined_incomplete_quorum(node: &NodeState) -> bool {
+    let Some(Membership { voters, joining }) = node.readiness.quorum() else { return false };
+    let is_missing =
+        |voter: &MemberId| node.view.with(|view| !view.is_in_isr(PartitionKey::META, voter.node));
+    joining.iter().any(|member| member.node == node.config.node)
+        && voters.len() % 2 == 1
+        && node.readiness.has_had_controller_recently()
+        && voters.iter().any(is_missing)
 }
 
 /// Publishes the partitions that have not been in sync since this node started, until there are none.
@@ -183,7 +192,9 @@ pub(crate) async fn track_catch_up(broker: Rc<BrokerParts>) {
 fn needs_vote(node: &NodeState, image: &MetaImage, key: PartitionKey) -> bool {
     let own = node.config.node;
     if key == PartitionKey::META {
-        return metadata_voters(node, image).contains(&own);
+        let target = image.target_quorum(&node.config.voters);
+        return target.iter().any(|(member, votes)| *votes && member.node == own)
+            && !has_joined_incomplete_quorum(node);
     }
     image.assignment(key).is_some_and(|assignment| {
         let is_moving_here =

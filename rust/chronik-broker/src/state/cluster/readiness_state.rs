@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use chronik_replica::Membership;
 use chronik_wire::types::PartitionKey;
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -15,6 +16,8 @@ pub struct ReadinessState {
     pending: Mutex<Arc<[PartitionKey]>>,
     /// When the node last followed a controller, unless that is longer ago than an election takes.
     controller_seen_ms: Mutex<Option<u64>>,
+    /// The members that the node's metadata replica has applied, which can differ from the target in the metadata.
+    quorum: Mutex<Option<Membership>>,
     is_readmission_blocked: AtomicBool,
     is_listening: watch::Sender<bool>,
     metadata_stop: watch::Sender<Option<MetadataStop>>,
@@ -31,6 +34,7 @@ impl ReadinessState {
         ReadinessState {
             pending: Mutex::new(Arc::new([PartitionKey::META])),
             controller_seen_ms: Mutex::default(),
+            quorum: Mutex::default(),
             is_readmission_blocked: AtomicBool::default(),
             is_listening: watch::Sender::new(true),
             metadata_stop: watch::Sender::default(),
@@ -93,6 +97,14 @@ impl ReadinessState {
         } else {
             seen_ms.filter(|ms| now_ms < ms + limits::ELECTION_GRACE_MS)
         };
+    }
+
+    pub(crate) fn observe_quorum(&self, quorum: Membership) {
+        *self.quorum.lock() = Some(quorum);
+    }
+
+    pub(crate) fn quorum(&self) -> Option<Membership> {
+        self.quorum.lock().clone()
     }
 
     pub(crate) fn has_had_controller_recently(&self) -> bool {
