@@ -156,6 +156,12 @@ pub(crate) fn restart_remedy(node: i32) -> String {
 fn explain_finding(survey: &Survey, Finding { kind, node, cause }: &Finding) -> Option<Problem> {
     let is_waiting = survey.nodes_with(Finding::NEEDS_READMISSION).contains(node);
     let mut cause = cause.as_str();
+    // A node that knows the remedy puts it after a semicolon.
+    let mut split_remedy = |default: &'static str| {
+        let remedy;
+        (cause, remedy) = cause.rsplit_once("; ").unwrap_or((cause, default));
+        remedy
+    };
     let remedy = match kind.as_str() {
         // Another problem names the cause of each of these.
         Finding::NOT_SERVING if !survey.has_topics || is_waiting => return None,
@@ -180,19 +186,14 @@ fn explain_finding(survey: &Survey, Finding { kind, node, cause }: &Finding) -> 
                 false => "keep all nodes running until it has caught up",
             }
         }
-        Finding::FULL_DISK => {
-            "add space, or lower retention with `chronik-server cluster configs set --topic TOPIC retention.ms=MS`"
-        }
+        Finding::FULL_DISK => split_remedy(
+            "add space, or lower retention with `chronik-server cluster configs set --topic TOPIC retention.ms=MS`",
+        ),
         Finding::BELOW_MIN_ISR => {
             "wait until the replicas have caught up; if they do not, check their nodes, or lower the minimum with \
              `chronik-server cluster configs set --topic TOPIC min.insync.replicas=N`"
         }
-        // The node's message ends with the remedy.
-        Finding::LIMIT_REACHED => {
-            let remedy;
-            (cause, remedy) = cause.rsplit_once("; ").unwrap_or((cause, "see the manual's page on limits"));
-            remedy
-        }
+        Finding::LIMIT_REACHED => split_remedy("see the manual's page on limits"),
         Finding::STALLED_DISK => "check the volume and the kernel log",
         Finding::SETTING_DISAGREEMENT => {
             "give all nodes the same value, and restart the changed ones one at a time"

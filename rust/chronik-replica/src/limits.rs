@@ -138,6 +138,8 @@ pub const COMMIT_WRITE_LAG: u64 = 1_024;
 /// Maximum number of topic partitions in use that store a smaller advance of their commit index per tick.
 pub const COMMIT_WRITES_PER_TICK_MAX: usize = 4;
 
+/// The free space that the copy of a replica leaves, as a multiple of the disk reserve.
+pub const COPY_RESERVE_FACTOR: u64 = 2;
 /// Maximum number of members in one group, including those without a vote.
 pub const RAFT_MEMBERS_MAX: usize = 192;
 /// Maximum number of new members on one node that catch up at the same time with the groups that one shard

@@ -29,12 +29,13 @@ enum Effect {
 }
 
 /// Every limit. `docs/reference/limits.md` explains them.
-const LIMITS: [(&str, Effect); 28] = [
+const LIMITS: [(&str, Effect); 29] = [
     ("compaction_space", Effect::Postpones),
     ("connections", Effect::Rejects),
     ("coordinator_memory", Effect::Rejects),
     ("coordinator_requests", Effect::Delays),
     ("coordinator_state", Effect::Rejects),
+    (ReachedLimits::COPY_SPACE, Effect::Rejects),
     ("dead_letters", Effect::Rejects),
     ("fetch_session_memory", Effect::None),
     ("fetch_sessions", Effect::None),
@@ -85,6 +86,9 @@ pub struct ReachedLimits {
 }
 
 impl ReachedLimits {
+    /// The limit that pauses the copy of a replica.
+    pub const COPY_SPACE: &str = "copy_space";
+
     /// Returns the name of every limit.
     pub fn names() -> impl Iterator<Item = &'static str> {
         LIMITS.iter().map(|(name, _)| *name)

@@ -246,3 +246,26 @@ fn scenarios_kill_their_mutants() {
         a_leader_with_a_full_disk_transfers_leadership_and_writes_continue,
     );
 }
+
+#[test]
+fn a_move_to_a_small_disk_leaves_space_for_producers_and_can_be_cancelled() {
+    let mut world = World::with_config(2, |config| HostConfig { disk_reserve_bytes: 4 << 20, ..config });
+    world.initial_members = 1;
+    world.open_replica(NodeId(1), KEY, TopicSettings::default());
+    wait_for_leader_other_than(&mut world, 2);
+    for _ in 0..24 {
+        world.produce(1, batch(&[&"x".repeat(500_000)])).unwrap();
+    }
+    world.create_member(2, 1);
+    set_free_disk_bytes(&mut world, 2, Some(12 << 20));
+    world.set_target_voters(&[(2, 1)]);
+    world.run_ticks(200);
+    let now_ms = world.now_ms;
+    world.host(2).check_disk(now_ms);
+    assert!(!world.host(2).is_disk_full());
+    assert!(world.host(2).config().reached_limits.counts().contains_key(ReachedLimits::COPY_SPACE));
+    assert_eq!(world.voters(1), [1]);
+    world.produce(1, batch(&["still writable"])).unwrap();
+    world.set_target_voters(&[(1, 0)]);
+    world.tick_until("the move is cancelled", World::has_reached_target);
+}

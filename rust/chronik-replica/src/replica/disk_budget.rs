@@ -4,7 +4,8 @@
 //! that free space. There are two margins:
 //!
 //! - The *disk reserve* (`disk_reserve_bytes`) is free space that appends must leave. Followers may use half
-//!   of it, and metadata and coordinator partitions most of it.
+//!   of it, and metadata and coordinator partitions most of it. A new replica that copies a log must leave twice the
+//!   reserve, so that a move or a repair never stops the producers of other partitions.
 //! - The *preallocated reserve* is allocated on the volume in advance, in case other programs fill the
 //!   volume. It is released only for metadata, coordinator and housekeeping entries (see
 //!   `is_housekeeping_entry`).
@@ -16,6 +17,7 @@ use raft::eraftpb::Entry;
 use crate::disk_space::DiskSpace;
 use crate::entry;
 use crate::limits;
+use crate::reached_limits::ReachedLimits;
 use crate::shared::Environment;
 
 /// The disk space policy of one replica.
@@ -80,6 +82,23 @@ impl DiskBudget {
         env.try_claim_free_space(bytes, self.reserve_bytes(env) / 2)
     }
 
+    /// Whether `bytes` of old records may be copied to this disk, for a replica without a vote or to repair a file.
+    pub(super) fn has_space_to_copy(&self, bytes: usize, env: &Environment) -> bool {
+        let kept_bytes = limits::COPY_RESERVE_FACTOR * env.config.disk_reserve_bytes;
+        let has_space = bytes == 0 || self.has_state_machine || env.try_claim_free_space(bytes, kept_bytes);
+        if !has_space {
+            env.config.reached_limits.record(
+                ReachedLimits::COPY_SPACE,
+                format_args!(
+                    "the copy of a replica is paused, because it must leave {} MiB of disk space for producers; add \
+                     space, or move the replica to another node",
+                    kept_bytes >> 20
+                ),
+            );
+        }
+        has_space
+    }
+
     /// Whether this partition may use `bytes` of the preallocated reserve. Coordinator partitions may use
     /// half of it, the housekeeping entries of any partition three quarters, and the metadata partition all
     /// of it.
@@ -139,7 +158,7 @@ fn is_housekeeping_entry(entry: &Entry) -> bool {
     entry::is_control(entry) || entry::is_member_change(entry) || entry.data.is_empty()
 }
 
-fn data_bytes(entries: &[Entry]) -> usize {
+pub(super) fn data_bytes(entries: &[Entry]) -> usize {
     entries.iter().map(|entry| entry.data.len()).sum()
 }
 

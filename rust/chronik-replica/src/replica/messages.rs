@@ -9,6 +9,7 @@ use chronik_wire::types::NodeId;
 use raft::eraftpb::{Message, MessageType};
 
 use super::Replica;
+use super::disk_budget::data_bytes;
 use super::learners::reset_progress_if_entries_lost;
 use super::raft_member::{MessageAdmission, RaftMember};
 use super::read_index::reject_request_while_stopped;
@@ -247,7 +248,14 @@ fn is_valid_for_member(member: &mut RaftMember, from: NodeId, message: &Message,
 fn check_disk_space_and_snapshot(member: &mut RaftMember, message: &Message, env: &Environment) -> bool {
     match message.get_msg_type() {
         MessageType::MsgAppend => {
-            let has_space = member.disk_budget.has_space_to_replicate(message.get_entries(), env);
+            let entries = message.get_entries();
+            // A member that is about to catch up may already have been promoted.
+            let is_copying = entries.last().is_some_and(|last| last.index < message.commit)
+                && !member.members().is_voter(member.raft_id());
+            if is_copying && !member.disk_budget.has_space_to_copy(data_bytes(entries), env) {
+                return false;
+            }
+            let has_space = member.disk_budget.has_space_to_replicate(entries, env);
             if !has_space {
                 member.disk_budget.record_disk_full(env);
             }

@@ -143,6 +143,11 @@ impl PrefixTransfer {
             // The leader has replaced the prefix. It sends a new snapshot when the current one times out.
             return Ok(None);
         }
+        if !member.members().is_voter(member.raft_id())
+            && !member.disk_budget.has_space_to_copy(bytes.len(), env)
+        {
+            return Ok(None);
+        }
         if !member.disk_budget.has_space_for_chunk(bytes.len(), env) {
             member.disk_budget.record_disk_full(env);
             return Ok(None);

@@ -2,8 +2,9 @@
 //!
 //! It reads only local state, so it also works without a controller.
 
+use chronik_log::SetAsideReason;
 use chronik_metadata::Assignment;
-use chronik_replica::{Host, Replica, ReplicaError};
+use chronik_replica::{Host, ReachedLimits, Replica, ReplicaError};
 use chronik_sorted::SortedSet;
 use chronik_wire::messages::describe_log_dirs::{Finding, METADATA_TOPIC, ReplicaReport};
 use chronik_wire::types::PartitionKey;
@@ -21,7 +22,8 @@ pub(crate) fn findings(node: &NodeState, is_disk_full: bool, may_see_settings: b
     let (id, image, mut findings) = (node.config.node.0, node.image(), Vec::new());
     let mut add = |kind: &str, node, cause| findings.push(Finding { kind: kind.to_owned(), node, cause });
     if is_disk_full {
-        add(Finding::FULL_DISK, id, format!("node {id} has a full disk, and rejects produce requests"));
+        let cause = format!("node {id} has a full disk, and rejects produce requests");
+        add(Finding::FULL_DISK, id, cause + &set_aside_remedy(node));
     }
     if let Some(latency) = Some(node.disk.latency()).filter(|latency| node.disk.is_stall(latency.ms)) {
         add(Finding::STALLED_DISK, id, format!("node {id} has a stalled disk: {latency}"));
@@ -83,6 +85,19 @@ pub(crate) fn findings(node: &NodeState, is_disk_full: bool, may_see_settings: b
     findings
 }
 
+/// Returns the end of a finding about disk space, with its remedy. It is empty unless the node has set data aside.
+fn set_aside_remedy(node: &NodeState) -> String {
+    match SetAsideReason::ALL.iter().map(|reason| node.set_aside.totals(*reason).1).sum::<u64>() {
+        0 => String::new(),
+        bytes => format!(
+            ", and {} MiB are set aside; add space, or review them with `chronik-server set-aside` on node {}, and \
+             delete them with `--remove all --force`",
+            bytes.div_ceil(1 << 20),
+            node.config.node
+        ),
+    }
+}
+
 /// Returns the conditions under which this node rejects or delays work although its replicas are intact.
 pub(crate) fn rejections(broker: &BrokerParts, replicas: &[ReplicaSummary]) -> Vec<Finding> {
     let (node, id, image) = (&*broker.node, broker.node.config.node.0, broker.node.image());
@@ -90,7 +105,14 @@ pub(crate) fn rejections(broker: &BrokerParts, replicas: &[ReplicaSummary]) -> V
     let limits = node.config.reached_limits.lasting(broker.runtime.now_ms()).into_iter();
     let mut findings: Vec<_> = limits
         .map(|(limit, message)| {
-            finding(Finding::LIMIT_REACHED, format!("node {id} has reached the limit {limit}: {message}"))
+            let more =
+                if limit == ReachedLimits::COPY_SPACE { set_aside_remedy(node) } else { String::new() };
+            let message =
+                if more.is_empty() { &*message } else { message.split(';').next().unwrap_or_default() };
+            finding(
+                Finding::LIMIT_REACHED,
+                format!("node {id} has reached the limit {limit}: {message}{more}"),
+            )
         })
         .collect();
     let mut below =
