@@ -325,3 +325,15 @@ fn a_removal_is_cancelled_after_the_node_has_left_every_group() {
     );
     assert_eq!(record_values(&cluster.fetch(NodeId(3), "t", 0, 1_000)).len(), 5);
 }
+
+#[test]
+fn a_move_to_a_node_without_the_space_is_rejected() {
+    let mut cluster = four_node_cluster();
+    let disk = cluster.node(FOUR).disk.clone();
+    disk.set_quota(Some(disk.used_bytes() + (100 << 20)));
+    assert_eq!(reassign(&mut cluster, "t", Some(&[4, 1, 2])), ErrorCode::INVALID_REPLICA_ASSIGNMENT);
+    assert!(list_reassignments(&mut cluster, 1).is_empty());
+    disk.set_quota(None);
+    assert_eq!(reassign(&mut cluster, "t", Some(&[4, 1, 2])), ErrorCode::NONE);
+    await_reassignment(&mut cluster);
+}

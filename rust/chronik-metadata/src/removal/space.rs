@@ -1,12 +1,17 @@
-//! Predicts whether the replicas that a removal moves fit on the disks of the nodes that receive them.
+//! Predicts whether the replicas that a removal or a reassignment moves fit on the disks of the nodes that receive them.
 
 use std::fmt;
 
 use chronik_sorted::{SortedMap, SortedSet};
+use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{NodeId, PartitionKey};
 
+use crate::apply::reassignments;
+use crate::command::{AlterReassignment, AlterReassignments};
+use crate::controller::ControllerState;
 use crate::image::MetaImage;
 use crate::limits::RECEIVER_FREE_BYTES_MIN;
+use crate::reply::ItemError;
 
 const MIB: u64 = 1 << 20;
 
@@ -52,6 +57,29 @@ impl fmt::Display for Shortage {
 }
 
 impl DiskUsage {
+    /// Returns, for each of the requested reassignments, an error if a node that it adds lacks the space for all of them.
+    pub fn check_reassignments(
+        &self,
+        image: &MetaImage,
+        alter: &AlterReassignments,
+    ) -> Vec<Result<(), ItemError>> {
+        let mut state = ControllerState { image: image.clone(), cursor: 0 };
+        reassignments::alter(&mut state, alter);
+        let receivers = alter.partitions.iter().flat_map(|request| request.new_nodes(image)).collect();
+        let mut shortages = self.shortages(&state.image, &receivers);
+        shortages.retain(|shortage| shortage.incoming_bytes > 0);
+        let check = |request: &AlterReassignment| {
+            let added = request.new_nodes(image);
+            shortages.iter().find(|shortage| added.contains(&shortage.node)).map_or(Ok(()), |shortage| {
+                let message = format!(
+                    "The reassignment would fill a disk: {shortage}. Free some space, or choose another node."
+                );
+                Err(ItemError::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message))
+            })
+        };
+        alter.partitions.iter().map(check).collect()
+    }
+
     /// Returns those of `receivers` that cannot hold what they still have to copy in `image`. That includes the
     /// reassignments that were already in progress.
     pub(super) fn shortages(&self, image: &MetaImage, receivers: &SortedSet<NodeId>) -> Vec<Shortage> {
@@ -71,6 +99,15 @@ impl DiskUsage {
             assignment.replicas.iter().map(size).max().unwrap_or(0) - size(&node)
         });
         remaining.fold(0, u64::saturating_add)
+    }
+}
+
+impl AlterReassignment {
+    /// Returns the requested nodes that have no replica of the partition in `image`.
+    pub fn new_nodes(&self, image: &MetaImage) -> Vec<NodeId> {
+        let assignment = image.topic(&self.topic).and_then(|topic| topic.partition(self.partition));
+        let is_new = |node: &NodeId| assignment.is_some_and(|known| !known.replicas.contains(node));
+        self.replicas.iter().flatten().copied().filter(is_new).collect()
     }
 }
 

@@ -3,7 +3,7 @@
 //! Any node accepts the request and passes it to the controller. Each partition succeeds or fails
 //! independently. The response is sent once the reassignment is committed to the metadata log. The data moves
 //! afterwards, and ListPartitionReassignments and Metadata show the progress. A null replica list cancels a
-//! reassignment.
+//! reassignment. A move to a node that lacks the disk space for it is rejected.
 //!
 //! Version 1 adds `allow_replication_factor_change`.
 //!
@@ -18,6 +18,8 @@ use chronik_wire::messages::alter_partition_reassignments::{
 use chronik_wire::types::{NodeId, PartitionIndex};
 
 use super::{Context, HandlerResult};
+use crate::limits;
+use crate::shard::cluster::disk_usage;
 use crate::shard::errors;
 use crate::shard::internal_rpc::controller::ControllerError;
 
@@ -28,8 +30,11 @@ pub(crate) async fn handle(
     let deadline_ms = context.deadline_ms(request.timeout_ms);
     let allow = request.allow_replication_factor_change;
     let partitions = request.topics.iter().flat_map(to_reassignments).collect();
-    let action =
-        Action::AlterReassignments(AlterReassignments { partitions, allow_replication_factor_change: allow });
+    let mut alter = AlterReassignments { partitions, allow_replication_factor_change: allow };
+    let space_checks = check_space(&context, &alter, deadline_ms).await;
+    let mut checks = space_checks.iter();
+    alter.partitions.retain(|_| checks.next().is_some_and(Result::is_ok));
+    let action = Action::AlterReassignments(alter);
     let call_result =
         context.broker.controller.call_for(&context.connection.requester, action, deadline_ms).await;
     let outcome = match call_result {
@@ -42,7 +47,10 @@ pub(crate) async fn handle(
                     .controller
                     .await_image(deadline_ms, |image| image.offset >= reply.offset)
                     .await;
-                Ok(outcomes)
+                let mut outcomes = outcomes.into_iter();
+                let merge =
+                    |check: Result<(), ItemError>| check.and_then(|()| outcomes.next().unwrap_or(Ok(())));
+                Ok(space_checks.into_iter().map(merge).collect())
             }
             other => Err(ControllerError::from_unexpected_reply(&other)),
         },
@@ -65,6 +73,23 @@ pub(crate) async fn handle(
             }
         }
     }))
+}
+
+/// Returns a result for each partition. A node that does not report its disk in time imposes no limit.
+async fn check_space(
+    context: &Context,
+    alter: &AlterReassignments,
+    deadline_ms: u64,
+) -> Vec<Result<(), ItemError>> {
+    let (broker, image) = (&context.broker, context.broker.node.image());
+    if alter.partitions.iter().all(|request| request.new_nodes(&image).is_empty()) {
+        return vec![Ok(()); alter.partitions.len()];
+    }
+    let (live, now_ms) = (broker.node.with_cluster_view(|view| view.live_nodes()), broker.runtime.now_ms());
+    // The command needs the other half of the time.
+    let until_ms = now_ms + (deadline_ms.saturating_sub(now_ms) / 2).min(limits::HEALTH_QUERY_TIMEOUT_MS);
+    let disks = disk_usage::collect(&broker.peers, broker.node.config.node, &live, &image, until_ms).await;
+    disks.check_reassignments(&image, alter)
 }
 
 fn to_reassignments(topic: &ReassignableTopic) -> impl Iterator<Item = AlterReassignment> + '_ {

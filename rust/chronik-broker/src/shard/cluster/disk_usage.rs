@@ -1,4 +1,4 @@
-//! Collects the free space and the replica sizes of nodes, for the check of a removal.
+//! Collects the free space and the replica sizes of nodes, for the check of a removal or a reassignment.
 
 use chronik_metadata::MetaImage;
 use chronik_metadata::removal::DiskUsage;
@@ -11,7 +11,7 @@ use crate::shard::internal_rpc::peer_requests::PeerRequests;
 const DESCRIBE_LOG_DIRS_VERSION: i16 = 4;
 
 /// Queries `nodes` concurrently, so that one that does not respond leaves the others their time. `own` is this node.
-pub(super) async fn collect(
+pub(crate) async fn collect(
     peers: &PeerRequests,
     own: NodeId,
     nodes: &[NodeId],

@@ -2,7 +2,7 @@
 //! and the tracking of live nodes and partition leaders.
 
 mod detours;
-mod disk_usage;
+pub(crate) mod disk_usage;
 mod heartbeats;
 pub(crate) mod levels;
 pub(crate) mod lost_disk;
