@@ -8,6 +8,7 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
 };
+use chronik_wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 use chronik_wire::messages::list_partition_reassignments::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsTopics,
 };
@@ -336,4 +337,25 @@ fn a_move_to_a_node_without_the_space_is_rejected() {
     disk.set_quota(None);
     assert_eq!(reassign(&mut cluster, "t", Some(&[4, 1, 2])), ErrorCode::NONE);
     await_reassignment(&mut cluster);
+}
+
+#[test]
+fn a_topic_with_the_default_replication_factor_gains_replicas_as_the_cluster_grows() {
+    let mut cluster = TestCluster::start(1, &Options::default());
+    let topics = [("t", -1), ("single", 1)].map(|(name, replication_factor)| CreatableTopic {
+        name: name.to_owned(),
+        num_partitions: 1,
+        replication_factor,
+        ..Default::default()
+    });
+    cluster.call(NodeId(1), 5, &CreateTopicsRequest { topics: topics.into(), ..Default::default() });
+    cluster.produce_value("t", "early");
+    assert_eq!(image(&cluster, 1).topic("t").unwrap().partitions[0].replication_factor(), 1);
+    for (node, replicas) in [(2, 2), (3, 3), (4, 3)] {
+        cluster.add_node(NodeId(node));
+        await_reassignment(&mut cluster);
+        assert_eq!(assignment(&cluster).replicas.len(), replicas);
+    }
+    assert_eq!(record_values(&cluster.fetch(NodeId(3), "t", 0, 1_000)), ["early"]);
+    assert_eq!(image(&cluster, 1).topic("single").unwrap().partitions[0].replicas.len(), 1);
 }

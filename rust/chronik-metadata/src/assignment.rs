@@ -43,6 +43,9 @@ coded_struct!(Member { node: NodeId, generation: u32, directory: DirectoryId });
 /// The record allows the replica to be restored if the removal is cancelled. A record without a successor is
 /// a vacancy: the missing replica still counts toward the replication factor, and a broker that joins later
 /// receives it.
+///
+/// A topic that got fewer than its default number of replicas, because the cluster was smaller, has records from
+/// [`DisplacedReplica::NO_BROKER`]. Brokers that join fill them too, but they count as no replica until then.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct DisplacedReplica {
     /// The broker that is being removed or has been removed.
@@ -51,6 +54,12 @@ pub(crate) struct DisplacedReplica {
     pub(crate) successor: Option<NodeId>,
 }
 coded_struct!(DisplacedReplica { from: NodeId, successor: Option<NodeId> });
+
+impl DisplacedReplica {
+    pub(crate) const NO_BROKER: NodeId = NodeId(-1);
+    /// A replica for which the cluster has had no broker yet.
+    pub(crate) const AWAITED: DisplacedReplica = DisplacedReplica { from: Self::NO_BROKER, successor: None };
+}
 
 /// The replicas of one partition, including any reassignment in progress.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -164,16 +173,35 @@ impl Assignment {
 
     /// Returns the removed or draining brokers whose replicas no other broker could take over.
     pub fn vacancies(&self) -> impl Iterator<Item = NodeId> {
+        self.unfilled().filter(|from| *from != DisplacedReplica::NO_BROKER)
+    }
+
+    /// Like [`Assignment::vacancies`], but includes the replicas that no broker has had yet.
+    pub(crate) fn unfilled(&self) -> impl Iterator<Item = NodeId> {
         self.displaced.iter().filter(|replica| replica.successor.is_none()).map(|replica| replica.from)
     }
 
     /// Returns the number of replicas that the partition should have, including vacancies. As in Kafka, an
     /// explicit reassignment changes this number only when it completes.
     pub fn replication_factor(&self) -> usize {
-        if self.displaced.is_empty() {
+        if self.displaced.iter().all(|replica| replica.from == DisplacedReplica::NO_BROKER) {
             self.replicas.len().saturating_sub(self.adding.len())
         } else {
             self.target_members().count() + self.vacancies().count()
+        }
+    }
+
+    /// Returns the number of replicas that are being added because the cluster has grown, and that
+    /// [`Assignment::replication_factor`] does not count yet.
+    pub(crate) fn gained_replicas(&self) -> usize {
+        let has_grown = |replica: &DisplacedReplica| {
+            replica.from == DisplacedReplica::NO_BROKER && replica.successor.is_some()
+        };
+        if self.displaced.iter().any(has_grown) {
+            (self.target_members().count() + self.vacancies().count())
+                .saturating_sub(self.replication_factor())
+        } else {
+            0
         }
     }
 
@@ -196,7 +224,9 @@ impl Assignment {
         }
         let vacancies = self.displaced.iter_mut().filter(|replica| replica.successor.is_none());
         // A returning broker takes its own vacancy, so that it is never listed as both replica and vacancy.
-        let Some(vacancy) = vacancies.min_by_key(|replica| replica.from != node) else { return };
+        let rank =
+            |replica: &&mut DisplacedReplica| (replica.from != node, **replica == DisplacedReplica::AWAITED);
+        let Some(vacancy) = vacancies.min_by_key(rank) else { return };
         vacancy.successor = Some(node);
         let mut target = self.target_nodes();
         target.push(node);

@@ -50,7 +50,9 @@ impl MetaImage {
 fn with_sole_member(old: &Assignment, member: Member) -> Assignment {
     let lost: SortedSet<NodeId> =
         old.replicas.iter().copied().chain(old.vacancies()).filter(|node| *node != member.node).collect();
-    let vacancies = lost.into_iter().take(old.replication_factor().saturating_sub(1));
+    let awaited = old.unfilled().filter(|from| *from == DisplacedReplica::NO_BROKER);
+    let factor = old.replication_factor() + old.gained_replicas();
+    let vacancies = lost.into_iter().take(factor.saturating_sub(1)).chain(awaited);
     Assignment {
         initial_members: old.initial_members.clone(),
         members: vec![member],

@@ -44,3 +44,8 @@ pub(crate) fn orders_ranks_by_broker(level: Level) -> bool {
 pub(crate) fn keeps_tokens_of_deleted_users(level: Level) -> bool {
     level < Level::V9
 }
+
+/// Whether a topic keeps the number of replicas that the cluster had brokers for, although its default is higher.
+pub fn fixes_default_replication_factor(level: Level) -> bool {
+    level < Level::V9
+}

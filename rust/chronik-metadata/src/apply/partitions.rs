@@ -57,8 +57,11 @@ fn add_partitions(
     let factor = topic.partitions.first().map_or(1, Assignment::replication_factor);
     // A vacancy is a replica that was lost when its broker was removed. New partitions start with the same
     // vacancies as the topic's first partition.
-    let vacancies: Vec<NodeId> = topic.partitions.iter().take(1).flat_map(Assignment::vacancies).collect();
-    let replicas = factor - vacancies.len();
+    let first = || topic.partitions.iter().take(1);
+    let vacancies: Vec<NodeId> = first().flat_map(Assignment::unfilled).collect();
+    // The first partition already has the replicas that it is gaining because the cluster has grown.
+    let gaining = first().map(Assignment::gained_replicas).sum::<usize>();
+    let replicas = factor + gaining - first().flat_map(Assignment::vacancies).count();
     let mut partitions = match &request.assignments {
         Some(manual_assignments) => {
             let partitions = build_manual_assignments(state, added, replicas, manual_assignments)?;

@@ -11,7 +11,7 @@ use chronik_wire::types::{NodeId, PartitionKey};
 
 use super::checks::{check_not_draining, check_replica_list, not_registered_error};
 use super::old_rules;
-use crate::assignment::Assignment;
+use crate::assignment::{Assignment, DisplacedReplica};
 use crate::command::{AlterReassignment, AlterReassignments, ArrivedPartition, DamagedReplica, DrainBroker};
 use crate::controller::ControllerState;
 use crate::image::{MetaImage, Topic};
@@ -67,8 +67,10 @@ fn alter_partition(
                 ));
             }
             assignment.start_reassignment(target, &state.image.brokers);
-            // An explicit target also sets the replication factor.
-            assignment.displaced.clear();
+            // An explicit target also sets the replication factor. A mere move leaves it open.
+            assignment
+                .displaced
+                .retain(|replica| *replica == DisplacedReplica::AWAITED && target.len() == factor);
         }
     }
     put_assignments(&mut state.image, &topic, [(PartitionKey::new(topic.id, request.partition), assignment)]);
@@ -200,7 +202,7 @@ pub(crate) fn fill_vacancies(image: &mut MetaImage, id: NodeId) {
         let brokers = image.brokers.clone();
         update_matching_assignments(
             image,
-            |assignment| assignment.vacancies().next().is_some(),
+            |assignment| assignment.unfilled().next().is_some(),
             |assignment| assignment.fill_vacancy(id, &brokers),
         );
     }

@@ -5,7 +5,8 @@ use chronik_sorted::SortedMap;
 use chronik_wire::types::{NodeId, TopicId};
 
 use super::checks::{check_not_draining, check_replica_list, find_duplicates};
-use crate::assignment::Assignment;
+use super::old_rules;
+use crate::assignment::{Assignment, DisplacedReplica};
 use crate::command::{CreateTopics, NewTopic, TopicDefaults, TopicRef};
 use crate::config_catalogue;
 use crate::controller::ControllerState;
@@ -161,18 +162,22 @@ fn assign_replicas(
     defaults: TopicDefaults,
 ) -> Result<Vec<Assignment>, ItemError> {
     let placement = build_placement(state, live);
-    let replicas = resolve_replication_factor(
-        topic.replication_factor,
-        defaults.replication_factor,
-        placement.broker_count(),
-    )?;
+    let (mut default, mut awaited) = (defaults.replication_factor, 0);
+    if topic.replication_factor == -1 && !old_rules::fixes_default_replication_factor(state.image.level) {
+        let full = usize::try_from(default).unwrap_or(limits::REPLICATION_FACTOR_DEFAULT);
+        awaited = full.min(limits::REPLICAS_MAX).saturating_sub(placement.broker_count().max(1));
+        default = if awaited > 0 { placement.broker_count().max(1) as i16 } else { default };
+    }
+    let replicas = resolve_replication_factor(topic.replication_factor, default, placement.broker_count())?;
     let partitions = resolve_partition_count(topic.partitions, defaults.partitions)?;
     // Check before assigning, because a small request can ask for millions of partitions.
     check_cluster_limits(state, partitions)?;
     let cursors = (0..partitions).map(|partition| state.cursor.wrapping_add(partition as u64));
-    Ok(cursors
-        .map(|cursor| Assignment::initial(placement.choose_replicas(cursor, replicas), &state.image.brokers))
-        .collect())
+    let assign = |cursor| Assignment {
+        displaced: vec![DisplacedReplica::AWAITED; awaited],
+        ..Assignment::initial(placement.choose_replicas(cursor, replicas), &state.image.brokers)
+    };
+    Ok(cursors.map(assign).collect())
 }
 
 /// Returns the placement for new partitions. Draining brokers are excluded, and leaders are chosen among the

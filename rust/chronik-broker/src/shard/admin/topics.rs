@@ -6,11 +6,11 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use chronik_metadata::config_catalogue;
 use chronik_metadata::limits::REPLICATION_FACTOR_DEFAULT;
 use chronik_metadata::{
     Action, CreateTopics, CreatedTopic, ItemError, MetaImage, NewTopic, ReplyBody, TopicDefaults,
 };
+use chronik_metadata::{config_catalogue, old_rules};
 use chronik_mutants::{Mutant, is_injected};
 use chronik_sorted::SortedMap;
 use chronik_wire::error_code::ErrorCode;
@@ -146,12 +146,17 @@ impl TopicAdmin {
                 }
             }
         }
+        let (image, size) = (self.metadata.image(), self.cluster_size());
+        // The controller adds the missing replicas as nodes join. While the cluster starts, it rejects the topic instead.
+        let is_complete = image.brokers.keys().filter(|node| !image.is_draining(**node)).count() == size;
+        let may_grow = is_complete && !old_rules::fixes_default_replication_factor(image.level);
+        let default_factor = self.default_replication_factor().min(if may_grow { usize::MAX } else { size });
         Action::CreateTopics(CreateTopics {
             topics,
             live: self.view.with(|view| view.live_nodes()),
             defaults: TopicDefaults {
                 partitions: settings.num_partitions,
-                replication_factor: self.default_replication_factor().min(self.cluster_size()) as i16,
+                replication_factor: default_factor as i16,
             },
         })
     }
