@@ -1,7 +1,7 @@
 //! Tests of partition reassignment, of adding and removing nodes, and of readmitting a node whose disk was
 //! replaced.
 
-use crate::harness::client::record_values;
+use crate::harness::client::{record_values, single_record};
 use crate::harness::{Options, TestCluster};
 use chronik_metadata::{Action, Assignment, DrainBroker, ReplyBody};
 use chronik_wire::error_code::ErrorCode;
@@ -358,4 +358,17 @@ fn a_topic_with_the_default_replication_factor_gains_replicas_as_the_cluster_gro
     }
     assert_eq!(record_values(&cluster.fetch(NodeId(3), "t", 0, 1_000)), ["early"]);
     assert_eq!(image(&cluster, 1).topic("single").unwrap().partitions[0].replicas.len(), 1);
+}
+
+#[test]
+fn a_partition_that_has_lost_replicas_keeps_its_minimum_isr() {
+    let mut cluster = TestCluster::start(3, &Options::default());
+    cluster.create_topic("t", 1, &[("min.insync.replicas", "3")]);
+    cluster.call_controller(NodeId(1), Action::DrainBroker(DrainBroker { id: NodeId(3), live: Vec::new() }));
+    cluster.wait_for("the removal", |cluster| assignment(cluster).replicas.len() == 2);
+    let leader = cluster.leader(cluster.partition_key("t", 0)).expect("a leader");
+    assert_eq!(cluster.produce(leader, "t", single_record("a")).error_code, ErrorCode::NOT_ENOUGH_REPLICAS);
+    cluster.add_node(FOUR);
+    await_reassignment(&mut cluster);
+    assert_eq!(cluster.produce_value("t", "a"), 0);
 }

@@ -162,8 +162,10 @@ impl HostConfig {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicSettings {
     /// `min.insync.replicas`: the ISR size required to append an `acks=all` batch, and the number of members
-    /// that must persist the batch before it is acknowledged. It is capped at the size of the group.
+    /// that must persist the batch before it is acknowledged. It is capped at the replication factor.
     pub min_insync_replicas: usize,
+    /// The replicas that the partition has lost in a restore or with a removed node. They count toward its factor.
+    pub vacancies: usize,
     /// How long a member may lag before it leaves the ISR, in milliseconds.
     pub replica_lag_max_ms: u64,
     /// Age at which records may be deleted, in milliseconds; `None` for no limit.
@@ -181,6 +183,7 @@ impl Default for TopicSettings {
     fn default() -> Self {
         TopicSettings {
             min_insync_replicas: 1,
+            vacancies: 0,
             replica_lag_max_ms: 30_000,
             retention_ms: Some(7 * 24 * 3_600_000),
             retention_bytes: None,

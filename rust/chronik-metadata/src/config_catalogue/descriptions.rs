@@ -130,7 +130,7 @@ static TOPICS: &[(&str, &str)] = &[
         "min.insync.replicas",
         "The number of in-sync replicas that a write with `acks=all` requires. A majority of the replicas is \
          always required, even if this value is lower. \
-         It is capped at the number of replicas.",
+         It is capped at the replication factor.",
     ),
     (
         "retention.bytes",

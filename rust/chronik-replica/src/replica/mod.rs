@@ -367,10 +367,12 @@ impl Replica {
     }
 
     /// Returns the number of replicas that must have persisted an `acks=all` batch: `min.insync.replicas`,
-    /// capped at the size of the group (see `Reassignment::group_size`). The cap keeps a topic with one replica writable
-    /// whatever the cluster default is.
+    /// capped at the replication factor (see `Reassignment::group_size`). The cap keeps a topic with one replica
+    /// writable whatever the cluster default is.
     fn effective_min_isr(&self) -> usize {
-        self.settings.min_insync_replicas.min(self.reassignment.group_size(&self.member))
+        self.settings
+            .min_insync_replicas
+            .min(self.reassignment.group_size(&self.member) + self.settings.vacancies)
     }
 
     /// Completes the appends that have reached their `acks` level.

@@ -149,10 +149,11 @@ impl Reassignment {
     /// Returns the number of members, without the joining ones that only replace a voter. Counting those would
     /// raise the required ISR size of a small group, and block its writes until the move is complete.
     pub(super) fn group_size(&self, member: &RaftMember) -> usize {
-        let (all, voters) = (member.members().ids().count(), member.members().voters().len());
-        // An unclean election leaves one member, which must not lower the size until the others are added.
-        let all = if member.fence.is_some() { all.max(self.target.len()) } else { all };
-        if self.target.is_empty() { all } else { all.min(voters.max(self.target.len())) }
+        if self.target.is_empty() {
+            member.members().ids().count()
+        } else {
+            member.members().voters().len().max(self.target.len())
+        }
     }
 
     /// Whether the member with this Raft id is a voter in the target. True if no target is set.

@@ -14,7 +14,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use chronik_metadata::{Assignment, MetaImage, Topic};
-use chronik_replica::{Host, LeaderChange, MemberId, RecoveredLog, ReplicaSpec, TargetMember, VoterStatus};
+use chronik_replica::{
+    Host, LeaderChange, MemberId, RecoveredLog, ReplicaSpec, TargetMember, TopicSettings, VoterStatus,
+};
 use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::types::{PartitionIndex, PartitionKey, TopicId};
 
@@ -377,11 +379,12 @@ impl Partitions {
             let Some(member) = assignment.member(node_config.node) else { continue };
             let open_generation = host.replica(key).map(|replica| replica.member_id().generation);
             let fence = self.fence_for(assignment, member, state.is_current);
+            let settings = TopicSettings { vacancies: assignment.vacancies().count(), ..settings.clone() };
             if open_generation == Some(member.generation) {
                 if let Some(fence) = fence {
                     host.set_fence(key, fence);
                 }
-                host.set_topic_settings(key, settings.clone());
+                host.set_topic_settings(key, settings);
                 host.set_log_config(key, Arc::clone(&log));
                 if state.is_current {
                     host.set_target_members(key, target_members(assignment));
@@ -414,7 +417,7 @@ impl Partitions {
                 designated: assignment.designated,
                 dir,
                 log: Arc::clone(&log),
-                settings: settings.clone(),
+                settings,
                 state_machine: None,
             };
             let target = state.is_current.then(|| target_members(assignment));

@@ -12,6 +12,7 @@ pub(super) fn topic_settings(config: &TopicConfig, broker: &BrokerSettings) -> T
     };
     TopicSettings {
         min_insync_replicas: config.min_insync_replicas,
+        vacancies: 0,
         replica_lag_max_ms: broker.replica_lag_time_max_ms,
         retention_ms: retention_limit(config.retention_ms),
         retention_bytes: retention_limit(config.retention_bytes),
