@@ -303,3 +303,15 @@ fn the_replacement_of_a_dead_node_is_ready_and_can_stop_without_an_outage() {
     assert!(is_ready(&cluster, NodeId(1)) && is_ready(&cluster, NodeId(2)));
     assert!(cluster.leader(PartitionKey::META).is_some());
 }
+
+#[test]
+fn a_node_that_the_minimum_isr_needs_is_not_safe_to_stop() {
+    let mut cluster = start();
+    cluster.create_topic("strict", 1, &[("min.insync.replicas", "3")]);
+    cluster.advance_ms(100);
+    assert_eq!(
+        check(&mut cluster, NodeId(2), HealthCheck::SafeToStop),
+        "node 2 is not safe to stop: 1 partition would reject writes, because min.insync.replicas requires more \
+         replicas than would remain; this affects partition strict-0"
+    );
+}

@@ -33,6 +33,8 @@ pub(super) struct VotingReplica {
     pub(super) is_in_sync: bool,
     /// The voters of its group, including this node.
     pub(super) voters: Vec<NodeId>,
+    /// The number of in-sync replicas that a write with `acks=all` needs.
+    pub(super) min_isr: usize,
 }
 
 /// Returns the metadata partition and all partitions that are assigned to `node`.
@@ -49,12 +51,19 @@ pub(super) async fn voting_replicas(
     let read = move |host: &mut Host| {
         let voting = keys.iter().filter(|key| host.is_voting(**key)).filter_map(|key| host.replica(*key));
         voting
-            .map(|replica| (replica.key(), replica.leader_epoch(), replica.membership().voters))
+            .map(|replica| {
+                (
+                    replica.key(),
+                    replica.leader_epoch(),
+                    replica.membership().voters,
+                    replica.min_writable_isr(),
+                )
+            })
             .collect::<Vec<_>>()
     };
     let mut replicas = SortedMap::new();
     for reply in broker.hosts.query_all_shards(read) {
-        for (key, applied_epoch, voters) in reply.await.unwrap_or_default() {
+        for (key, applied_epoch, voters, min_isr) in reply.await.unwrap_or_default() {
             let is_in_sync = broker.node.view.with(|view| {
                 // A leader behind a cut link may still list this replica in its ISR.
                 view.live_leader(key)
@@ -63,7 +72,11 @@ pub(super) async fn voting_replicas(
             });
             replicas.insert(
                 key,
-                VotingReplica { is_in_sync, voters: voters.iter().map(|voter| voter.node).collect() },
+                VotingReplica {
+                    is_in_sync,
+                    min_isr,
+                    voters: voters.iter().map(|voter| voter.node).collect(),
+                },
             );
         }
     }

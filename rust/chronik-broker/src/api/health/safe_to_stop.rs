@@ -1,6 +1,7 @@
-//! Determines whether stopping this node now would cost a partition or the metadata quorum its majority.
+//! Determines whether stopping this node now would cost a partition or the metadata quorum its majority, or a
+//! partition its `min.insync.replicas`.
 //!
-//! A group tolerates the stop if a majority of its voters is on other nodes and in sync. A voter that lags does
+//! A group tolerates the stop if enough of its voters are on other nodes and in sync. A voter that lags does
 //! not count, because writes would stall until it has caught up.
 
 use chronik_metadata::removal::format_nodes_with_verb;
@@ -25,35 +26,41 @@ pub(crate) async fn unsafe_to_stop_reason(broker: &BrokerParts) -> Option<Health
         return Some(format!("node {own} is not known to be safe to stop: {cause}").into());
     }
     let reports = ReplicaReports::collect(broker, own).await;
-    let (mut partitions, mut has_small_groups) = (Vec::new(), false);
+    let (mut partitions, mut has_small_groups, mut has_high_minimum) = (Vec::new(), false, false);
     let mut unhealthy: SortedMap<NodeId, ReplicaHealth> = SortedMap::new();
     for (key, replica) in voting_replicas(broker, assigned_partitions(&node.image(), own)).await {
         let peers = || replica.voters.iter().copied().filter(|voter| *voter != own);
         let others: Vec<ReplicaHealth> = peers().map(|peer| reports.health(node, key, peer)).collect();
-        if loses_majority(&others) {
+        let majority = replica.voters.len() / 2 + 1;
+        if falls_below(majority, &others) || falls_below(replica.min_isr, &others) {
             partitions.push(key);
             has_small_groups |= others.len() < 2;
+            has_high_minimum |= !falls_below(majority, &others);
             unhealthy.extend(peers().zip(others).filter(|(_, health)| *health != ReplicaHealth::InSync));
         }
     }
     if partitions.is_empty() {
         return None;
     }
-    let (groups, causes) = (count_groups(&partitions), describe_causes(&unhealthy, has_small_groups));
+    let groups = count_groups(&partitions);
+    let mut causes = describe_causes(&unhealthy, has_small_groups);
+    if has_high_minimum {
+        causes.push("min.insync.replicas requires more replicas than would remain".to_owned());
+    }
+    let loss = if has_high_minimum { "would reject writes" } else { "would have no in-sync majority" };
     let summary =
-        format!("node {own} is not safe to stop: {groups} would have no in-sync majority, because {causes}");
+        format!("node {own} is not safe to stop: {groups} {loss}, because {}", causes.join(" and "));
     Some(HealthProblem { summary, partitions })
 }
 
-/// Whether a group needs this node's voter, given the health of all its `others`. A group that is offline even
-/// with this node has no majority to lose, and must not block every restart.
-fn loses_majority(others: &[ReplicaHealth]) -> bool {
-    let is_majority = |count: usize| 2 * count > others.len() + 1;
-    let at_least = |required| others.iter().filter(|health| **health >= required).count();
-    is_majority(1 + at_least(ReplicaHealth::Unknown)) && !is_majority(at_least(ReplicaHealth::InSync))
+/// Whether a group needs this node's voter for `required` replicas, given the health of all its `others`. A group
+/// that has too few even with this node has nothing to lose, and must not block every restart.
+fn falls_below(required: usize, others: &[ReplicaHealth]) -> bool {
+    let at_least = |least| others.iter().filter(|health| **health >= least).count();
+    1 + at_least(ReplicaHealth::Unknown) >= required && at_least(ReplicaHealth::InSync) < required
 }
 
-fn describe_causes(unhealthy: &SortedMap<NodeId, ReplicaHealth>, has_small_groups: bool) -> String {
+fn describe_causes(unhealthy: &SortedMap<NodeId, ReplicaHealth>, has_small_groups: bool) -> Vec<String> {
     let mut causes = Vec::new();
     for (health, state) in [
         (&[ReplicaHealth::Unreachable, ReplicaHealth::Unknown][..], "down or not responding"),
@@ -69,13 +76,17 @@ fn describe_causes(unhealthy: &SortedMap<NodeId, ReplicaHealth>, has_small_group
     if has_small_groups {
         causes.push("fewer than 3 voting replicas tolerate no outage".to_owned());
     }
-    causes.join(" and ")
+    causes
 }
 
 #[cfg(test)]
 mod tests {
     use super::ReplicaHealth::*;
     use super::*;
+
+    fn loses_majority(others: &[ReplicaHealth]) -> bool {
+        falls_below(others.len().div_ceil(2) + 1, others)
+    }
 
     #[test]
     fn only_in_sync_voters_replace_this_node() {
