@@ -315,3 +315,27 @@ fn a_node_that_the_minimum_isr_needs_is_not_safe_to_stop() {
          replicas than would remain; this affects partition strict-0"
     );
 }
+
+/// A volume without free inodes has free bytes.
+#[test]
+fn the_health_check_fails_while_writes_fail() {
+    let mut cluster = start();
+    let disk = cluster.node(NodeId(3)).disk.clone();
+    disk.limit_open_files(Some(0));
+    let (broker, deadline_ms) = (cluster.node(NodeId(1)).broker.clone(), cluster.now_ms() + 2_000);
+    let topic = NewTopic {
+        name: "new".to_owned(),
+        id: TopicId(88_888),
+        partitions: 1,
+        replication_factor: 3,
+        assignments: Vec::new(),
+        configs: Default::default(),
+    };
+    cluster.run(async move { broker.create_topics(vec![topic], false, deadline_ms).await });
+    assert!(
+        check(&mut cluster, NodeId(3), HealthCheck::Ready).starts_with("node 3 cannot write to its disk")
+    );
+    disk.limit_open_files(None);
+    cluster.advance_ms(LONG_MS);
+    assert_eq!(check(&mut cluster, NodeId(3), HealthCheck::Ready), "");
+}

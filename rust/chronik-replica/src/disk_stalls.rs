@@ -99,6 +99,8 @@ struct MonitorState {
     /// The latency in the last heartbeat of each live peer.
     peers: SortedMap<NodeId, u64>,
     detoured_peers: SortedSet<NodeId>,
+    /// The error of the last write that has to be retried, and when it failed.
+    failed_write: Option<(String, u64)>,
 }
 
 #[derive(Debug)]
@@ -113,6 +115,18 @@ impl DiskMonitor {
     /// Creates a monitor for which a disk is stalled once an operation has taken `timeout_ms`.
     pub fn new(node: NodeId, timeout_ms: u64) -> Arc<DiskMonitor> {
         Arc::new(DiskMonitor { node, timeout_ms, state: Mutex::default() })
+    }
+
+    /// Records that a write has failed and will be retried. Free bytes do not predict that, for example if the volume
+    /// has no inodes left.
+    pub fn record_failed_write(&self, error: &dyn fmt::Display, now_ms: u64) {
+        self.state.lock().failed_write = Some((error.to_string(), now_ms));
+    }
+
+    /// Returns the error of a write that keeps failing.
+    pub fn failed_write(&self, now_ms: u64) -> Option<String> {
+        let failed = self.state.lock().failed_write.clone();
+        failed.filter(|(_, at_ms)| now_ms < at_ms + limits::FAILED_WRITE_REPORT_MS).map(|(error, _)| error)
     }
 
     /// Starts to watch work that may wait for the disk.

@@ -138,6 +138,8 @@ pub const COMMIT_WRITE_LAG: u64 = 1_024;
 /// Maximum number of topic partitions in use that store a smaller advance of their commit index per tick.
 pub const COMMIT_WRITES_PER_TICK_MAX: usize = 4;
 
+/// How long a failed write is reported, in milliseconds. It exceeds the pause between its retries.
+pub const FAILED_WRITE_REPORT_MS: u64 = 3_000;
 /// The free space that the copy of a replica leaves, as a multiple of the disk reserve.
 pub const COPY_RESERVE_FACTOR: u64 = 2;
 /// Maximum number of members in one group, including those without a vote.

@@ -281,6 +281,7 @@ impl Replica {
                     tracing::warn!(node = %self.member.node(), %error, "replica is paused until writes succeed again");
                 }
                 self.member.disk_budget.record_disk_full(&shared.env);
+                shared.env.disk_monitor.record_failed_write(&error, shared.env.now_ms);
                 self.member.stall(ready);
                 return;
             }

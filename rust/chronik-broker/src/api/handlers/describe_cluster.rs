@@ -21,7 +21,7 @@ use chronik_wire::types::NodeId;
 
 use super::{Context, HandlerResult};
 use crate::api::authorization::operations::authorized_cluster_operations;
-use crate::api::health::{readiness, readmission, replicas, safe_to_stop};
+use crate::api::health::{diagnosis, readiness, readmission, replicas, safe_to_stop};
 use crate::api::metadata_view::MetadataView;
 use crate::shard::errors;
 
@@ -99,7 +99,9 @@ async fn check_health(context: &Context, check: HealthCheck, readmitted: NodeId)
         ..DescribeClusterResponse::default()
     };
     let problem = match check {
-        HealthCheck::Ready => readiness::not_ready_reason(&broker.node),
+        // `/readyz` omits the second condition, because it routes clients, and such a node still serves reads.
+        HealthCheck::Ready => readiness::not_ready_reason(&broker.node)
+            .or_else(|| diagnosis::write_failure(broker).map(Into::into)),
         HealthCheck::SafeToStop => safe_to_stop::unsafe_to_stop_reason(broker).await,
         HealthCheck::Readmission => readmission::unsafe_to_readmit_reason(broker, readmitted).await,
         HealthCheck::Replicas => {

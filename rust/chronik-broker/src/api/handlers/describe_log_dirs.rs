@@ -42,7 +42,7 @@ pub(crate) async fn handle(
     });
     let broker = &context.broker;
     let image = broker.node.image();
-    let Inventory { replicas, volume, is_disk_full } = collect_inventory(&broker.hosts).await;
+    let Inventory { replicas, volume, .. } = collect_inventory(&broker.hosts).await;
     let mut topics: SortedMap<&str, Vec<DescribeLogDirsPartition>> = SortedMap::new();
     for replica in &replicas {
         let Some(topic) = image.topic_by_id(replica.key.topic) else { continue };
@@ -75,7 +75,7 @@ pub(crate) async fn handle(
     if request.include_diagnosis {
         response.diagnosed_by = broker.node.config.node.0;
         let may_see_settings = context.permissions.allows_on_cluster(Operation::DescribeConfigs);
-        response.findings = diagnosis::findings(&broker.node, is_disk_full, may_see_settings);
+        response.findings = diagnosis::findings(broker, may_see_settings);
         response.findings.extend(diagnosis::rejections(broker, &replicas));
         response.replica_reports = diagnosis::replica_reports(broker).await;
     }

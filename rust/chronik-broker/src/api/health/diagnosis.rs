@@ -18,12 +18,12 @@ use crate::state::config::LEVEL_RISE_DELAY;
 use crate::state::node_state::NodeState;
 
 /// Returns the problems that this node knows. They include the values of settings only if `may_see_settings`.
-pub(crate) fn findings(node: &NodeState, is_disk_full: bool, may_see_settings: bool) -> Vec<Finding> {
+pub(crate) fn findings(broker: &BrokerParts, may_see_settings: bool) -> Vec<Finding> {
+    let node = &*broker.node;
     let (id, image, mut findings) = (node.config.node.0, node.image(), Vec::new());
     let mut add = |kind: &str, node, cause| findings.push(Finding { kind: kind.to_owned(), node, cause });
-    if is_disk_full {
-        let cause = format!("node {id} has a full disk, and rejects produce requests");
-        add(Finding::FULL_DISK, id, cause + &set_aside_remedy(node));
+    if let Some(cause) = write_failure(broker) {
+        add(Finding::FULL_DISK, id, cause);
     }
     if let Some(latency) = Some(node.disk.latency()).filter(|latency| node.disk.is_stall(latency.ms)) {
         add(Finding::STALLED_DISK, id, format!("node {id} has a stalled disk: {latency}"));
@@ -83,6 +83,24 @@ pub(crate) fn findings(node: &NodeState, is_disk_full: bool, may_see_settings: b
         add(Finding::SETTING_DISAGREEMENT, -1, cause);
     }
     findings
+}
+
+/// Returns why the node cannot write records, if it cannot.
+pub(crate) fn write_failure(broker: &BrokerParts) -> Option<String> {
+    let (node, id) = (&*broker.node, broker.node.config.node);
+    let mut host = broker.hosts.own_host().borrow_mut();
+    host.check_disk(broker.runtime.now_ms());
+    if host.is_disk_full() {
+        return Some(format!(
+            "node {id} has a full disk, and rejects produce requests{}",
+            set_aside_remedy(node)
+        ));
+    }
+    let error = node.disk.failed_write(broker.runtime.now_ms())?;
+    Some(format!(
+        "node {id} cannot write to its disk: {error}; check the free space, the free inodes (`df -i`), the quota and the \
+         limit on open files"
+    ))
 }
 
 /// Returns the end of a finding about disk space, with its remedy. It is empty unless the node has set data aside.

@@ -19,6 +19,8 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use chronik_replica::DiskMonitor;
+
 use crate::shard::context::ShardContext;
 use crate::shard::coordinators::Coordinators;
 use crate::shard::partitions::corrupt_replicas::CorruptReplicas;
@@ -40,6 +42,7 @@ pub(crate) struct Partitions {
     undecodable: Undecodable,
     metadata: Arc<MetadataState>,
     view: Arc<SharedView>,
+    disk: Arc<DiskMonitor>,
     membership: Arc<NodeMembership>,
     replicas: Arc<LocalReplicas>,
     hosts: Hosts,
@@ -67,6 +70,7 @@ impl Partitions {
             undecodable: node.undecodable.clone(),
             metadata: Arc::clone(&node.metadata),
             view: Arc::clone(&node.view),
+            disk: Arc::clone(&node.disk),
             membership: Arc::clone(&node.membership),
             replicas: Arc::clone(&node.replicas),
             hosts,

@@ -52,6 +52,7 @@ impl Partitions {
             Some(Ok(())) => return (replicas, Vec::new()),
             Some(Err(error)) => {
                 tracing::warn!(node = self.config.node.0, count, %error, "cannot create replicas; retrying");
+                self.disk.record_failed_write(&error, self.runtime.now_ms());
             }
             None => {}
         }
