@@ -238,7 +238,9 @@ pub const ADMIN_TIMEOUT: Duration = Duration::from_secs(15);
 /// The time after which an incomplete leader transfer is requested again.
 pub const TRANSFER_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a stopping node waits for other nodes to take over its leaderships.
-pub const SHUTDOWN_TRANSFER_TIMEOUT: Duration = Duration::from_millis(500);
+pub const SHUTDOWN_TRANSFER_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long it waits if no further transfer completes.
+pub const SHUTDOWN_TRANSFER_PAUSE_MAX: Duration = Duration::from_millis(500);
 
 /// How long `advance` and `compact` wait for coordinators and replicas to finish the work that is due.
 pub const DUE_WORK_TIMEOUT: Duration = Duration::from_secs(30);

@@ -409,9 +409,8 @@ impl NodeServer {
 
     fn transfer_leaderships(&self) {
         let node = self.node;
-        self.run_on_all_shards(limits::SHUTDOWN_TRANSFER_TIMEOUT * 2, move |shard| {
-            shutdown::transfer_leaderships(shard, node)
-        });
+        let limit = limits::SHUTDOWN_TRANSFER_TIMEOUT + 2 * limits::SHUTDOWN_TRANSFER_PAUSE_MAX;
+        self.run_on_all_shards(limit, move |shard| shutdown::transfer_leaderships(shard, node));
     }
 
     fn write_index_files(&self) {

@@ -10,8 +10,8 @@ use chronik_wire::types::{NodeId, PartitionKey};
 use super::Shard;
 use crate::limits;
 
-/// Transfers the node's leaderships to other nodes. A partition that is not transferred within
-/// [`limits::SHUTDOWN_TRANSFER_TIMEOUT`] holds an election after the node has stopped.
+/// Transfers the node's leaderships to other nodes. It waits while transfers keep completing, at most for
+/// [`limits::SHUTDOWN_TRANSFER_TIMEOUT`]. Any other partition holds an election after the node has stopped.
 pub(crate) fn transfer_leaderships(shard: Rc<Shard>, node: NodeId) -> LocalFuture<()> {
     Box::pin(async move {
         let Some(hosted) = shard.hosted_node(node) else { return };
@@ -22,11 +22,18 @@ pub(crate) fn transfer_leaderships(shard: Rc<Shard>, node: NodeId) -> LocalFutur
         let led = transferable_partitions(&hosted.host.borrow());
         hosted.host.borrow_mut().step_down_all();
         drop(hosted);
-        shard
-            .wait_for(limits::SHUTDOWN_TRANSFER_TIMEOUT, move |shard| {
-                check_leaderships_transferred(shard, node, &led)
-            })
-            .await;
+        let (led, deadline) = (Rc::new(led), Instant::now() + limits::SHUTDOWN_TRANSFER_TIMEOUT);
+        let mut fewest = usize::MAX;
+        while fewest > 0 && Instant::now() < deadline {
+            let led = Rc::clone(&led);
+            let has_fewer = move |shard: &Shard| {
+                Some(count_untransferred(shard, node, &led)).filter(|count| *count < fewest)
+            };
+            let Some(count) = shard.wait_for(limits::SHUTDOWN_TRANSFER_PAUSE_MAX, has_fewer).await else {
+                break;
+            };
+            fewest = count;
+        }
     })
 }
 
@@ -46,12 +53,12 @@ fn transferable_partitions(host: &Host) -> Vec<PartitionKey> {
     host.partition_keys().filter(|key| is_transferable(*key)).collect()
 }
 
-/// Returns `Some` once the node leads no such partition on this shard, and each in `led` has announced a new
-/// leader. Stepping down is not enough, because the successor may need this node's vote and its first acknowledgement.
-fn check_leaderships_transferred(shard: &Shard, node: NodeId, led: &[PartitionKey]) -> Option<()> {
-    let Some(hosted) = shard.hosted_node(node) else { return Some(()) };
-    let have_successors = hosted.state.with_cluster_view(|view| {
-        led.iter().all(|key| view.live_leader(*key).is_some_and(|(leader, _)| leader != node))
+/// Counts the partitions in `led` that have not announced a new leader. Stepping down is not enough, because the successor
+/// may need this node's vote and its first acknowledgement. If there are none, counts those that the node has won since.
+fn count_untransferred(shard: &Shard, node: NodeId, led: &[PartitionKey]) -> usize {
+    let Some(hosted) = shard.hosted_node(node) else { return 0 };
+    let waiting = hosted.state.with_cluster_view(|view| {
+        led.iter().filter(|key| view.live_leader(**key).is_none_or(|(leader, _)| leader == node)).count()
     });
-    (have_successors && transferable_partitions(&hosted.host.borrow()).is_empty()).then_some(())
+    if waiting > 0 { waiting } else { transferable_partitions(&hosted.host.borrow()).len() }
 }
