@@ -202,6 +202,7 @@ fn explain_finding(survey: &Survey, Finding { kind, node, cause }: &Finding) -> 
             "when all nodes are upgraded and you no longer need to roll back, run `chronik-server level --raise`"
         }
         Finding::CLOCK_DEVIATION => "synchronize the clock of its machine",
+        Finding::NO_BACKUP_ENDPOINT | Finding::UNUSABLE_CERTIFICATE => split_remedy("see the node's log"),
         _ => "if this persists, see the node's log",
     };
     Some(Problem::new(kind, (*node >= 0).then_some(*node), cause.to_owned(), remedy))

@@ -206,6 +206,8 @@ pub const START_TIMEOUT: Duration = Duration::from_secs(30);
 pub const START_LOG_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a stopping node may write the index files that speed up its next start.
 pub const SHUTDOWN_INDEX_TIMEOUT: Duration = Duration::from_secs(5);
+/// The interval at which a server checks that its TLS files can be loaded.
+pub const CERTIFICATE_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// How long `stop` waits for the shard threads to exit.
 pub const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long dropping a cluster or server waits for the shard threads to exit.

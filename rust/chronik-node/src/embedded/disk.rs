@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 
 use super::error::ClusterError;
 use super::options::Unsynced;
-use crate::system::data_dir::{DataDirLock, open_data_dir};
+use crate::system::data_dir::{DataDirLock, Durability, open_data_dir};
 use crate::{limits, platform};
 
 /// A node's disk, which outlives the node's restarts.
@@ -32,7 +32,8 @@ impl NodeDisk {
 
     /// Opens and locks a data directory, and creates it if it is missing.
     pub(crate) fn open_directory(directory: PathBuf) -> Result<NodeDisk, ClusterError> {
-        let (disk, lock) = open_data_dir(&directory, DiskUser::Node)?;
+        // A test cluster need not survive a machine crash, so any file system will do.
+        let (disk, lock) = open_data_dir(&directory, DiskUser::Node, Durability::Os)?;
         Ok(NodeDisk::Files { disk, lock: Mutex::new(Some(lock)) })
     }
 

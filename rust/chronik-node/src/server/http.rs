@@ -44,15 +44,10 @@ pub(super) fn start_listeners(
         listeners.push(listener);
     }
     if let Some(port) = options.metrics_port {
-        match start(&HostPort { host: options.kafka.host.clone(), port }, Endpoints::MetricsAndHealth) {
-            Ok(listener) => {
-                tracing::info!("node {id} serves metrics at {}/metrics", listener.url());
-                listeners.push(listener);
-            }
-            // Only warn. Earlier releases ignored the metrics port, so several nodes on one machine may be
-            // configured with the same port and must still be able to start.
-            Err(error) => tracing::warn!("node {id} cannot serve metrics on port {port}: {error}"),
-        }
+        let listener =
+            start(&HostPort { host: options.kafka.host.clone(), port }, Endpoints::MetricsAndHealth)?;
+        tracing::info!("node {id} serves metrics at {}/metrics", listener.url());
+        listeners.push(listener);
     }
     Ok(listeners)
 }

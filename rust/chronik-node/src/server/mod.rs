@@ -2,6 +2,7 @@
 
 mod admin_client;
 mod backup;
+mod certificate_check;
 mod checks;
 mod disk_space;
 mod http;
@@ -120,7 +121,7 @@ impl NodeServer {
         let (disk, lock): (Arc<dyn Disk>, Option<DataDirLock>) = match &options.data_dir {
             None => (Arc::new(MemDisk::new()), None),
             Some(folder) => {
-                let (disk, lock) = open_data_dir(folder, DiskUser::Node)?;
+                let (disk, lock) = open_data_dir(folder, DiskUser::Node, options.durability)?;
                 crate::mark_if_new(&*disk).map_err(|error| NodeError::DataDirectory {
                     path: folder.display().to_string(),
                     problem: error.to_string(),
@@ -189,7 +190,8 @@ impl NodeServer {
             SecondClusterGuard::open(Arc::clone(&plan.node), Arc::clone(&setup.disk), membership.is_founding);
         let second_cluster =
             Arc::new(second_cluster.map_err(|problem| NodeError::Start { node: options.node, problem })?);
-        let tls = setup.security.tls_contexts().chain(peer_security.tls_context()).collect();
+        let tls: Vec<_> = setup.security.tls_contexts().chain(peer_security.tls_context()).collect();
+        let certificate_check = certificate_check::run(Arc::clone(&plan.node), tls.clone());
         let peers_config = PeersConfig {
             security: peer_security,
             cluster_key: hash_identifier(&options.cluster_name),
@@ -246,6 +248,7 @@ impl NodeServer {
             server.readmit_when_safe()?;
         }
         server.spawn_monitor(memory_check::run(Arc::clone(&plan.node)))?;
+        server.spawn_monitor(certificate_check)?;
         if let Some(disk_space) = disk_space {
             server.spawn_monitor(disk_space.run())?;
         }

@@ -17,7 +17,7 @@ use crate::error::NodeError;
 use crate::network::address::HostPort;
 use crate::peers::tcp::{ANY_NODE, Handshake, HandshakeError, PeerSecurity, admin, hash_identifier};
 use crate::platform::{create_private_directory, create_private_file};
-use crate::system::data_dir::{DataDirLock, open_data_dir};
+use crate::system::data_dir::{DataDirLock, Durability, open_data_dir};
 use crate::system::descriptors;
 use crate::system::random::os_random_u64;
 
@@ -34,7 +34,8 @@ impl LockedDirectory {
     /// # Errors
     /// The directory is in use or not writable.
     pub fn open(path: &Path) -> Result<LockedDirectory, NodeError> {
-        open_data_dir(path, DiskUser::OfflineTool).map(|(disk, lock)| LockedDirectory { disk, _lock: lock })
+        open_data_dir(path, DiskUser::OfflineTool, Durability::Os)
+            .map(|(disk, lock)| LockedDirectory { disk, _lock: lock })
     }
 }
 

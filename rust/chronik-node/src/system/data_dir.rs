@@ -101,6 +101,7 @@ pub(crate) fn check_data_dir(directory: &Path) -> Result<(), String> {
 pub(crate) fn open_data_dir(
     directory: &Path,
     user: DiskUser,
+    durability: Durability,
 ) -> Result<(Arc<dyn Disk>, DataDirLock), NodeError> {
     let failed =
         |problem: String| NodeError::DataDirectory { path: directory.display().to_string(), problem };
@@ -124,12 +125,12 @@ pub(crate) fn open_data_dir(
     }
     let lock = Arc::new(FileLock { file: lock, _claim: claim });
     let disk = FileDisk::open(directory).map_err(|error| failed(error.to_string()))?;
-    if !disk.supports_directory_sync() {
-        tracing::warn!(
-            path = %directory.display(),
-            "the file system of the data directory cannot sync directories, so a machine crash can lose \
-             new files; use a local file system such as ext4 or XFS"
-        );
+    if !disk.supports_directory_sync() && durability == Durability::Fsync {
+        return Err(failed(
+            "its file system cannot sync directories, so a machine crash could lose acknowledged records; use a local \
+             file system such as ext4 or XFS, or accept that risk with --durability os"
+                .to_owned(),
+        ));
     }
     let disk: Arc<dyn Disk> = Arc::new(disk);
     let appends = replay_journal(&disk, user).map_err(|error| failed(error.to_string()))?;
@@ -162,11 +163,11 @@ mod tests {
     #[test]
     fn dropping_the_lock_unlocks_despite_a_duplicated_descriptor() {
         let directory = tempfile::tempdir().unwrap();
-        let (_, lock) = open_data_dir(directory.path(), DiskUser::Node).unwrap();
+        let (_, lock) = open_data_dir(directory.path(), DiskUser::Node, Durability::Fsync).unwrap();
         let copy = lock._file_lock.file.try_clone().unwrap();
-        assert!(open_data_dir(directory.path(), DiskUser::Node).is_err());
+        assert!(open_data_dir(directory.path(), DiskUser::Node, Durability::Fsync).is_err());
         drop(lock);
-        open_data_dir(directory.path(), DiskUser::Node).unwrap();
+        open_data_dir(directory.path(), DiskUser::Node, Durability::Fsync).unwrap();
         drop(copy);
     }
 
@@ -175,7 +176,8 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("notes");
         fs::write(&path, "mine").unwrap();
-        let open_error = |path: &Path| open_data_dir(path, DiskUser::Node).err().unwrap().to_string();
+        let open_error =
+            |path: &Path| open_data_dir(path, DiskUser::Node, Durability::Fsync).err().unwrap().to_string();
         assert!(open_error(&path).contains("not a directory; move the existing file"));
         let below = path.join("node-1");
         assert!(open_error(&below).contains(&format!("cannot create {}: Not a directory", below.display())));
@@ -190,7 +192,8 @@ mod tests {
         let disk = Arc::new(FileDisk::open(directory.path()).unwrap());
         let mut identity = chronik_log::NodeIdentity::open(disk, DirectoryId(1), NodeId(1)).unwrap();
         identity.raise_levels(chronik_log::StoredLevels::at(Level(99))).unwrap();
-        let error = open_data_dir(directory.path(), DiskUser::Node).err().unwrap().to_string();
+        let error =
+            open_data_dir(directory.path(), DiskUser::Node, Durability::Fsync).err().unwrap().to_string();
         assert!(error.contains("the data requires cluster level 99"), "{error}");
         assert!(!directory.path().join("lock").exists());
     }
@@ -199,10 +202,10 @@ mod tests {
     fn locked_data_directory_cannot_be_opened_again() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("new/node-1");
-        let first = open_data_dir(&path, DiskUser::Node).unwrap();
-        let second = open_data_dir(&path, DiskUser::Node).err().unwrap();
+        let first = open_data_dir(&path, DiskUser::Node, Durability::Fsync).unwrap();
+        let second = open_data_dir(&path, DiskUser::Node, Durability::Fsync).err().unwrap();
         assert!(second.to_string().contains("in use by another node"), "{second}");
         drop(first);
-        assert!(open_data_dir(&path, DiskUser::Node).is_ok());
+        assert!(open_data_dir(&path, DiskUser::Node, Durability::Fsync).is_ok());
     }
 }

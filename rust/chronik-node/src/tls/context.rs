@@ -122,6 +122,15 @@ impl TlsContext {
         self.reload_and_lock_config().stores.expiry_warnings(&self.settings.role)
     }
 
+    /// Returns why a renewed file cannot be used.
+    pub(crate) fn reload_error(&self) -> Option<String> {
+        drop(self.reload_and_lock_config());
+        self.identity
+            .reload_error()
+            .or_else(|| self.trust.reload_error())
+            .or_else(|| self.revoked.reload_error())
+    }
+
     /// Reloads changed files and returns the active configuration.
     fn reload_and_lock_config(&self) -> MutexGuard<'_, ActiveConfig> {
         let settings = &self.settings;

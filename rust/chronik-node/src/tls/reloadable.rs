@@ -68,9 +68,17 @@ impl<T> Reloadable<T> {
                     }
                     Err(_) => {}
                 }
+            } else {
+                // The previous files are back.
+                current.last_error.clear();
             }
         }
         Arc::clone(&current.value)
+    }
+
+    /// Returns why the changed files cannot be loaded, while that is so.
+    pub(super) fn reload_error(&self) -> Option<String> {
+        Some(self.current.lock().last_error.clone()).filter(|error| !error.is_empty())
     }
 
     /// Returns the current value without checking the files.

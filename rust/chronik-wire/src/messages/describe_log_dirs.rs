@@ -125,6 +125,8 @@ impl Finding {
     pub const CLOCK_DEVIATION: &str = "clock_deviation";
     pub const LIMIT_REACHED: &str = "limit_reached";
     pub const BELOW_MIN_ISR: &str = "below_min_isr";
+    pub const NO_BACKUP_ENDPOINT: &str = "no_backup_endpoint";
+    pub const UNUSABLE_CERTIFICATE: &str = "unusable_certificate";
     pub const LEVEL_HELD: &str = "level_held";
     /// Its node is a former member, whose id marks the replicas that no other node has taken over.
     pub const MISSING_REPLICAS: &str = "missing_replicas";

@@ -28,6 +28,9 @@ pub(crate) fn findings(broker: &BrokerParts, may_see_settings: bool) -> Vec<Find
     if let Some(latency) = Some(node.disk.latency()).filter(|latency| node.disk.is_stall(latency.ms)) {
         add(Finding::STALLED_DISK, id, format!("node {id} has a stalled disk: {latency}"));
     }
+    for (kind, problem) in node.readiness.io_problems() {
+        add(kind, id, format!("node {id} {problem}"));
+    }
     if node.clock.deviates() {
         let seconds = node.clock.deviation_ms() / 1_000;
         let direction = if seconds > 0 { "ahead of" } else { "behind" };

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use chronik_replica::Membership;
+use chronik_sorted::SortedMap;
 use chronik_wire::types::PartitionKey;
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -19,6 +20,8 @@ pub struct ReadinessState {
     /// The members that the node's metadata replica has applied, which can differ from the target in the metadata.
     quorum: Mutex<Option<Membership>>,
     is_readmission_blocked: AtomicBool,
+    /// The problems that the I/O layer has found, by their kind. Each has its remedy after a semicolon.
+    io_problems: Mutex<SortedMap<&'static str, String>>,
     is_listening: watch::Sender<bool>,
     metadata_stop: watch::Sender<Option<MetadataStop>>,
 }
@@ -36,6 +39,7 @@ impl ReadinessState {
             controller_seen_ms: Mutex::default(),
             quorum: Mutex::default(),
             is_readmission_blocked: AtomicBool::default(),
+            io_problems: Mutex::default(),
             is_listening: watch::Sender::new(true),
             metadata_stop: watch::Sender::default(),
         }
@@ -44,6 +48,18 @@ impl ReadinessState {
     /// Records whether the listeners are open. A node without sockets, as in the simulator, always counts as listening.
     pub fn set_listening(&self, is_listening: bool) {
         self.is_listening.send_replace(is_listening);
+    }
+
+    /// Sets or clears a problem for `cluster describe`.
+    pub fn set_io_problem(&self, kind: &'static str, problem: Option<String>) {
+        match problem {
+            Some(problem) => self.io_problems.lock().insert(kind, problem),
+            None => self.io_problems.lock().remove(kind),
+        };
+    }
+
+    pub(crate) fn io_problems(&self) -> SortedMap<&'static str, String> {
+        self.io_problems.lock().clone()
     }
 
     pub(crate) fn is_listening(&self) -> bool {

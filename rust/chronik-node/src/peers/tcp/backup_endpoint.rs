@@ -15,6 +15,7 @@ use std::sync::Arc;
 use chronik_broker::security::SharedSecret;
 use chronik_sorted::SortedMap;
 use chronik_wire::coded::Coded;
+use chronik_wire::messages::describe_log_dirs::Finding;
 use chronik_wire::types::NodeId;
 use tokio::net::TcpStream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -77,15 +78,18 @@ impl BackupEndpoint {
         }
     }
 
-    /// Starts the endpoint of `node`, which runs on `data_dir`. `shard` must be its first shard. A failure is only
-    /// logged, because a node must also start on a full disk.
+    /// Starts the endpoint of `node`, which runs on `data_dir`. `shard` must be its first shard. A failure is reported
+    /// by `cluster describe` and does not end the start, because a node must also start on a full disk.
     pub(crate) fn start(node: NodeId, data_dir: &Path, shard: &Rc<Shard>) {
-        if let Err(error) = BackupEndpoint::listen(node, data_dir, shard) {
-            tracing::warn!(
-                %error,
-                "cannot open the backup endpoint; until the next start, `chronik-server backup` needs --join with a \
-                 Raft address, or a stopped node"
+        if let (Err(error), Some(hosted)) =
+            (BackupEndpoint::listen(node, data_dir, shard), shard.hosted_node(node))
+        {
+            let problem = format!(
+                "cannot open the backup endpoint: {error}; fix the cause and restart the node, or run `chronik-server \
+                 backup` with --join and a Raft address"
             );
+            tracing::warn!("{problem}");
+            hosted.state.readiness.set_io_problem(Finding::NO_BACKUP_ENDPOINT, Some(problem));
         }
     }
 
