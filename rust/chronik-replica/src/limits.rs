@@ -103,9 +103,9 @@ pub const PRODUCERS_MAX: usize = 100_000;
 pub const PRODUCERS_GUARANTEED: usize = 64;
 /// The same for open and aborted transactions.
 pub const ABORTED_TRANSACTIONS_GUARANTEED: usize = 4_096;
-/// How long a producer must be idle before it is evicted for new ones, in milliseconds. It is librdkafka's default
-/// delivery timeout, which is longer than that of the Java client.
-pub const PRODUCER_EVICTION_IDLE_MS: u64 = 300_000;
+/// How long a producer must be idle before it is evicted for new ones, in milliseconds. It is three times librdkafka's
+/// default delivery timeout, the longest of the clients, so that a last retry can also be delayed on its way.
+pub const PRODUCER_EVICTION_IDLE_MS: u64 = 900_000;
 /// Number of producers that one control entry removes.
 pub const PRODUCERS_EXPIRED_PER_ENTRY: u16 = 256;
 /// Number of recent batches kept per producer to detect duplicates. An idempotent client has at most this
