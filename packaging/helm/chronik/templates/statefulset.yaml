@@ -143,7 +143,7 @@ spec:
           lifecycle:
             preStop:
               exec:
-                command: [/usr/bin/chronik-server, health, --safe-to-stop, --wait, {{ .Values.stopWaitSeconds | quote }}]
+                command: [/usr/bin/chronik-server, health, --safe-to-stop, --wait, {{ .Values.stopWaitSeconds | int | quote }}]
           {{- end }}
           {{- end }}
           resources:
