@@ -237,7 +237,9 @@ impl NodeServer {
             server.threads.lock().push(thread);
         }
         server.launch(&plan, peers_config, bound.raft)?;
-        if membership.is_founding && options.peers.is_empty() && options.raft.is_some() {
+        // All initial nodes find empty directories at the same time if they start in another working directory.
+        let may_have_moved = options.data_dir.as_ref().is_some_and(|path| path.is_relative());
+        if membership.is_founding && (options.peers.is_empty() || may_have_moved) && options.raft.is_some() {
             // If the node has former peers, they reconnect before it serves a client.
             std::thread::sleep(limits::FORMER_PEERS_WAIT);
         }
