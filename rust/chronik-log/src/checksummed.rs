@@ -44,3 +44,15 @@ pub(crate) fn verify_and_open(
     }
     Ok(reader)
 }
+
+/// Returns what `decode` makes of `bytes` with one bit flipped. Up to 512 bytes, CRC32C has a Hamming distance of at least
+/// 6, so no record with up to four wrong bits is corrected to other content.
+pub(crate) fn correct_one_bit<T>(bytes: &[u8], decode: impl Fn(&[u8]) -> Option<T>) -> Option<T> {
+    let mut candidate = bytes.to_vec();
+    (0..8 * bytes.len()).find_map(|bit| {
+        candidate[bit / 8] ^= 1 << (bit % 8);
+        let decoded = decode(&candidate);
+        candidate[bit / 8] = bytes[bit / 8];
+        decoded
+    })
+}

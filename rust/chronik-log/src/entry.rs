@@ -240,15 +240,10 @@ impl EntryHeader {
         out[start + 4..start + 8].copy_from_slice(&crc.to_be_bytes());
     }
 
-    /// Decodes a header that has one wrong bit. At this length, CRC32C has a Hamming distance of at least 6, so no
-    /// header with up to four wrong bits is taken for another.
+    /// Decodes a header that has one wrong bit.
     pub(crate) fn decode_with_correction(location: EntryLocation, bytes: &[u8]) -> Option<EntryHeader> {
-        let stored = bytes.first_chunk::<ENTRY_HEADER_BYTES>()?;
-        (0..8 * ENTRY_HEADER_BYTES).find_map(|bit| {
-            let mut candidate = *stored;
-            candidate[bit / 8] ^= 1 << (bit % 8);
-            EntryHeader::decode(location, &candidate).ok()
-        })
+        let decode = |candidate: &[u8]| EntryHeader::decode(location, candidate).ok();
+        crate::checksummed::correct_one_bit(bytes.get(..ENTRY_HEADER_BYTES)?, decode)
     }
 
     /// Decodes the header that was read at `location`. Fails if the bytes are invalid or were written for

@@ -76,18 +76,11 @@ pub(super) fn decode_sector(sector: &[u8]) -> Option<(u64, &[u8])> {
     (u32::from_be_bytes(*crc) == crc32c(body)).then_some((u64::from_be_bytes(*number), payload))
 }
 
-/// Returns the sector with one bit flipped, if that makes it valid. In 512 bytes, CRC32C has a Hamming distance of 6,
-/// so no sector with up to four wrong bits is corrected to other content.
+/// Returns the sector with one bit flipped, if that makes it valid.
 pub(super) fn correct_one_bit(sector: &[u8]) -> Option<Vec<u8>> {
-    let mut candidate = sector.to_vec();
-    for bit in 0..8 * sector.len() {
-        candidate[bit / 8] ^= 1 << (bit % 8);
-        if decode_sector(&candidate).is_some() {
-            return Some(candidate);
-        }
-        candidate[bit / 8] = sector[bit / 8];
-    }
-    None
+    crate::checksummed::correct_one_bit(sector, |candidate| {
+        decode_sector(candidate).map(|_| candidate.to_vec())
+    })
 }
 
 pub(super) enum Record {
