@@ -56,3 +56,20 @@ pub(crate) fn correct_one_bit<T>(bytes: &[u8], decode: impl Fn(&[u8]) -> Option<
         decoded
     })
 }
+
+/// What a read does about a single wrong bit.
+#[derive(Clone, Copy)]
+pub(crate) enum BitErrors {
+    Correct,
+    /// For scrubbing, which then rewrites the record.
+    Report,
+}
+
+impl BitErrors {
+    pub(crate) fn decode<T, E>(self, bytes: &[u8], decode: impl Fn(&[u8]) -> Result<T, E>) -> Result<T, E> {
+        decode(bytes).or_else(|error| match self {
+            BitErrors::Correct => correct_one_bit(bytes, |candidate| decode(candidate).ok()).ok_or(error),
+            BitErrors::Report => Err(error),
+        })
+    }
+}

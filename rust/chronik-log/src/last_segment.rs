@@ -19,6 +19,7 @@ use bytes::{BufMut, BytesMut};
 use chronik_wire::codec::DecodeError;
 use parking_lot::Mutex;
 
+use crate::checksummed::BitErrors;
 use crate::disk::{DiskError, DiskFile};
 use crate::error::LogError;
 use crate::{Index, checksummed};
@@ -65,15 +66,21 @@ pub(crate) struct LastSegment(Arc<Mutex<RecordState>>);
 
 impl LastSegment {
     /// Reads the record from the state file, if both exist. `path` is used in errors.
-    pub(crate) fn read(file: Option<&dyn DiskFile>, path: &str) -> Result<LastSegment, LogError> {
+    pub(crate) fn read(
+        file: Option<&dyn DiskFile>,
+        path: &str,
+        errors: BitErrors,
+    ) -> Result<LastSegment, LogError> {
         let mut record = LastSegmentRecord { generation: 0, index: Index::ZERO };
         if let Some(file) = file.filter(|file| file.len() >= RECORD_END) {
             let bytes = file.read_at(POSITION, BYTES, BYTES)?;
             // A power failure can extend the file and lose the sector.
-            if bytes.iter().any(|byte| *byte != 0) {
-                record = LastSegmentRecord::decode(&bytes)
-                    .map_err(|reason| LogError::corrupt(path, POSITION, reason))?;
-            }
+            let decode = |bytes: &[u8]| match bytes.iter().all(|byte| *byte == 0) {
+                true => Ok(record),
+                false => LastSegmentRecord::decode(&bytes::Bytes::copy_from_slice(bytes)),
+            };
+            record =
+                errors.decode(&bytes, decode).map_err(|reason| LogError::corrupt(path, POSITION, reason))?;
         }
         Ok(LastSegment(Arc::new(Mutex::new(RecordState { record, truncations: 0 }))))
     }

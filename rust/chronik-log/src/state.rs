@@ -5,8 +5,8 @@
 //! sequence number is current. Writes never go to the slot that was most recently passed to a sync, so an
 //! unsynced write cannot destroy that state.
 //!
-//! A slot that is not all zeros and fails its CRC is reported as corruption, because falling back to the
-//! other slot could forget a vote. The CRC also covers the slot number, which detects misdirected reads and
+//! A slot that is not all zeros and fails its CRC is corrected if one bit is wrong. Otherwise it is reported as
+//! corruption, because falling back to the other slot could forget a vote. The CRC also covers the slot number, which detects misdirected reads and
 //! writes.
 //!
 //! A slot of zeros counts as never written. Recovery rejects a file with two such slots if the log has synced
@@ -20,6 +20,7 @@ use bytes::Bytes;
 use chronik_wire::crc::crc32c;
 use chronik_wire::types::Offset;
 
+use crate::checksummed::BitErrors;
 use crate::disk::{Disk, DiskError, DiskFile};
 use crate::error::LogError;
 use crate::last_segment::{LastSegment, RECORD_END};
@@ -160,7 +161,7 @@ impl StateFile {
             // it would look corrupt once the file grows past it.
             file.truncate(end)?;
         }
-        let newest = read_newest_slot(&*file, dir)?;
+        let newest = read_newest_slot(&*file, dir, BitErrors::Correct)?;
         let (sequence, state, newest) = newest.unwrap_or_default();
         Ok((StateFile { file: Some(file), sequence, newest, is_newest_protected: true }, state))
     }
@@ -224,21 +225,25 @@ impl StateFile {
 /// Reads the newest state without modifying the file. Returns `None` if the file does not exist or has no
 /// written slot.
 pub(crate) fn read(disk: &dyn Disk, dir: &str) -> Result<Option<LogState>, LogError> {
+    read_with(disk, dir, BitErrors::Correct)
+}
+
+pub(crate) fn read_with(disk: &dyn Disk, dir: &str, errors: BitErrors) -> Result<Option<LogState>, LogError> {
     let file = match disk.open(dir, STATE_FILE) {
         Err(DiskError::NotFound { .. }) => return Ok(None),
         opened => opened?,
     };
-    Ok(read_newest_slot(&*file, dir)?.map(|(_, state, _)| state))
+    Ok(read_newest_slot(&*file, dir, errors)?.map(|(_, state, _)| state))
 }
 
 /// Verifies both slots and the last-segment record, and that the file has the write with the number
 /// `sequence` or a later one. Unlike recovery, this also notices a newer slot that reads as zeros.
 pub(crate) fn verify(disk: &dyn Disk, dir: &str, sequence: u64) -> Result<(), LogError> {
     let (file, path) = (disk.open(dir, STATE_FILE)?, format!("{dir}/{STATE_FILE}"));
-    if read_newest_slot(&*file, dir)?.map_or(0, |(newest, ..)| newest) < sequence {
+    if read_newest_slot(&*file, dir, BitErrors::Report)?.map_or(0, |(newest, ..)| newest) < sequence {
         return Err(LogError::corrupt(path, 0, "the newest state is missing"));
     }
-    LastSegment::read(Some(&*file), &path).map(drop)
+    LastSegment::read(Some(&*file), &path, BitErrors::Report).map(drop)
 }
 
 /// Whether the closed log in `dir` has synced entries but no record of its last segment. Release 0.1 removes
@@ -262,7 +267,11 @@ pub(crate) fn replace(disk: &dyn Disk, dir: &str, state: &LogState) -> Result<()
 }
 
 /// Returns the sequence number, state and slot number of the most recent write.
-fn read_newest_slot(file: &dyn DiskFile, dir: &str) -> Result<Option<(u64, LogState, usize)>, LogError> {
+fn read_newest_slot(
+    file: &dyn DiskFile,
+    dir: &str,
+    errors: BitErrors,
+) -> Result<Option<(u64, LogState, usize)>, LogError> {
     let mut newest: Option<(u64, LogState, usize)> = None;
     let slots = count_complete_slots(file);
     if slots == 0 {
@@ -273,7 +282,8 @@ fn read_newest_slot(file: &dyn DiskFile, dir: &str) -> Result<Option<(u64, LogSt
     let bytes = file.read_at(0, length, length)?;
     for slot in 0..slots {
         let position = slot_position(slot);
-        let decoded = LogState::decode(slot, &bytes[position as usize..][..SLOT_BYTES])
+        let decoded = errors
+            .decode(&bytes[position as usize..][..SLOT_BYTES], |bytes| LogState::decode(slot, bytes))
             .map_err(|reason| LogError::corrupt(format!("{dir}/{STATE_FILE}"), position, reason))?;
         if let Some((sequence, state)) = decoded
             && newest.is_none_or(|(known, ..)| known < sequence)

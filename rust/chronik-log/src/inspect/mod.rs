@@ -266,7 +266,7 @@ fn inspect_dir(disk: &Arc<dyn Disk>, dir: &str) -> Result<LogFiles, LogError> {
     let mut files = LogFiles::empty(disk, dir);
     // Read the state first, so that every entry that it marks as synced is in the files that are listed
     // afterwards.
-    match state::read(&**disk, dir) {
+    match state::read_with(&**disk, dir, crate::checksummed::BitErrors::Report) {
         Ok(state) => files.state = state,
         Err(error) => files.record_corruption(error)?,
     }

@@ -64,6 +64,7 @@ use super::segments::{RecoveredSegments, Segments};
 use super::snapshots::Snapshots;
 use super::state_store::StateStore;
 use super::{PartitionLog, torn_write};
+use crate::checksummed::BitErrors;
 use crate::compaction::{self, MANIFEST_FILE, Manifest, Prefix};
 use crate::config::LogConfig;
 use crate::dir_listing::DirListing;
@@ -177,7 +178,8 @@ fn recover(
     if !names.has_state && must_exist {
         return Err(LogError::corrupt(dir, 0, "this node created the replica, but its files are missing"));
     }
-    let last_segment = LastSegment::read(state_file.file().map(Arc::as_ref), &state_path)?;
+    let last_segment =
+        LastSegment::read(state_file.file().map(Arc::as_ref), &state_path, BitErrors::Correct)?;
     // A log that was never written needs no sync, because `ReplicaRegistry::add` has synced its directory.
     let is_new = state_file.file().is_none_or(|file| must_exist && file.is_empty() && !has_data);
     let mut recovery = Recovery::new(disk, dir, config, state)?;

@@ -69,7 +69,9 @@ impl PartitionLog {
     /// # Errors
     /// The first file that is corrupt or unreadable.
     pub fn verify_all(&self) -> Result<(), LogError> {
-        for mut job in self.scrub_files().into_iter().filter_map(|file| self.begin_scrub(file)) {
+        // Recovery has read the state file, and a bit that it has corrected loses nothing.
+        let files = self.scrub_files().into_iter().filter(|file| *file != ScrubFile::State);
+        for mut job in files.filter_map(|file| self.begin_scrub(file)) {
             while !job.step(u64::MAX)?.is_complete {}
         }
         Ok(())

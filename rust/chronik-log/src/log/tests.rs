@@ -754,3 +754,16 @@ fn a_vote_in_a_term_without_an_entry_is_synced_again_after_a_kill() {
     disk.crash(UnsyncedPolicy::Drop);
     assert_eq!(open(&disk).unwrap().hard_state(), voted);
 }
+
+#[test]
+fn one_wrong_bit_in_the_state_file_is_corrected() {
+    let disk = MemDisk::new();
+    let expected = filled_log(&disk, 30).hard_state();
+    let image = disk.capture_image();
+    for byte in (0..72).chain(512..584).chain(1024..1052) {
+        disk.restore_image(&image);
+        assert!(disk.flip_bit(DIR, crate::STATE_FILE, byte, (byte % 8) as u8));
+        let log = open(&disk).unwrap();
+        assert_eq!((log.hard_state(), log.last_index()), (expected, Index(30)));
+    }
+}

@@ -120,7 +120,11 @@ impl ScannedLog {
             unreadable_tail: None,
         };
         if let Some(state) = state {
-            let record = if_intact(LastSegment::read(Some(&*disk.open(dir, STATE_FILE)?), STATE_FILE))?;
+            let record = if_intact(LastSegment::read(
+                Some(&*disk.open(dir, STATE_FILE)?),
+                STATE_FILE,
+                crate::checksummed::BitErrors::Correct,
+            ))?;
             let required = record.map_or(Index::ZERO, |record| record.required_index(state.generation));
             log.synced_through = state.synced_through.max(required);
         }
