@@ -240,6 +240,14 @@ impl EntryHeader {
         out[start + 4..start + 8].copy_from_slice(&crc.to_be_bytes());
     }
 
+    /// Whether both headers describe the same entry, whenever they were written.
+    pub(crate) fn is_same_entry(&self, other: &EntryHeader) -> bool {
+        let fields = |header: &EntryHeader| {
+            (header.index, header.term, header.kind, header.base_offset, header.data_length, header.data_crc)
+        };
+        fields(self) == fields(other)
+    }
+
     /// Decodes a header that has one wrong bit.
     pub(crate) fn decode_with_correction(location: EntryLocation, bytes: &[u8]) -> Option<EntryHeader> {
         let decode = |candidate: &[u8]| EntryHeader::decode(location, candidate).ok();

@@ -87,12 +87,23 @@ impl SegmentSummary {
         }
         let last = file.read_at(self.last_entry_position, ENTRY_HEADER_BYTES, ENTRY_HEADER_BYTES)?;
         let location = self.id().location(self.last_entry_position);
+        // A repair cannot know what was synced when the entry was first written.
+        let is_repaired = |header: EntryHeader| {
+            header.synced_through == Index::ZERO
+                && self.last_entry().is_some_and(|known| known.is_same_entry(&header))
+        };
         let is_last_entry = |header: EntryHeader| {
             (header.index.next(), header.next_offset()) == (self.next_index, self.end_offset)
                 && self.last_entry_position + header.stored_bytes() == self.size_bytes
         };
-        Ok(last[..ENTRY_HEADER_BYTES] == self.last_entry_header
-            && EntryHeader::decode(location, &last).is_ok_and(is_last_entry))
+        Ok(EntryHeader::decode(location, &last).is_ok_and(|header| {
+            is_last_entry(header)
+                && (last[..ENTRY_HEADER_BYTES] == self.last_entry_header || is_repaired(header))
+        }))
+    }
+
+    fn last_entry(&self) -> Option<EntryHeader> {
+        EntryHeader::decode(self.id().location(self.last_entry_position), &self.last_entry_header).ok()
     }
 }
 
