@@ -49,3 +49,9 @@ impl DirListing {
         Ok(names)
     }
 }
+
+/// Removes the generation from the name of a replica's directory. That name is TOPIC-PARTITION, and then has the
+/// generation unless it is 0.
+pub(crate) fn partition_of_directory(dir: &str) -> &str {
+    dir.match_indices('-').nth(1).map_or(dir, |(end, _)| &dir[..end])
+}

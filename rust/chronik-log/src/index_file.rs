@@ -7,7 +7,8 @@
 //! 84 max timestamp · 92 first timestamp · 100 position of the last entry · 108 header of the last entry
 //! 172 terms that begin in the segment: term · first index · start offset
 //!     the first point of each block
-//! length: the blocks, each with up to 256 points and their crc                      (big endian)
+//! length: the blocks, each with up to 256 points and their crc
+//!     the owner: a crc of the partition's name, and its complement                  (big endian)
 //! ```
 //!
 //! An index file is written only after all bytes that it describes are durable. It is only an optimization:
@@ -17,6 +18,9 @@
 //! By Raft's Log Matching property, an entry with the same index and term is preceded by the same entries,
 //! even if the log was truncated in the meantime. If the segment has grown since, recovery scans only the
 //! additional bytes.
+//!
+//! The checksums of a segment do not cover its partition, so the index file also reveals a segment of another log: either it
+//! names another owner, or it has another entry with the same index and term. Files of earlier releases have no owner.
 
 use std::sync::Arc;
 
@@ -25,6 +29,7 @@ use chronik_wire::codec::{DecodeError, Reader};
 use chronik_wire::crc::crc32c;
 use chronik_wire::types::Offset;
 
+use crate::dir_listing::partition_of_directory;
 use crate::disk::{Disk, DiskError, DiskFile};
 use crate::entry::{ENTRY_HEADER_BYTES, EntryHeader};
 use crate::error::LogError;
@@ -39,6 +44,10 @@ const SUFFIX: &str = ".index";
 const FIXED_BYTES: usize = 172;
 const POINT_BYTES: usize = 20;
 const CRC_BYTES: usize = 4;
+const OWNER_BYTES: usize = 8;
+
+/// The reason for the corruption that [`SegmentSummary::contradicts`] and [`IndexFile::has_another_owner`] find.
+pub(crate) const FOREIGN_SEGMENT: &str = "the segment or its index file is from another partition";
 
 /// Number of index points in one block of an index file. The first point of each block is kept in memory.
 pub(crate) const BLOCK_POINTS: usize = 256;
@@ -102,6 +111,15 @@ impl SegmentSummary {
         }))
     }
 
+    /// Whether `header`, which is stored at `position`, cannot be from the log that this summary was written for.
+    pub(crate) fn contradicts(&self, header: &EntryHeader, position: u64) -> bool {
+        header.index.next() == self.next_index
+            && self.last_entry().is_some_and(|known| {
+                known.term == header.term
+                    && (position != self.last_entry_position || !known.is_same_entry(header))
+            })
+    }
+
     fn last_entry(&self) -> Option<EntryHeader> {
         EntryHeader::decode(self.id().location(self.last_entry_position), &self.last_entry_header).ok()
     }
@@ -148,6 +166,31 @@ pub(crate) fn encode(summary: &SegmentSummary, points: &[IndexPoint]) -> Bytes {
         out.put_u32(crc);
     }
     out.freeze()
+}
+
+/// Returns the end of the index file of a segment in `dir`. It is the same for every generation of the replica.
+pub(crate) fn encode_owner(dir: &str) -> Bytes {
+    let crc = crc32c(partition_of_directory(dir).as_bytes());
+    [crc.to_be_bytes(), (!crc).to_be_bytes()].concat().into()
+}
+
+/// Whether the index file shows that the segment `id` in `dir` is from another log.
+pub(crate) fn reveals_foreign_segment(
+    disk: &Arc<dyn Disk>,
+    dir: &str,
+    id: SegmentId,
+    segment: &dyn DiskFile,
+) -> Result<bool, LogError> {
+    let Some((summary, _, index)) = load(disk, dir, file_name(id.generation, id.first_index), id)? else {
+        return Ok(false);
+    };
+    if index.has_another_owner() {
+        return Ok(summary.matches_start_of_file(segment)?);
+    }
+    let position = summary.last_entry_position;
+    let stored = segment.read_at(position, ENTRY_HEADER_BYTES, ENTRY_HEADER_BYTES).ok();
+    let header = stored.and_then(|bytes| EntryHeader::decode(id.location(position), &bytes).ok());
+    Ok(header.is_some_and(|header| summary.contradicts(&header, position)))
 }
 
 /// The segment's summary, the first point of each block, and the handle for reading the other points.
@@ -276,6 +319,18 @@ impl IndexFile {
             head_bytes: size_before_blocks(summary.terms.len(), points),
             points,
         }
+    }
+
+    /// Whether the file was written for another partition.
+    pub(crate) fn has_another_owner(&self) -> bool {
+        let position =
+            self.head_bytes + self.points * POINT_BYTES + self.points.div_ceil(BLOCK_POINTS) * CRC_BYTES;
+        let file = self.disk.open(&self.dir, &self.name);
+        file.and_then(|file| file.read_at(position as u64, OWNER_BYTES, OWNER_BYTES)).is_ok_and(|owner| {
+            let (crc, complement) = owner[..OWNER_BYTES].split_at(CRC_BYTES);
+            crc.iter().zip(complement).all(|(byte, other)| *byte == !*other)
+                && owner[..OWNER_BYTES] != encode_owner(&self.dir)
+        })
     }
 
     /// Reads all blocks. Returns `None` if one of them is corrupt or unreadable.

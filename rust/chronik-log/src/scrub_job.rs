@@ -8,9 +8,9 @@ use chronik_wire::types::Offset;
 use crate::compaction::{MANIFEST_FILE, Manifest, PrefixCheck};
 use crate::disk::Disk;
 use crate::error::LogError;
-use crate::index_file::SegmentSummary;
+use crate::index_file::{self, FOREIGN_SEGMENT, SegmentSummary};
 use crate::segment_job::{VerifyProgress, verify_segment};
-use crate::{CorruptPart, Index, snapshot, state};
+use crate::{CorruptPart, Index, segment, snapshot, state};
 
 /// Identifies a file that recovery reads. Index files are omitted, because a log can be opened without them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -110,6 +110,17 @@ impl ScrubJob {
                 let before = progress.as_deref().map_or(0, VerifyProgress::io_bytes);
                 let (log_bytes, outcome) = verify_segment(disk, dir, summary, progress, bytes)?;
                 let read_bytes = progress.as_deref().map_or(0, VerifyProgress::io_bytes) - before;
+                if outcome.is_some() {
+                    let name = segment::file_name(summary.header.generation, summary.header.first_index);
+                    if index_file::reveals_foreign_segment(
+                        &self.disk,
+                        dir,
+                        summary.id(),
+                        &*disk.open(dir, &name)?,
+                    )? {
+                        return Err(LogError::corrupt(format!("{dir}/{name}"), 0, FOREIGN_SEGMENT));
+                    }
+                }
                 Ok(ScrubStep { read_bytes, log_bytes, is_complete: outcome.is_some() })
             }
         }

@@ -170,12 +170,13 @@ fn write_index(
     let last = segment.read_at(summary.last_entry_position, ENTRY_HEADER_BYTES, ENTRY_HEADER_BYTES)?;
     summary.last_entry_header.copy_from_slice(&last[..ENTRY_HEADER_BYTES]);
     let encoded = index_file::encode(summary, points);
-    let bytes = encoded.len() as u64;
+    let owner = index_file::encode_owner(dir);
+    let bytes = (encoded.len() + owner.len()) as u64;
     let SegmentId { generation, first_index } = summary.id();
     let temporary = temporary_index_file_name(generation, first_index);
     let file = disk.create_or_replace(dir, &temporary)?;
     // The file is not synced, because its CRCs reveal a torn write and it can be rebuilt.
-    if let Err(error) = file.append(&[encoded]) {
+    if let Err(error) = file.append(&[encoded, owner]) {
         // If the removal fails, recovery removes the file when the log is next opened.
         let _ = disk.remove(dir, &temporary);
         return Err(error.into());

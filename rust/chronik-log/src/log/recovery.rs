@@ -72,7 +72,7 @@ use crate::disk::{Disk, DiskError, DiskFile};
 use crate::entry::{ENTRY_HEADER_BYTES, EntryHeader};
 use crate::error::LogError;
 use crate::frozen::FrozenLog;
-use crate::index_file::{self, SegmentSummary};
+use crate::index_file::{self, FOREIGN_SEGMENT, SegmentSummary};
 use crate::last_segment::LastSegment;
 use crate::limits::SCAN_WINDOW_BYTES;
 use crate::reader::{ReadFault, SegmentReader};
@@ -254,6 +254,8 @@ struct Recovery {
     files: Vec<Index>,
     /// The first indexes of the segments that have an index file.
     indexed: SortedSet<Index>,
+    /// Those whose index file is invalid. It is removed only after the scan, because it may be the evidence of corruption.
+    rejected_index_files: Vec<Index>,
     segments: Vec<Segment>,
     prefix: Option<Box<Prefix>>,
     terms: TermTable,
@@ -297,6 +299,7 @@ impl Recovery {
             first_offset,
             files: Vec::new(),
             indexed: SortedSet::new(),
+            rejected_index_files: Vec::new(),
             segments: Vec::new(),
             prefix: None,
             terms,
@@ -394,12 +397,13 @@ impl Recovery {
     }
 
     /// Loads a segment's metadata from its index file, which may describe only the beginning of the segment.
-    /// Returns `None` if the whole segment must be scanned, because the index file is missing or invalid. An
-    /// invalid one is removed.
+    /// Returns `None` if the whole segment must be scanned, because the index file is missing or invalid. In that case,
+    /// `rejected` receives the summary that the scan must not contradict.
     fn load_indexed_segment(
         &mut self,
         first_index: Index,
         file: &dyn DiskFile,
+        rejected: &mut Option<SegmentSummary>,
     ) -> Result<Option<Segment>, LogError> {
         if !self.indexed.contains(&first_index) {
             return Ok(None);
@@ -409,8 +413,14 @@ impl Recovery {
         let may_grow = |summary: &SegmentSummary| {
             self.files.last() == Some(&first_index) || file.len() > summary.size_bytes
         };
-        if let Some((summary, points, index_file)) =
-            index_file::load(&self.disk, &self.dir, name.clone(), self.segment_id(first_index))?
+        let mut loaded = index_file::load(&self.disk, &self.dir, name, self.segment_id(first_index))?;
+        if let Some((summary, ..)) = loaded.take_if(|(.., index_file)| index_file.has_another_owner())
+            && summary.matches_start_of_file(file)?
+        {
+            return Err(LogError::corrupt(self.segment_path(first_index), 0, FOREIGN_SEGMENT));
+        }
+        *rejected = loaded.as_ref().map(|(summary, ..)| summary.clone());
+        if let Some((summary, points, index_file)) = loaded
             && summary.header == expected
             && (is_injected(Mutant::IndexFileUnverified) || summary.matches_start_of_file(file)?)
             && let Some(index) = if may_grow(&summary) {
@@ -430,11 +440,9 @@ impl Recovery {
             self.known_synced = self.known_synced.max(segment.last_index());
             self.rewrite_from = self.rewrite_from.max(segment.next_index);
             self.report.skipped_segments += 1;
+            *rejected = None;
             return Ok(Some(segment));
         }
-        self.report.rejected_index_files += 1;
-        self.indexed.remove(&first_index);
-        self.disk.remove(&self.dir, &name)?;
         Ok(None)
     }
 
@@ -449,12 +457,13 @@ impl Recovery {
 
     /// Scans the segments in order and stops at the first invalid data.
     fn scan_segments(&mut self) -> Result<Option<InvalidData>, LogError> {
-        for ordinal in 0..self.files.len() {
-            if let Some(invalid) = self.scan_segment(ordinal)? {
-                return Ok(Some(invalid));
-            }
+        let mut scans = (0..self.files.len()).map(|ordinal| self.scan_segment(ordinal).transpose());
+        let invalid = scans.find_map(std::convert::identity).transpose()?;
+        for first_index in std::mem::take(&mut self.rejected_index_files) {
+            self.report.rejected_index_files += 1;
+            self.disk.remove(&self.dir, &index_file::file_name(self.state.generation, first_index))?;
         }
-        Ok(None)
+        Ok(invalid)
     }
 
     /// Scans one segment and stops at the first invalid data.
@@ -472,7 +481,12 @@ impl Recovery {
             file.len(),
             SCAN_WINDOW_BYTES,
         );
-        let mut segment = match self.load_indexed_segment(first_index, &*file)? {
+        let mut rejected = None;
+        let described = self.load_indexed_segment(first_index, &*file, &mut rejected)?;
+        if described.is_none() && self.indexed.remove(&first_index) {
+            self.rejected_index_files.push(first_index);
+        }
+        let mut segment = match described {
             Some(described) => described,
             None => {
                 let header = match reader.read_bytes(0, SEGMENT_HEADER_BYTES) {
@@ -504,6 +518,11 @@ impl Recovery {
             let position = segment.size_bytes;
             match self.scan_entry(&*file, &mut reader, position) {
                 Ok(None) => break,
+                Ok(Some((header, _)))
+                    if rejected.as_ref().is_some_and(|known| known.contradicts(&header, position)) =>
+                {
+                    return Err(LogError::corrupt(self.segment_path(first_index), position, FOREIGN_SEGMENT));
+                }
                 Ok(Some((header, is_intact))) => {
                     segment.unverified |= !is_intact;
                     segment.record_entry(&header, self.config.index_interval_bytes);

@@ -14,7 +14,7 @@ use chronik_wire::types::Offset;
 use super::recovery::{self, IntactRun};
 use crate::compaction::{MANIFEST_FILE, Manifest, Prefix};
 use crate::config::LogConfig;
-use crate::dir_listing::DirListing;
+use crate::dir_listing::{DirListing, partition_of_directory};
 use crate::disk::Disk;
 use crate::error::LogError;
 use crate::frozen::{FrozenLog, is_log_file_name};
@@ -113,8 +113,7 @@ impl Salvage {
     pub fn apply(self) -> Result<String, LogError> {
         let (disk, dir) = (&*self.disk, &*self.dir);
         disk.journal().map_or(Ok(()), |journal| journal.revoke(dir))?;
-        // A replica's directory is named TOPIC-PARTITION, and then has its generation unless that is 0.
-        let partition = dir.match_indices('-').nth(1).map_or(dir, |(end, _)| &dir[..end]);
+        let partition = partition_of_directory(dir);
         let taken = disk.list_dirs()?;
         let mut names = (SALVAGED_GENERATION_MIN..).map(|generation| format!("{partition}-{generation}"));
         let copy = names

@@ -241,6 +241,42 @@ mod tests {
         );
     }
 
+    /// Writes a log that has the same layout as that of `indexed_log`, but other records.
+    fn write_other_log(disk: &MemDisk, dir: &str) {
+        let config = LogConfig { segment_bytes: 1 << 10, index_interval_bytes: 256, ..LogConfig::default() };
+        let mut log = PartitionLog::open(Arc::new(disk.clone()), dir, Arc::new(config)).unwrap();
+        for own in build_entries(1..=LAST, 1) {
+            let other = || crate::testing::batch_entry(own.index.0, 1, own.base_offset.0, 3, &[8; 30]);
+            log.append(&[if own.data.is_empty() { own.clone() } else { other() }]).unwrap();
+        }
+        log.sync_now().unwrap();
+        run_segment_jobs(&mut log).unwrap();
+    }
+
+    #[test]
+    fn a_segment_of_another_partition_is_corrupt() {
+        for (suffixes, is_corrupt) in
+            [(&[".log"][..], true), (&[".log", ".index"], true), (&[".index"], false)]
+        {
+            let disk = MemDisk::new();
+            let log = indexed_log(&disk);
+            write_other_log(&disk, "other");
+            for suffix in suffixes {
+                let name = &file_names_with_suffix(&disk, suffix)[1];
+                let source = disk.open("other", name).unwrap();
+                let length = source.len() as usize;
+                disk.open(DIR, name)
+                    .unwrap()
+                    .write_at(0, &source.read_at(0, length, length).unwrap())
+                    .unwrap();
+            }
+            assert_eq!(log.verify_all().is_err(), is_corrupt, "scrubbing of {suffixes:?}");
+            for _ in 0..2 {
+                assert_eq!(open(&disk).is_err(), is_corrupt, "recovery of {suffixes:?}");
+            }
+        }
+    }
+
     #[test]
     fn grown_segment_is_scanned_from_the_end_of_its_indexed_part() {
         let disk = MemDisk::new();
