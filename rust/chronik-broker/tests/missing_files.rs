@@ -311,3 +311,26 @@ fn scenarios_kill_their_mutants() {
         a_replica_without_its_directory_does_not_vote_and_is_replaced,
     );
 }
+
+#[test]
+fn a_lost_closed_segment_is_fetched_without_replacing_the_replica() {
+    let ((mut cluster, key), node) = (cluster_with_small_segments(3), NodeId(3));
+    send_values(&mut cluster, 30);
+    cluster.advance_ms(10_000);
+    cluster.kill(node);
+    let (disk, dir) = (cluster.stopped_disk(node).clone(), replica_directory(key));
+    let name = segment_file_names(&disk, key).remove(1);
+    let length = disk.file_length(&dir, &name);
+    disk.remove(&dir, &name).expect("removed");
+    cluster.restart(node);
+    cluster.wait_for("the repair", |_| disk.file_length(&dir, &name) == length);
+    assert_eq!(
+        cluster.node(node).host.borrow().replica(key).map(|replica| replica.member_id().generation),
+        Some(0)
+    );
+    cluster.kill(node);
+    cluster.restart(node);
+    cluster.advance_ms(1_000);
+    assert_eq!(cluster.node(node).replica_counters.index_files_refused.get(), 0);
+    assert_eq!(cluster.fetch(node, "t", 0, 500).error_code, ErrorCode::NONE);
+}

@@ -111,8 +111,9 @@ impl PartitionLog {
     }
 
     /// Like [`open_existing`](Self::open_existing), for a replica that can be repaired from others. It accepts an entry
-    /// that is corrupt if its header can be decoded, which has all that Raft needs in order to vote. Reading that entry fails,
-    /// and so does the background verification of its segment.
+    /// that is corrupt if its header can be decoded, which has all that Raft needs in order to vote. So has the index
+    /// file of a closed segment that is missing. Reading such an entry fails, and so does the background verification of its
+    /// segment.
     pub fn open_for_replica(
         disk: Arc<dyn Disk>,
         dir: &str,
@@ -160,7 +161,7 @@ fn recover(
         // This process may have had a log of the same name, whose records must not be replayed into this one.
         journal.revoke(dir)?;
     }
-    let names = match DirListing::read(&*disk, dir) {
+    let mut names = match DirListing::read(&*disk, dir) {
         Err(error) if error.is_transient() && is_injected(Mutant::UnlistedLogIsEmpty) => {
             DirListing::default()
         }
@@ -182,6 +183,9 @@ fn recover(
         LastSegment::read(state_file.file().map(Arc::as_ref), &state_path, BitErrors::Correct)?;
     // A log that was never written needs no sync, because `ReplicaRegistry::add` has synced its directory.
     let is_new = state_file.file().is_none_or(|file| must_exist && file.is_empty() && !has_data);
+    if mode == OpenMode::Repairable {
+        create_lost_segments(&*disk, dir, &state, &mut names)?;
+    }
     let mut recovery = Recovery::new(disk, dir, config, state)?;
     recovery.accepts_corrupt_entries = mode == OpenMode::Repairable;
     recovery.load_compacted_prefix(&names)?;
@@ -213,6 +217,25 @@ fn recover(
     recovery.remove_leftovers(&names)?;
     let snapshots = recovery.load_snapshots(&names.snapshots)?;
     recovery.into_log(state_file, last_segment, snapshots, is_new)
+}
+
+/// Creates an empty file for each closed segment that is missing but has an index file, for the repair to fill.
+fn create_lost_segments(
+    disk: &dyn Disk,
+    dir: &str,
+    state: &LogState,
+    names: &mut DirListing,
+) -> Result<(), LogError> {
+    for id @ (generation, first_index) in names.index_files.iter().copied() {
+        if let Err(position) = names.segments.binary_search(&id)
+            && state.has_segment(generation, first_index)
+            && names.segments.get(position).is_some_and(|(next, _)| *next == generation)
+        {
+            disk.create(dir, &segment::file_name(generation, first_index))?;
+            names.segments.insert(position, id);
+        }
+    }
+    Ok(())
 }
 
 /// Consecutive valid entries.
@@ -413,6 +436,10 @@ impl Recovery {
         let may_grow = |summary: &SegmentSummary| {
             self.files.last() == Some(&first_index) || file.len() > summary.size_bytes
         };
+        // The header of the next segment confirms the last term, and so by Log Matching the whole summary.
+        let is_lost = |summary: &SegmentSummary| {
+            self.accepts_corrupt_entries && file.is_empty() && self.files.contains(&summary.next_index)
+        };
         let mut loaded = index_file::load(&self.disk, &self.dir, name, self.segment_id(first_index))?;
         if let Some((summary, ..)) = loaded.take_if(|(.., index_file)| index_file.has_another_owner())
             && summary.matches_start_of_file(file)?
@@ -422,7 +449,9 @@ impl Recovery {
         *rejected = loaded.as_ref().map(|(summary, ..)| summary.clone());
         if let Some((summary, points, index_file)) = loaded
             && summary.header == expected
-            && (is_injected(Mutant::IndexFileUnverified) || summary.matches_start_of_file(file)?)
+            && (is_injected(Mutant::IndexFileUnverified)
+                || is_lost(&summary)
+                || summary.matches_start_of_file(file)?)
             && let Some(index) = if may_grow(&summary) {
                 SparseIndex::load_into_memory(&index_file)
             } else {

@@ -79,11 +79,17 @@ impl PartitionLog {
 
     /// Durably overwrites the `part` that `job` has found. `copy` is the result of
     /// [`read_for_repair`](Self::read_for_repair) on another replica. Returns false if the file has changed since, or
-    /// the copy does not fit. Blocks on the disk.
+    /// the copy does not fit, or `may_grow` denies the bytes that the file would gain. Blocks on the disk.
     ///
     /// # Errors
     /// The write fails.
-    pub fn overwrite(&mut self, job: &ScrubJob, part: &CorruptPart, copy: &Bytes) -> Result<bool, LogError> {
+    pub fn overwrite(
+        &mut self,
+        job: &ScrubJob,
+        part: &CorruptPart,
+        copy: &Bytes,
+        may_grow: impl FnOnce(usize) -> bool,
+    ) -> Result<bool, LogError> {
         self.dir.check_writable()?;
         if !self.is_scrub_current(job) {
             return Ok(false);
@@ -113,6 +119,9 @@ impl PartitionLog {
         let Some(bytes) = bytes.filter(|bytes| position + bytes.len() as u64 <= end) else {
             return Ok(false);
         };
+        if !may_grow((position + bytes.len() as u64).saturating_sub(file.len()) as usize) {
+            return Ok(false);
+        }
         // An unreadable sector is not overwritten, because the system would have to read the rest of its page first.
         if !read_up_to(&*file, position, bytes.len())
             .is_ok_and(|old| !covers_another_entry(&old, id, position))

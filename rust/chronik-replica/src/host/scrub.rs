@@ -23,8 +23,8 @@ impl Host {
     /// Overwrites the corrupt `part` of a file with the `copy` of another replica, and returns whether it did. The
     /// replica stops if the write fails permanently.
     pub fn overwrite(&mut self, key: PartitionKey, job: &ScrubJob, part: &CorruptPart, copy: &Bytes) -> bool {
-        let overwrite = |log: &mut PartitionLog| log.overwrite(job, part, copy);
-        self.replicas.with_replica(key, |replica, shared| replica.repair_log(overwrite, shared)) == Some(true)
+        self.replicas.with_replica(key, |replica, shared| replica.overwrite(job, part, copy, shared))
+            == Some(true)
     }
 
     /// Replaces the applied entries of a replica with a snapshot, in the background. It suits only a replica whose

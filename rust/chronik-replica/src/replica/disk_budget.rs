@@ -21,7 +21,7 @@ use crate::reached_limits::ReachedLimits;
 use crate::shared::Environment;
 
 /// The disk space policy of one replica.
-#[derive(Debug)]
+#[derive(Clone, Copy, Debug)]
 pub(super) struct DiskBudget {
     /// Whether this is a metadata or coordinator partition. These may use most of the disk reserve, because
     /// deleting topics, changing configurations and running consumer groups must keep working on a full disk.

@@ -136,6 +136,22 @@ impl Replica {
         })
     }
 
+    /// Overwrites a corrupt part of a file, and returns whether it did. Refilling a lost segment counts as a copy.
+    pub(crate) fn overwrite(
+        &mut self,
+        job: &chronik_log::ScrubJob,
+        part: &chronik_log::CorruptPart,
+        copy: &bytes::Bytes,
+        shared: &mut Shared,
+    ) -> bool {
+        let budget = self.member.disk_budget;
+        let written = self
+            .member
+            .log_mut()
+            .overwrite(job, part, copy, |bytes| budget.has_space_to_copy(bytes, &shared.env));
+        self.repair_log(|_| written, shared)
+    }
+
     /// Stops the replica after a log error. If a file is corrupt or missing, also requests the replica's
     /// replacement.
     pub(super) fn stop_on_log_error(&mut self, failure: &str, error: &LogError, shared: &mut Shared) {
