@@ -338,6 +338,8 @@ pub const SCRUB_CHARGED_BYTES_MIN: u64 = 128 << 10;
 pub const SCRUB_ATTEMPTS: usize = 3;
 /// Pause before a failed verification is repeated.
 pub const SCRUB_RETRY_MS: u64 = 100;
+/// How often a pass of scrubbing stores its position.
+pub const SCRUB_POSITION_INTERVAL_MS: u64 = 10_000;
 /// Length of the time slot in which one replica of a partition may stop because scrubbing found it corrupt.
 pub const SCRUB_STOP_SLOT_MS: u64 = 2 * REPAIR_POLL_MS;
 /// Maximum time that a corrupt replica waits for another one to show that it is up to date.

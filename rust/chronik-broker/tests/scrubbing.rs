@@ -330,3 +330,21 @@ fn scenarios_kill_their_mutants() {
         one_bad_bit_in_each_replica_is_repaired_from_the_others,
     );
 }
+
+#[test]
+fn a_pass_continues_after_a_restart() {
+    let (mut cluster, _) = start(1, &[(RATE, "1000"), ("chronik.scrub.interval.ms", "60000")]);
+    for topic in ["a", "b", "c", "d", "e", "f"] {
+        cluster.create_topic(topic, 1, &[]);
+        cluster.produce_value(topic, &"x".repeat(5_000));
+    }
+    // The pass takes about 40 s. No run is long enough for it, or even for the interval before it.
+    cluster.advance_ms(85_000);
+    assert_eq!(status(&cluster, 1).passes, 0);
+    let has_finished = (0..4).any(|_| {
+        restart_all(&mut cluster);
+        cluster.advance_ms(20_000);
+        status(&cluster, 1).passes == 1
+    });
+    assert!(has_finished);
+}

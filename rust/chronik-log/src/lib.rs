@@ -93,6 +93,7 @@ mod reader;
 pub mod recovery_marker;
 mod registry;
 mod scrub_job;
+pub mod scrub_position;
 mod search;
 mod segment;
 mod segment_header;

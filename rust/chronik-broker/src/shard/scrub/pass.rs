@@ -4,7 +4,8 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use chronik_log::{LogError, PartitionLog, ScrubFile, ScrubJob, verify_identity};
+use chronik_log::scrub_position::{self, ScrubPosition};
+use chronik_log::{Disk, Index, LogError, PartitionLog, ScrubFile, ScrubJob, verify_identity};
 use chronik_replica::SuspectFile;
 use futures_util::{StreamExt, stream};
 
@@ -75,21 +76,32 @@ impl Scrubber {
         }
     }
 
-    /// The first pass waits for one interval too, because a node verifies all its files after it starts.
+    /// The first pass waits for one interval too, because a node verifies all its files after it starts. A pass that a
+    /// restart has interrupted continues instead, as soon as the replicas are open.
     async fn scrub_forever(self, interval_ms: u64) {
-        let runtime = &self.context.runtime;
+        let ShardContext { node, runtime, .. } = &self.context;
         let mut started_ms = runtime.now_ms();
+        if let Some(position) = self.on_disk(|disk| scrub_position::read(disk)).await.flatten() {
+            while !node.membership.has_caught_up() || node.background_tasks.opening_progress().is_some() {
+                self.pause(limits::REPAIR_POLL_MS).await;
+            }
+            self.scrub_node(Some(position)).await;
+        }
         loop {
             runtime.sleep_until(started_ms + interval_ms).await;
             started_ms = runtime.now_ms();
-            self.scrub_node().await;
+            self.scrub_node(None).await;
         }
     }
 
-    async fn scrub_node(&self) {
+    /// Verifies the files from the position `from` on.
+    async fn scrub_node(&self, from: Option<ScrubPosition>) {
         let ShardContext { node, hosts, runtime } = &self.context;
-        let replicas = ScrubbedReplica::list(hosts).await;
+        let mut replicas = ScrubbedReplica::list(hosts).await;
+        replicas.sort_unstable_by(|(a, _), (b, _)| a.dir.cmp(&b.dir));
         let (mut done, total) = (0, replicas.iter().map(|(_, bytes)| bytes).sum());
+        let (mut is_stored, mut next_store_ms) =
+            (from.is_some(), runtime.now_ms() + limits::SCRUB_POSITION_INTERVAL_MS);
         self.scrub_identity().await;
         for (replica, bytes) in replicas {
             node.scrub.update(|status| status.pass_bytes = (done, total));
@@ -97,14 +109,36 @@ impl Scrubber {
             // Later files are left to the next pass, or a log that grows quickly would never be finished.
             let files = replica.query(hosts, |replica| replica.log().scrub_files()).await;
             for file in files.unwrap_or_default() {
+                let index =
+                    if let ScrubFile::Segment { first_index, .. } = file { first_index } else { Index::ZERO };
+                let position = Some((replica.dir.clone(), index));
+                if position < from {
+                    continue;
+                }
+                if runtime.now_ms() >= next_store_ms {
+                    (is_stored, next_store_ms) =
+                        (true, runtime.now_ms() + limits::SCRUB_POSITION_INTERVAL_MS);
+                    self.on_disk(move |disk| scrub_position::write(disk, position.as_ref()).ok()).await;
+                }
                 self.scrub_file(&replica, file, done).await;
             }
+        }
+        if is_stored {
+            self.on_disk(|disk| scrub_position::write(disk, None).ok()).await;
         }
         node.scrub.update(|status| {
             status.passes += 1;
             status.last_pass_ms = runtime.wall_ms();
             status.pass_bytes = (0, 0);
         });
+    }
+
+    async fn on_disk<R: Send + 'static>(
+        &self,
+        work: impl FnOnce(&dyn Disk) -> R + Send + 'static,
+    ) -> Option<R> {
+        let disk = Arc::clone(self.context.hosts.own_host().borrow().disk());
+        blocking::run(&*self.context.runtime, move || work(&*disk)).await
     }
 
     async fn scrub_identity(&self) {

@@ -9,7 +9,7 @@ use crate::state::hosts::Hosts;
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ScrubbedReplica {
     pub(super) key: PartitionKey,
-    dir: String,
+    pub(super) dir: String,
 }
 
 impl ScrubbedReplica {
