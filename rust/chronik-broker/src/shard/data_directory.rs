@@ -3,24 +3,25 @@
 //! The disk identity, the replica registry and the metadata log are checked against each other. On a new disk
 //! the registry is written first, then the identity, then the metadata log. A missing registry is rebuilt
 //! from the metadata log. If the identity is missing from a used disk, the node does not start.
-//! `metadata_repair` handles a missing or corrupt metadata log.
+//! This module also runs the steps that `startup_plan` chooses for corrupt data.
 
 use std::sync::Arc;
 
 use chronik_log::journal::{self, ReplayMode};
 use chronik_log::{
-    Disk, DiskHistory, LogConfig, LogError, PartitionLog, ReplicaId, ReplicaRegistry, Salvage,
-    SetAsideReason, is_marked_diverged, is_unwritten, mark_set_aside, read_identity, unclean_stop,
+    Disk, DiskHistory, LogError, ReplicaId, ReplicaRegistry, Salvage, SetAsideReason, is_unwritten,
+    mark_set_aside, read_identity, unclean_stop,
 };
 use chronik_replica::{ReplicaError, SyncMode};
 use chronik_sorted::SortedSet;
-use chronik_wire::types::{NodeId, Offset, PartitionKey};
+use chronik_wire::types::{NodeId, PartitionKey};
 
 use crate::limits::ACCEPT_DATA_LOSS_BYTES_MAX;
-use crate::shard::directory_names::{directory_name, parse_directory_name};
+use crate::shard::directory_names::directory_name;
 use crate::shard::metadata_repair::{self, LostMetadata, Source, unless_corrupt};
-use crate::shard::partitions::corrupt_replicas::REPLICAS_MIN;
 use crate::shard::partitions::salvage::apply_and_log;
+use crate::shard::startup_findings::{Inspection, corrupt_journal, replicas_with_directory};
+use crate::shard::startup_plan::{self, Consent, Findings, Step};
 use crate::shard::stored::read_metadata;
 use crate::state::cluster::node_membership::NodeMembership;
 use crate::state::config::BrokerConfig;
@@ -30,16 +31,6 @@ use crate::state::local_replicas::LocalReplicas;
 pub const ACCEPT_DATA_LOSS: (&str, &str) = ("node", "accept-data-loss");
 /// The content with which that file applies to every replica.
 pub const ACCEPT_ALL: &str = "all";
-
-/// The data loss that the operator has accepted, according to the content of `node/accept-data-loss`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum AcceptedLoss {
-    /// The file is empty: accept loss only in partitions that have too few replicas to be repaired from
-    /// peers.
-    Irreplaceable,
-    /// The file contains `all`: accept loss in every partition, and accept disk rollbacks and unclean stops.
-    All,
-}
 
 const METADATA: ReplicaId = (PartitionKey::META, 0);
 
@@ -59,32 +50,35 @@ pub enum DiskUser {
 /// the loss.
 pub fn replay_journal(disk: &Arc<dyn Disk>, user: DiskUser) -> Result<usize, LogError> {
     let files = &**disk;
-    if read_accept_data_loss_file(files)?.is_some_and(|content| content == ACCEPT_ALL) {
-        if let Err(LogError::CorruptJournal { problem }) = journal::is_replay_needed(files) {
-            tracing::warn!("accepting data loss: {problem}");
-        }
-        return journal::replay(files, ReplayMode::Salvage);
-    }
-    let can_copy_from_peers = || user == DiskUser::Node && is_replicated_elsewhere(disk).unwrap_or(false);
-    match journal::replay(files, ReplayMode::Strict) {
-        Err(LogError::CorruptJournal { problem }) if can_copy_from_peers() => {
+    let problem = match journal::replay(files, ReplayMode::Strict) {
+        Err(LogError::CorruptJournal { problem }) => problem,
+        replayed => return replayed,
+    };
+    let findings = Findings { journal: corrupt_journal(disk, user == DiskUser::Node), ..Findings::default() };
+    match startup_plan::plan(&findings, read_consent(files)?)[..] {
+        [Step::SalvageJournal] => tracing::warn!("accepting data loss: {problem}"),
+        [Step::CopyJournalFromPeers] => {
             tracing::warn!("{problem}; the replicas will copy any missing records from the other nodes");
             unclean_stop::record(files)?;
-            journal::replay(files, ReplayMode::Salvage)
         }
-        replayed => replayed,
+        _ => return Err(LogError::CorruptJournal { problem }),
     }
+    journal::replay(files, ReplayMode::Salvage)
 }
 
-/// Whether the metadata and every partition on the disk have a replica on another node.
-/// Every acknowledged record is then on another disk too.
-pub(super) fn is_replicated_elsewhere(disk: &Arc<dyn Disk>) -> Result<bool, LogError> {
-    let image = read_metadata(disk)?;
-    let has_other_replica = |(key, _): &ReplicaId| match image.assignment(*key) {
-        Some(assignment) => assignment.original_replicas().len().min(assignment.target_members().count()) > 1,
-        None => *key == PartitionKey::META && image.brokers.len() > 1,
-    };
-    Ok(replicas_with_directory(&**disk)?.iter().all(has_other_replica))
+fn read_consent(disk: &dyn Disk) -> Result<Consent, LogError> {
+    Ok(match read_accept_data_loss_file(disk)?.as_deref() {
+        None => Consent::None,
+        Some(ACCEPT_ALL) => Consent::All,
+        Some("") => Consent::Irreplaceable,
+        Some(content) => {
+            tracing::warn!(
+                content,
+                "node/accept-data-loss must be empty or contain \"all\"; treating it as empty"
+            );
+            Consent::Irreplaceable
+        }
+    })
 }
 
 /// Returns the trimmed content of `node/accept-data-loss`, or `None` if the file does not exist.
@@ -154,8 +148,8 @@ struct DataDirectory<'a> {
 
 impl DataDirectory<'_> {
     fn open_registry(&self) -> Result<ReplicaRegistry, LogError> {
-        let accepted = self.read_accepted_loss()?;
-        self.repair_metadata(accepted)?;
+        let consent = read_consent(&**self.disk)?;
+        self.run_plan(consent)?;
         let registry = match ReplicaRegistry::open(Arc::clone(self.disk)) {
             Err(error) if error.corrupt_file().is_some() => self.rebuild_registry(&error.to_string())?,
             opened => opened?,
@@ -165,10 +159,9 @@ impl DataDirectory<'_> {
         } else {
             registry.add(&[(METADATA, directory_name(PartitionKey::META, 0))])?;
         }
-        if let Some(accepted) = accepted {
-            self.salvage_partitions(&registry, accepted)?;
+        if consent > Consent::None {
             set_aside_unknown_topics(self.disk)?;
-            if accepted == AcceptedLoss::All {
+            if consent == Consent::All {
                 DiskHistory::accept_rollbacks(&**self.disk)?;
                 unclean_stop::end_unsynced_writes(&**self.disk)?;
                 unclean_stop::forget(&**self.disk)?;
@@ -181,65 +174,54 @@ impl DataDirectory<'_> {
         Ok(registry)
     }
 
-    fn repair_metadata(&self, accepted: Option<AcceptedLoss>) -> Result<(), LogError> {
-        metadata_repair::finish_rebuild(self.disk, self.node)?;
-        let registered = unless_corrupt(ReplicaRegistry::read(&**self.disk))?;
+    /// Runs the steps for the logs. The journal has been replayed.
+    fn run_plan(&self, consent: Consent) -> Result<(), LogError> {
+        let (disk, node, fsync) = (self.disk, self.node, self.sync != SyncMode::Never);
+        metadata_repair::finish_rebuild(disk, node)?;
+        let registered = unless_corrupt(ReplicaRegistry::read(&**disk))?;
         // A disk that has not learned the members of its cluster has never voted.
         if registered.is_some_and(|replicas| !replicas.contains(&METADATA))
             || self.membership.with_bootstrap(|bootstrap| bootstrap.initial_members().is_empty())
         {
             return Ok(());
         }
-        match (LostMetadata::find(self.disk, self.node, self.sync != SyncMode::Never)?, accepted) {
-            (Some(lost), None | Some(AcceptedLoss::Irreplaceable)) if lost.source == Source::Peers => {
+        let mut inspection = Inspection::of_metadata(disk, node, fsync)?;
+        // Without consent, the running node takes the steps for the replicas, so the start need not read them.
+        if consent > Consent::None {
+            inspection.add_replicas(disk, node, fsync, &mut |_, _| {})?;
+        }
+        for step in startup_plan::plan(&inspection.findings, consent) {
+            match step {
+                Step::SalvageUnlessRepaired(index) => {
+                    self.replicas.accept_loss(inspection.corrupt[index].key)
+                }
+                Step::Salvage(index) => {
+                    drop(apply_and_log(node, Salvage::plan(disk, &inspection.corrupt[index].dir)?)?)
+                }
+                Step::RepairFromPeers(_) | Step::LeaveOffline(_) => {}
+                _ => inspection
+                    .lost_metadata
+                    .take()
+                    .map_or(Ok(()), |lost| self.run_metadata_step(step, lost))?,
+            }
+        }
+        Ok(())
+    }
+
+    fn run_metadata_step(&self, step: Step, lost: LostMetadata) -> Result<(), LogError> {
+        match step {
+            Step::CopyMetadataFromPeers => {
                 lost.prepare_copy_from_peers(self.node)?;
                 set_aside_unknown_topics(self.disk)
             }
-            (Some(lost), Some(_)) if lost.source == Source::Labels => {
+            Step::RebuildMetadata => {
                 lost.begin_rebuild(self.node, self.has_authorizer)?;
                 metadata_repair::finish_rebuild(self.disk, self.node)
             }
-            // A salvaged log could allow revoked access again, and only a restore can mark its ACLs as unconfirmed.
-            (Some(lost), Some(_)) if lost.readable.may_control_access() => Err(lost.cause),
-            (_, Some(accepted))
-                if accepted == AcceptedLoss::All || self.count_cluster_nodes()? < REPLICAS_MIN =>
-            {
-                self.salvage_metadata()
-            }
-            (Some(lost), _) if lost.source == Source::Labels => Err(lost.cause),
-            // Opening the log reports any corruption.
-            _ => Ok(()),
+            Step::SalvageMetadata => apply_and_log(self.node, lost.salvage).map(drop),
+            _ if lost.source == Source::Labels => Err(lost.cause),
+            _ => self.require_metadata_log().and(Err(lost.cause)),
         }
-    }
-
-    fn read_accepted_loss(&self) -> Result<Option<AcceptedLoss>, LogError> {
-        let Some(content) = read_accept_data_loss_file(&**self.disk)? else { return Ok(None) };
-        if content == ACCEPT_ALL {
-            return Ok(Some(AcceptedLoss::All));
-        }
-        if !content.is_empty() {
-            tracing::warn!(
-                node = self.node.0,
-                content,
-                "node/accept-data-loss must be empty or contain \"all\"; treating it as empty"
-            );
-        }
-        Ok(Some(AcceptedLoss::Irreplaceable))
-    }
-
-    /// Returns the number of nodes in the cluster, according to the identity and the readable part of the
-    /// metadata log.
-    fn count_cluster_nodes(&self) -> Result<usize, LogError> {
-        let mut nodes: SortedSet<_> = self.membership.initial_members().into_keys().collect();
-        match read_metadata(self.disk) {
-            Ok(image) => {
-                nodes.extend(image.brokers.keys().copied());
-                nodes.retain(|node| !image.is_removed_from_cluster(*node));
-            }
-            Err(error) if error.corrupt_file().is_some() => {}
-            Err(error) => return Err(error),
-        }
-        Ok(nodes.len())
     }
 
     fn require_metadata_log(&self) -> Result<(), LogError> {
@@ -273,54 +255,6 @@ impl DataDirectory<'_> {
             Err(error) => Err(error),
         }
     }
-
-    /// Salvages each corrupt replica that has no peer. For the others, `partitions::remedy` prefers an intact peer.
-    fn salvage_partitions(&self, registry: &ReplicaRegistry, accepted: AcceptedLoss) -> Result<(), LogError> {
-        let image = read_metadata(self.disk)?;
-        for (key, generation) in &replicas_with_directory(&**self.disk)? | &registry.replicas() {
-            let Some(assignment) = image.assignment(key) else { continue };
-            let dir = directory_name(key, generation);
-            if assignment.member(self.node).is_none_or(|own| own.generation != generation)
-                || (accepted == AcceptedLoss::Irreplaceable
-                    && assignment.target_members().count() >= REPLICAS_MIN)
-                || self.find_corruption(&dir)?.is_none()
-            {
-                continue;
-            }
-            if assignment.replicas.len() > 1 {
-                self.replicas.accept_loss(key);
-            } else {
-                apply_and_log(self.node, Salvage::plan(self.disk, &dir)?)?;
-            }
-        }
-        Ok(())
-    }
-
-    fn salvage_metadata(&self) -> Result<(), LogError> {
-        let dir = directory_name(PartitionKey::META, 0);
-        if self.disk.list(&dir)?.is_empty() {
-            return Ok(());
-        }
-        let Some(cause) = self.find_corruption(&dir)? else { return Ok(()) };
-        let salvage = Salvage::plan(self.disk, &dir)?;
-        // Without any metadata, the node could serve none of its partitions.
-        if salvage.kept_offsets().end == Offset::ZERO {
-            return Err(cause);
-        }
-        apply_and_log(self.node, salvage).map(drop)
-    }
-
-    /// Verifies every byte of a log. A diverged one is intact, and its partition has a majority without it.
-    fn find_corruption(&self, dir: &str) -> Result<Option<LogError>, LogError> {
-        if is_marked_diverged(&**self.disk, dir)? {
-            return Ok(None);
-        }
-        let opened = PartitionLog::open_existing(Arc::clone(self.disk), dir, Arc::new(LogConfig::default()));
-        match opened.and_then(|log| log.verify_all()) {
-            Err(error) if error.corrupt_file().is_some() => Ok(Some(error)),
-            verified => verified.map(|()| None),
-        }
-    }
 }
 
 /// Marks the directories whose topics the metadata log on this disk lacks. It must be called when that log may have
@@ -337,10 +271,6 @@ pub fn set_aside_unknown_topics(disk: &Arc<dyn Disk>) -> Result<(), LogError> {
         }
     }
     Ok(())
-}
-
-fn replicas_with_directory(disk: &dyn Disk) -> Result<SortedSet<ReplicaId>, LogError> {
-    Ok(disk.list_dirs()?.iter().filter_map(|dir| parse_directory_name(dir)).collect())
 }
 
 fn missing_file_error(file: &str, reason: &str) -> LogError {

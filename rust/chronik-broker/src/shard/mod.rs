@@ -25,6 +25,8 @@ pub(crate) mod schemas;
 pub(crate) mod scrub;
 pub(crate) mod share_groups;
 mod single_task;
+mod startup_findings;
+mod startup_plan;
 pub mod stopped_directory;
 pub mod stored;
 pub(crate) mod upgrade;

@@ -1,21 +1,19 @@
-//! Finds the corrupt data of a stopped node without changing it, and predicts what its next start does with that data
-//! (see `data_directory`).
+//! Describes what the next start of a stopped node does with its corrupt data (see `startup_plan`), and which consent that
+//! needs.
 
 use std::sync::Arc;
 
-use chronik_log::{
-    Disk, LogError, PartitionLog, ReplicaRegistry, Salvage, directory_bytes, is_marked_diverged, journal,
-    read_identity, read_owner,
-};
+use chronik_log::{Disk, LogError, Salvage, is_marked_diverged, journal, read_owner};
 use chronik_metadata::{MetaImage, UNCONFIRMED_ACLS};
 use chronik_sorted::SortedSet;
-use chronik_wire::types::{NodeId, Offset, PartitionKey};
+use chronik_wire::types::PartitionKey;
 
 use crate::limits::PLAN_NAMES_MAX;
-use crate::shard::data_directory::is_replicated_elsewhere;
 use crate::shard::directory_names::directory_name;
-use crate::shard::metadata_repair::{LostMetadata, Source, unless_corrupt};
+use crate::shard::metadata_repair::{LostMetadata, unless_corrupt};
 use crate::shard::partitions::corrupt_replicas::REPLICAS_MIN;
+use crate::shard::startup_findings::{Inspection, StoredReplica, corrupt_journal, count_nodes, verified_end};
+use crate::shard::startup_plan::{self, Consent, Step};
 use crate::shard::stored::read_metadata;
 
 const REPLACE_DISK: &str = "If the node does not start, move its data directory aside and start it on an \
@@ -59,6 +57,10 @@ impl Fault {
     fn of_node(cure: Cure, plan: String) -> Fault {
         Fault { partition: None, cure, plan }
     }
+
+    fn of_replica(replica: &StoredReplica, cure: Cure, plan: String) -> Fault {
+        Fault { partition: Some((replica.topic.clone(), replica.key.partition.0)), cure, plan }
+    }
 }
 
 /// Verifies every log of the disk. `fsync` is whether its node syncs. `on_progress` receives the verified bytes and the total.
@@ -70,13 +72,8 @@ pub fn find_faults(
     fsync: bool,
     on_progress: &mut dyn FnMut(u64, u64),
 ) -> Result<Vec<Fault>, LogError> {
-    let mut faults = Vec::new();
-    let mut image = unless_corrupt(read_metadata(disk))?.unwrap_or_default();
-    let identity = unless_corrupt(read_identity(&**disk))?.flatten();
-    let mut nodes: SortedSet<NodeId> = image.brokers.keys().copied().collect();
-    nodes.extend(identity.iter().flat_map(|(_, members)| members.keys()));
-    nodes.retain(|node| !image.is_removed_from_cluster(*node));
-    let is_replaceable = nodes.len() >= REPLICAS_MIN;
+    let image = unless_corrupt(read_metadata(disk))?.unwrap_or_default();
+    let is_replaceable = count_nodes(&**disk, &image)? >= REPLICAS_MIN;
     let beyond_repair = |cause: &str| {
         Ok(vec![Fault::of_node(
             Cure::None,
@@ -86,139 +83,106 @@ pub fn find_faults(
     let Some(node) = unless_corrupt(read_owner(&**disk))?.flatten() else {
         return beyond_repair("node/identity is missing or corrupt.");
     };
-    match journal::is_replay_needed(&**disk) {
-        Ok(false) => {}
+    let journal_problem = match journal::is_replay_needed(&**disk) {
+        Ok(false) => None,
         // The logs cannot be verified while they lack the journal's records.
         Ok(true) => {
-            return Ok(vec![Fault::of_node(
-                Cure::Start,
-                "Replay the journal. The logs were not verified.".to_owned(),
-            )]);
+            let plan = "Replay the journal. The logs were not verified.".to_owned();
+            return Ok(vec![Fault::of_node(Cure::Start, plan)]);
         }
-        Err(LogError::CorruptJournal { problem }) => faults.push(match is_replicated_elsewhere(disk) {
-            Ok(true) => Fault::of_node(
-                Cure::CopyFromPeers,
-                format!("{problem}. Copy its records from the other nodes."),
-            ),
-            _ => Fault::of_node(
-                Cure::AcceptAll,
-                format!(
-                    "{problem}. Replay it up to the corruption, which may restore some of the records below."
-                ),
-            ),
-        }),
+        Err(LogError::CorruptJournal { problem }) => Some(problem),
         Err(error) => return Err(error),
-    }
+    };
     let dir = directory_name(PartitionKey::META, 0);
     if is_marked_diverged(&**disk, &dir)? {
         return beyond_repair("The metadata log differs from that of the majority.");
     }
-    match LostMetadata::find(disk, node, fsync)? {
-        // `all` would salvage the log instead, and let it vote.
-        Some(lost)
-            if lost.source == Source::Peers && faults.iter().all(|fault| fault.cure < Cure::AcceptAll) =>
-        {
-            let plan =
-                "Copy the metadata log from the other nodes. Nothing is lost if one of them is intact.";
-            faults.push(Fault::of_node(Cure::CopyFromPeers, plan.to_owned()));
-            image = Arc::new(lost.readable.with_labelled_topics(lost.labels, node));
-        }
-        Some(lost) if lost.source == Source::Labels => {
-            image = Arc::new(lost.rebuilt_image(node));
-            faults.push(Fault::of_node(Cure::AcceptLoss, describe_rebuild(&lost, &image)));
-        }
-        Some(lost)
-            if is_replaceable
-                || lost.salvage.kept_offsets().end == Offset::ZERO
-                || lost.readable.may_control_access() =>
-        {
-            return beyond_repair("The metadata log is missing or corrupt.");
-        }
-        Some(lost) => {
-            let plan = format!(
-                "Salvage the metadata log, and set aside the topics that it then lacks. {} To keep those topics, use \
-                 `chronik-server restore` instead.",
-                describe_salvage(&lost.salvage)
-            );
-            faults.push(Fault::of_node(Cure::AcceptLoss, plan));
-        }
-        None if verified_end(&**disk, &dir, fsync)?.is_none() => {
-            let plan = "Replace the corrupt entries of the metadata log with its snapshot.";
-            faults.push(Fault::of_node(Cure::Start, plan.to_owned()));
-        }
-        None => {}
+    let mut inspection = Inspection::of_metadata(disk, node, fsync)?;
+    if journal_problem.is_some() {
+        inspection.findings.journal = corrupt_journal(disk, true);
     }
-    add_partition_faults(disk, &image, node, fsync, &mut faults, on_progress)?;
+    inspection.add_replicas(disk, node, fsync, on_progress)?;
+    let plan = |consent| (consent, startup_plan::plan(&inspection.findings, consent));
+    // A salvaged metadata log would vote, so a new disk is the better remedy wherever that is possible.
+    let Some((consent, steps)) = startup_plan::required_consent(&inspection.findings)
+        .map(plan)
+        .filter(|(_, steps)| !(is_replaceable && steps.contains(&Step::SalvageMetadata)))
+    else {
+        return beyond_repair("The metadata log is missing or corrupt.");
+    };
+    let problem = journal_problem.unwrap_or_default();
+    let describe = |step| describe_step(step, consent, &inspection, &problem, disk);
+    let mut faults = steps.into_iter().map(describe).collect::<Result<Vec<_>, _>>()?;
+    if inspection.lost_metadata.is_none() && verified_end(&**disk, &dir, fsync)?.is_none() {
+        let plan = "Replace the corrupt entries of the metadata log with its snapshot.";
+        faults.push(Fault::of_node(Cure::Start, plan.to_owned()));
+    }
+    if consent == Consent::All {
+        faults.extend(inspection.intact.iter().map(|(replica, end)| {
+            let plan = format!("Acknowledged records from offset {end} on may be lost.");
+            Fault::of_replica(replica, Cure::AcceptAll, plan)
+        }));
+    }
     Ok(faults)
 }
 
-fn add_partition_faults(
+fn describe_step(
+    step: Step,
+    consent: Consent,
+    inspection: &Inspection,
+    journal_problem: &str,
     disk: &Arc<dyn Disk>,
-    image: &MetaImage,
-    node: NodeId,
-    fsync: bool,
-    faults: &mut Vec<Fault>,
-    on_progress: &mut dyn FnMut(u64, u64),
-) -> Result<(), LogError> {
-    let registry = unless_corrupt(ReplicaRegistry::read(&**disk))?;
-    let mut replicas = Vec::new();
-    for (key, topic, assignment) in image.partitions_on_node(node) {
-        let Some(member) = assignment.member(node) else { continue };
-        let dir = directory_name(key, member.generation);
-        let was_created =
-            registry.as_ref().is_none_or(|registry| registry.contains(&(key, member.generation)));
-        if was_created && !is_marked_diverged(&**disk, &dir)? {
-            replicas.push((
-                directory_bytes(&**disk, &dir).unwrap_or(0),
-                dir,
-                (topic.name.to_string(), key.partition.0),
-                assignment,
-            ));
-        }
-    }
-    let loses_journal = faults.iter().any(|fault| fault.cure == Cure::AcceptAll);
-    let (mut done, total, mut with_peers) = (0, replicas.iter().map(|(bytes, ..)| bytes).sum(), Vec::new());
-    for (bytes, dir, partition, assignment) in replicas {
-        on_progress(done, total);
-        done += bytes;
-        let (cure, plan) = match verified_end(&**disk, &dir, fsync)? {
-            Some(end) if loses_journal => {
-                (Cure::AcceptAll, format!("Acknowledged records from offset {end} on may be lost."))
-            }
-            Some(_) => continue,
-            None if assignment.replicas.len() > 1 => {
-                with_peers.push((dir, partition, assignment));
-                continue;
-            }
-            None => (
-                Cure::AcceptLoss,
-                format!("Salvage the corrupt replica. {}", describe_salvage(&Salvage::plan(disk, &dir)?)),
+) -> Result<Fault, LogError> {
+    const FROM_PEERS: &str = "Repair the corrupt replica from the others.";
+    const IF_INTACT: &str = "Nothing is lost if one of them is intact.";
+    let of_metadata = |describe: &dyn Fn(&LostMetadata) -> String| {
+        Fault::of_node(Cure::AcceptLoss, inspection.lost_metadata.as_ref().map(describe).unwrap_or_default())
+    };
+    let of_replica = |index: usize, cure, plan| Fault::of_replica(&inspection.corrupt[index], cure, plan);
+    let salvage = |index: usize| {
+        Salvage::plan(disk, &inspection.corrupt[index].dir).map(|plan| describe_salvage(&plan))
+    };
+    Ok(match step {
+        Step::CopyJournalFromPeers => Fault::of_node(
+            Cure::CopyFromPeers,
+            format!("{journal_problem}. Copy its records from the other nodes."),
+        ),
+        Step::SalvageJournal => Fault::of_node(
+            Cure::AcceptAll,
+            format!(
+                "{journal_problem}. Replay it up to the corruption, which may restore some of the records below."
             ),
-        };
-        faults.push(Fault { partition: Some(partition), cure, plan });
-    }
-    // These need no consent, but the consent that another fault needs can extend to them.
-    let needed = faults.iter().map(|fault| fault.cure).fold(Cure::CopyFromPeers, Cure::max);
-    for (dir, partition, assignment) in with_peers {
-        let is_covered = loses_journal || assignment.target_members().count() < REPLICAS_MIN;
-        let cure = if is_covered { needed } else { Cure::CopyFromPeers };
-        let mut plan = "Repair the corrupt replica from the others.".to_owned();
-        if cure.is_automatic() {
-            plan += " Nothing is lost if one of them is intact.";
-        } else {
-            plan +=
-                &format!(" If none is intact, salvage it. {}", describe_salvage(&Salvage::plan(disk, &dir)?));
+        ),
+        Step::CopyMetadataFromPeers => Fault::of_node(
+            Cure::CopyFromPeers,
+            format!("Copy the metadata log from the other nodes. {IF_INTACT}"),
+        ),
+        Step::RebuildMetadata => of_metadata(&|lost| describe_rebuild(lost, &inspection.image)),
+        Step::SalvageMetadata => of_metadata(&|lost| {
+            format!(
+                "Salvage the metadata log, and set aside the topics that it then lacks. {} To keep those topics, use \
+                 `chronik-server restore` instead.",
+                describe_salvage(&lost.salvage)
+            )
+        }),
+        Step::RepairFromPeers(index) => {
+            of_replica(index, Cure::CopyFromPeers, format!("{FROM_PEERS} {IF_INTACT}"))
         }
-        faults.push(Fault { partition: Some(partition), cure, plan });
-    }
-    Ok(())
-}
-
-/// Returns the end offset of a log, or `None` if the log is missing or corrupt.
-fn verified_end(disk: &dyn Disk, dir: &str, fsync: bool) -> Result<Option<Offset>, LogError> {
-    unless_corrupt(
-        PartitionLog::open_frozen(disk, dir, fsync).and_then(|log| log.verify_all().map(|()| log.log_end())),
-    )
+        Step::SalvageUnlessRepaired(index) => {
+            let cure = if consent == Consent::All { Cure::AcceptAll } else { Cure::AcceptLoss };
+            of_replica(
+                index,
+                cure,
+                format!("{FROM_PEERS} If none is intact, salvage it. {}", salvage(index)?),
+            )
+        }
+        Step::Salvage(index) => {
+            of_replica(index, Cure::AcceptLoss, format!("Salvage the corrupt replica. {}", salvage(index)?))
+        }
+        Step::FailOnJournal | Step::FailOnMetadata | Step::LeaveOffline(_) => {
+            unreachable!("the required consent leaves no fault")
+        }
+    })
 }
 
 /// Names what a single node keeps and loses if it rebuilds its metadata log as `image`.
