@@ -23,8 +23,8 @@ type Corruption = fn(&MemDisk);
 
 /// The first entry, the vote, the whole log, that log together with the list of replicas, and a blank state.
 const CORRUPTIONS: [Corruption; 5] = [
-    |disk| assert!(disk.flip_bit(&directory(), &segment(disk), 60, 0)),
-    |disk| assert!(disk.flip_bit(&directory(), "state", 20, 0)),
+    |disk| assert!((0..2).all(|bit| disk.flip_bit(&directory(), &segment(disk), 60, bit))),
+    |disk| assert!((0..2).all(|bit| disk.flip_bit(&directory(), "state", 20, bit))),
     |disk| disk.remove_dir(&directory()).expect("removed"),
     |disk| disk.remove_dir(&directory()).and_then(|()| disk.remove("node", "replicas")).expect("removed"),
     |disk| drop(disk.create_or_replace(&directory(), "state").expect("emptied")),
@@ -115,4 +115,42 @@ fn an_interrupted_rebuild_is_finished() {
         cluster.restart(NodeId(1));
         assert_topic_continues(&mut cluster);
     }
+}
+
+/// Flips a bit in the payload of the last entry.
+const BAD_BIT: Corruption = |disk| {
+    let (dir, name) = (directory(), segment(disk));
+    assert!(disk.flip_bit(&dir, &name, disk.file_length(&dir, &name).expect("a length") - 1, 0));
+};
+
+#[test]
+fn one_bad_entry_is_fetched_while_a_third_node_is_down() {
+    let mut cluster = start(3);
+    cluster.kill(NodeId(3));
+    corrupt(&mut cluster, 1, BAD_BIT);
+    cluster.restart(NodeId(1));
+    assert!(!is_recovering(&cluster, 1));
+    assert_topic_continues(&mut cluster);
+    assert!(cluster.leader(PartitionKey::META).is_some());
+}
+
+#[test]
+fn a_cut_log_suspends_no_other_replica() {
+    let mut cluster = TestCluster::start(5, &Options::default());
+    create_topic(&mut cluster, &[3, 4, 5]);
+    cluster.advance_ms(LONG_MS);
+    cluster.kill(NodeId(5));
+    corrupt(&mut cluster, 3, CORRUPTIONS[0]);
+    cluster.restart(NodeId(3));
+    cluster.advance_ms(LONG_MS);
+    assert!(!cluster.node(NodeId(3)).host.borrow().is_voting(PartitionKey::META));
+    assert_eq!(cluster.produce_value("t", "b"), 1);
+}
+
+#[test]
+fn the_log_is_cut_at_the_next_start_if_no_peer_has_the_entry() {
+    let mut cluster = start(3);
+    let disks = [1, 2, 3].map(|node| corrupt(&mut cluster, node, BAD_BIT));
+    (1..=3).for_each(|node| cluster.restart(NodeId(node)));
+    cluster.wait_for("the marker", |_| disks.iter().any(|disk| unclean_stop::is_metadata_cut(disk).unwrap()));
 }

@@ -3,6 +3,7 @@
 //! - `node/unsynced` exists while a node runs with durability `os`. A clean stop syncs the logs and removes it.
 //! - `node/unclean-stop` exists from the start that finds the first file, or a corrupt journal, until all replicas
 //!   vote again. It therefore survives further restarts.
+//! - `node/metadata-cut` exists from the decision to cut a corrupt metadata log until its replica votes again.
 //! - `node/page-cache` names the page cache of the last run with durability `os`, which tells a kill from a power failure.
 
 use crate::disk::{Disk, DiskError};
@@ -11,6 +12,7 @@ use crate::frozen::is_log_file_name;
 const DIR: &str = "node";
 const UNSYNCED: &str = "unsynced";
 const PAGE_CACHE: &str = "page-cache";
+const METADATA_CUT: &str = "metadata-cut";
 const UNCLEAN_STOP: &str = "unclean-stop";
 
 fn exists(disk: &dyn Disk, name: &str) -> Result<bool, DiskError> {
@@ -59,6 +61,22 @@ pub fn record(disk: &dyn Disk) -> Result<(), DiskError> {
 /// The disk fails.
 pub fn forget(disk: &dyn Disk) -> Result<(), DiskError> {
     remove(disk, UNCLEAN_STOP)
+}
+
+/// Whether the metadata log has been cut to its readable part, or must be at this start.
+///
+/// # Errors
+/// The disk fails.
+pub fn is_metadata_cut(disk: &dyn Disk) -> Result<bool, DiskError> {
+    exists(disk, METADATA_CUT)
+}
+
+/// Sets the result of [`is_metadata_cut`].
+///
+/// # Errors
+/// The disk fails.
+pub fn set_metadata_cut(disk: &dyn Disk, is_cut: bool) -> Result<(), DiskError> {
+    if is_cut { create(disk, METADATA_CUT) } else { remove(disk, METADATA_CUT) }
 }
 
 /// Records that the node will acknowledge entries without syncing them.

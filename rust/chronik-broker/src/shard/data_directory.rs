@@ -165,12 +165,14 @@ impl DataDirectory<'_> {
                 DiskHistory::accept_rollbacks(&**self.disk)?;
                 unclean_stop::end_unsynced_writes(&**self.disk)?;
                 unclean_stop::forget(&**self.disk)?;
+                unclean_stop::set_metadata_cut(&**self.disk, false)?;
                 self.membership.startup.may_lack_revocations.send_replace(true);
             }
             let (dir, name) = ACCEPT_DATA_LOSS;
             self.disk.remove(dir, name)?;
             self.disk.sync_dir(dir)?;
         }
+        self.membership.startup.set_metadata_cut(unclean_stop::is_metadata_cut(&**self.disk)?);
         Ok(registry)
     }
 
@@ -198,7 +200,7 @@ impl DataDirectory<'_> {
                 Step::Salvage(index) => {
                     drop(apply_and_log(node, Salvage::plan(disk, &inspection.corrupt[index].dir)?)?)
                 }
-                Step::RepairFromPeers(_) | Step::LeaveOffline(_) => {}
+                Step::FetchMetadataEntries | Step::RepairFromPeers(_) | Step::LeaveOffline(_) => {}
                 _ => inspection
                     .lost_metadata
                     .take()

@@ -1,8 +1,10 @@
 //! Repairs a metadata log that is corrupt or missing when its node starts. The node keeps its other replicas.
 //!
-//! - If other nodes have the log, it is set aside and cut to its readable part, and Raft sends the rest again. The disk has
-//!   then lost acknowledgements and perhaps a vote, exactly like one that was restored from an older copy. The node
-//!   therefore recovers in the same way (see `cluster::rollback_recovery`), and needs no consent.
+//! - If other nodes have the log, the replica starts with its corrupt entries and fetches them, as any replica does (see
+//!   `scrub`). It has forgotten nothing, so it votes.
+//! - If the log cannot be opened, or no peer has such an entry, the log is set aside and cut to its readable part, and Raft
+//!   sends the rest again. The replica has then lost acknowledgements and perhaps a vote, as on a disk that was restored
+//!   from an older copy. It recovers in the same way (see `cluster::rollback_recovery`), and needs no consent.
 //! - A single node rebuilds the log from its readable entries and from the labels of the replica directories (see
 //!   `partitions::labels`). That can lose changes to ACLs and users, so the operator must accept it, and then confirm
 //!   the ACLs.
@@ -12,7 +14,8 @@
 use std::sync::Arc;
 
 use chronik_log::{
-    Disk, DiskHistory, LogError, PartitionLog, Salvage, Term, is_marked_diverged, read_identity,
+    Disk, DiskHistory, LogError, PartitionLog, Salvage, Term, is_marked_diverged, read_identity, read_levels,
+    unclean_stop,
 };
 use chronik_metadata::{Controller, MetaImage, TopicLabel, UNCONFIRMED_ACLS};
 use chronik_replica::OfflineReplica;
@@ -32,6 +35,7 @@ const REBUILT_TEMPORARY: &str = "rebuilt-metadata.tmp";
 /// A metadata log that lacks entries or its vote.
 pub(crate) struct LostMetadata {
     disk: Arc<dyn Disk>,
+    fsync: bool,
     pub(crate) cause: LogError,
     pub(crate) salvage: Salvage,
     /// The result of the readable entries.
@@ -75,19 +79,31 @@ impl LostMetadata {
         let readable = unless_corrupt(read_metadata(disk))?.unwrap_or_default();
         let labels = read_labels(&**disk)?;
         let source = choose_source(&**disk, node, &readable, &labels)?;
-        Ok(Some(LostMetadata { disk: Arc::clone(disk), cause, salvage, readable, labels, source }))
+        Ok(Some(LostMetadata { disk: Arc::clone(disk), fsync, cause, salvage, readable, labels, source }))
     }
 
-    /// Cuts the log to its readable part, after recording that the node's replicas must not vote yet.
+    /// Cuts the log to its readable part, after recording that its replica must not vote yet.
     pub(crate) fn prepare_copy_from_peers(self, node: NodeId) -> Result<(), LogError> {
-        let mut history = unless_corrupt(DiskHistory::load(&*self.disk))?.unwrap_or_default();
-        history.is_recovering = true;
-        history.store(&*self.disk)?;
+        unclean_stop::set_metadata_cut(&*self.disk, true)?;
+        // Release 0.8 does not know that marker, so the whole disk counts as rolled back while it could still run.
+        if read_levels(&*self.disk)?.is_none_or(|levels| levels.required < Level::V9) {
+            let mut history = unless_corrupt(DiskHistory::load(&*self.disk))?.unwrap_or_default();
+            history.is_recovering = true;
+            history.store(&*self.disk)?;
+        }
         let copy = self.salvage.apply()?;
         tracing::warn!(node = node.0, error = %self.cause, copy,
             "the metadata log is corrupt or missing, and its files are set aside; this node copies it from the other \
-             nodes, and its replicas do not vote until they have caught up");
+             nodes, and does not vote in the metadata quorum until it has caught up");
         Ok(())
+    }
+
+    /// Whether the replica can run and fetch its corrupt entries, and has not failed to do so before.
+    pub(crate) fn can_fetch_entries(&self) -> Result<bool, LogError> {
+        let dir = directory_name(PartitionKey::META, 0);
+        Ok(!unclean_stop::is_metadata_cut(&*self.disk)?
+            && unless_corrupt(PartitionLog::open_frozen_for_replica(&*self.disk, &dir, self.fsync))?
+                .is_some())
     }
 
     /// Returns the metadata with which a single node continues.

@@ -66,6 +66,7 @@ impl Inspection {
         let Some(lost) = LostMetadata::find(disk, node, fsync)? else { return Ok(Inspection::default()) };
         let metadata = Metadata::Lost {
             source: lost.source,
+            can_fetch_entries: lost.can_fetch_entries()?,
             has_readable_entries: lost.salvage.kept_offsets().end > Offset::ZERO,
             may_control_access: lost.readable.may_control_access(),
         };

@@ -41,6 +41,8 @@ pub(crate) enum Metadata {
     Complete,
     Lost {
         source: Source,
+        /// Whether the log can be opened, so that only single entries have to be fetched.
+        can_fetch_entries: bool,
         has_readable_entries: bool,
         may_control_access: bool,
     },
@@ -61,6 +63,7 @@ pub(crate) enum Step {
     SalvageJournal,
     /// The node does not start.
     FailOnJournal,
+    FetchMetadataEntries,
     CopyMetadataFromPeers,
     RebuildMetadata,
     SalvageMetadata,
@@ -113,13 +116,18 @@ fn plan_journal(journal: Journal, consent: Consent) -> Option<Step> {
 }
 
 fn plan_metadata(findings: &Findings, consent: Consent) -> Option<Step> {
-    let Metadata::Lost { source, has_readable_entries, may_control_access } = findings.metadata else {
+    let Metadata::Lost { source, can_fetch_entries, has_readable_entries, may_control_access } =
+        findings.metadata
+    else {
         return None;
     };
     // Without any metadata, the node could serve none of its partitions. A salvaged log could allow revoked access again,
     // and only a restore can mark its ACLs as unconfirmed.
     let can_salvage = has_readable_entries && !may_control_access;
     Some(match (source, consent) {
+        (Source::Peers, Consent::None | Consent::Irreplaceable) if can_fetch_entries => {
+            Step::FetchMetadataEntries
+        }
         (Source::Peers, Consent::None | Consent::Irreplaceable) => Step::CopyMetadataFromPeers,
         (_, Consent::None) => Step::FailOnMetadata,
         (Source::Labels, _) => Step::RebuildMetadata,
@@ -135,7 +143,12 @@ mod tests {
     use super::*;
 
     fn lost(source: Source) -> Metadata {
-        Metadata::Lost { source, has_readable_entries: true, may_control_access: false }
+        Metadata::Lost {
+            source,
+            can_fetch_entries: false,
+            has_readable_entries: true,
+            may_control_access: false,
+        }
     }
 
     #[test]

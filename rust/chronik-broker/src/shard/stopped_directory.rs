@@ -153,6 +153,10 @@ fn describe_step(
                 "{journal_problem}. Replay it up to the corruption, which may restore some of the records below."
             ),
         ),
+        Step::FetchMetadataEntries => Fault::of_node(
+            Cure::CopyFromPeers,
+            format!("Copy the corrupt entries of the metadata log from the other nodes. {IF_INTACT}"),
+        ),
         Step::CopyMetadataFromPeers => Fault::of_node(
             Cure::CopyFromPeers,
             format!("Copy the metadata log from the other nodes. {IF_INTACT}"),

@@ -125,10 +125,23 @@ impl PartitionLog {
     /// Like [`open_existing`](Self::open_existing), without changing the files. `fsync` is the setting of their node, because
     /// a blank state file is corrupt only if that node syncs.
     pub fn open_frozen(disk: &dyn Disk, dir: &str, fsync: bool) -> Result<PartitionLog, LogError> {
-        let frozen = Arc::new(FrozenLog::capture(disk, dir, &Arc::default())?);
-        let config = Arc::new(LogConfig { fsync: false, ..LogConfig::default() });
-        recover(frozen, dir, config, OpenMode::Frozen { fsync })
+        recover_frozen(disk, dir, OpenMode::Frozen { fsync, is_repairable: false })
     }
+
+    /// Like [`open_frozen`](Self::open_frozen), but accepts the entries that [`open_for_replica`](Self::open_for_replica)
+    /// accepts.
+    pub fn open_frozen_for_replica(
+        disk: &dyn Disk,
+        dir: &str,
+        fsync: bool,
+    ) -> Result<PartitionLog, LogError> {
+        recover_frozen(disk, dir, OpenMode::Frozen { fsync, is_repairable: true })
+    }
+}
+
+fn recover_frozen(disk: &dyn Disk, dir: &str, mode: OpenMode) -> Result<PartitionLog, LogError> {
+    let frozen = Arc::new(FrozenLog::capture(disk, dir, &Arc::default())?);
+    recover(frozen, dir, Arc::new(LogConfig { fsync: false, ..LogConfig::default() }), mode)
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -136,7 +149,7 @@ enum OpenMode {
     MayCreate,
     Existing,
     Repairable,
-    Frozen { fsync: bool },
+    Frozen { fsync: bool, is_repairable: bool },
 }
 
 const UNREADABLE: &str = "the device cannot read it";
@@ -187,7 +200,8 @@ fn recover(
         create_lost_segments(&*disk, dir, &state, &mut names)?;
     }
     let mut recovery = Recovery::new(disk, dir, config, state)?;
-    recovery.accepts_corrupt_entries = mode == OpenMode::Repairable;
+    recovery.accepts_corrupt_entries =
+        matches!(mode, OpenMode::Repairable | OpenMode::Frozen { is_repairable: true, .. });
     recovery.load_compacted_prefix(&names)?;
     recovery.check_no_gap_at_log_start()?;
     recovery.select_current_segments(&names);
@@ -200,7 +214,7 @@ fn recover(
     // that, the disk has returned zeros for it, and the replica would forget its vote.
     let has_synced_data =
         recovery.known_synced > Index::ZERO || names.segments.iter().any(|(generation, _)| *generation > 0);
-    let is_state_synced = recovery.config.fsync || mode == OpenMode::Frozen { fsync: true };
+    let is_state_synced = recovery.config.fsync || matches!(mode, OpenMode::Frozen { fsync: true, .. });
     if must_exist && is_state_synced && state_file.is_blank() && has_synced_data {
         return Err(LogError::corrupt(
             state_path,

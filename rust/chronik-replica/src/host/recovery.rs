@@ -55,12 +55,7 @@ impl LogRecovery {
     /// Opens the log. Blocks on the disk.
     pub fn run(self) -> RecoveredLog {
         let LogRecovery { key, disk, dir, config, must_exist } = self;
-        let open = match (must_exist, key) {
-            (false, _) => PartitionLog::open,
-            // A node finds its peers, from which it could repair a log, in the metadata.
-            (true, PartitionKey::META) => PartitionLog::open_existing,
-            (true, _) => PartitionLog::open_for_replica,
-        };
+        let open = if must_exist { PartitionLog::open_for_replica } else { PartitionLog::open };
         RecoveredLog(match catch_unwind(AssertUnwindSafe(|| open(disk, &dir, config))) {
             Ok(opened) => opened.map_err(|source| ReplicaError::Log { key, source }),
             Err(panic) => Err(ReplicaError::Stopped { key, reason: panic_stop_reason(panic.as_ref()) }),

@@ -7,9 +7,10 @@
 
 use chronik_wire::types::{NodeId, PartitionKey};
 
-use super::Host;
 use super::held_messages::HeldMessages;
-use crate::config::VoteFloor;
+use super::{Host, RecoveredLog};
+use crate::config::{ReplicaSpec, VoteFloor};
+use crate::error::ReplicaError;
 use crate::replica::Replica;
 use crate::shared::DiskActivity;
 
@@ -39,6 +40,21 @@ impl Host {
         self.replicas.shared.env.is_suspended = true;
         self.replicas
             .for_each_replica(|replica, shared| replica.suspend_voting(&shared.env, &mut shared.queues));
+    }
+
+    /// Like [`Host::create_replica_with_log`], for a log that has lost entries although the rest of the disk has not.
+    ///
+    /// # Errors
+    /// The same as for [`Host::create_replica`].
+    pub fn create_suspended_replica(
+        &mut self,
+        spec: ReplicaSpec,
+        log: RecoveredLog,
+    ) -> Result<(), ReplicaError> {
+        let is_disk_suspended = std::mem::replace(&mut self.replicas.shared.env.is_suspended, true);
+        let created = self.create_replica_with_log(spec, log);
+        self.replicas.shared.env.is_suspended = is_disk_suspended;
+        created
     }
 
     /// Lets one suspended replica vote again. The caller must have checked that this is safe, usually by

@@ -5,7 +5,7 @@
 //! therefore dropped first. This is safe because Raft tolerates message loss and the sender retries.
 
 use chronik_log::Snapshot;
-use chronik_wire::types::NodeId;
+use chronik_wire::types::{NodeId, PartitionKey};
 use raft::eraftpb::{Message, MessageType};
 
 use super::Replica;
@@ -227,7 +227,9 @@ impl Replica {
     /// If entries are synced, the disk must have been rolled back, so the replica's vote is suspended.
     fn handle_lost_entries(&mut self, from: NodeId, acknowledged: u64, shared: &mut Shared) {
         let member = &self.member;
-        if shared.env.config.sync == SyncMode::Never {
+        // A metadata log that was cut is known to lack entries, which says nothing about the rest of the disk.
+        let is_cut = member.key() == PartitionKey::META && member.is_suspended();
+        if shared.env.config.sync == SyncMode::Never || is_cut {
             return member.report_lost_entries(from, acknowledged, &shared.env, &mut shared.outbox);
         }
         self.suspend_for_lost_entries(from, acknowledged, shared);

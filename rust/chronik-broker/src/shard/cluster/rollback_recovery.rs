@@ -28,6 +28,7 @@
 //! Replicas other than the metadata replica also wait until the node has caught up with the metadata.
 
 use std::rc::Rc;
+use std::sync::Arc;
 
 use chronik_log::unclean_stop;
 use chronik_metadata::MetaImage;
@@ -131,8 +132,12 @@ impl Cluster {
             (self.config.node.0, if was_rolled_back { "disk rollback" } else { "unclean stop" });
         tracing::info!(node, "recovered from the {cause}; all replicas vote again");
         self.membership.startup.set_stopped_uncleanly(false);
-        if let Err(error) = unclean_stop::forget(&**self.hosts.own_host().borrow().disk()) {
-            tracing::warn!(node, %error, "cannot remove node/unclean-stop; the next start will repeat the recovery");
+        self.membership.startup.set_metadata_cut(false);
+        let disk = Arc::clone(self.hosts.own_host().borrow().disk());
+        if let Err(error) =
+            unclean_stop::forget(&*disk).and_then(|()| unclean_stop::set_metadata_cut(&*disk, false))
+        {
+            tracing::warn!(node, %error, "cannot remove the marker of the recovery; the next start will repeat the recovery");
         }
         self.is_recovery_running.set(false);
     }

@@ -50,7 +50,11 @@ pub(crate) fn open(
         state_machine: Some(undecodable.wrap_state_machine(Box::new(state_machine))),
     };
     let log = host.prepare_log_recovery(spec.key, &spec.dir, &spec.log).require_existing().run();
-    host.create_replica_with_log(spec, log)?;
+    if membership.startup.is_metadata_cut() {
+        host.create_suspended_replica(spec, log)?;
+    } else {
+        host.create_replica_with_log(spec, log)?;
+    }
     let log_is_empty = |replica: &Replica| replica.log().last_index() == Index::ZERO;
     if !host.replica(PartitionKey::META).is_none_or(log_is_empty) {
         membership.startup.set_had_metadata();

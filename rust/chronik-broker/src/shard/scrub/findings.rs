@@ -18,7 +18,7 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use chronik_log::{LogError, ScrubFile, ScrubJob};
+use chronik_log::{LogError, ScrubFile, ScrubJob, unclean_stop};
 use chronik_replica::{Host, MemberId, Replica};
 use chronik_sorted::SortedMap;
 use chronik_wire::types::{NodeId, PartitionKey};
@@ -185,7 +185,16 @@ impl Findings {
         if is_blocked && replica.query(hosts, Replica::is_leader).await == Some(true) {
             return true;
         }
-        for holder in node.image().assignment(key).iter().flat_map(|known| &known.replicas) {
+        let image = node.image();
+        let holders = match image.assignment(key) {
+            Some(assignment) => assignment.replicas.clone(),
+            // If the controller lacks an entry, the others have dropped it too.
+            None => match node.view.with(|view| view.live_leader(key)) {
+                Some((controller, _)) => vec![controller],
+                None => node.membership.other_nodes(&image).into_iter().collect(),
+            },
+        };
+        for holder in &holders {
             if self.repairer.replica_queries.request_standing(*holder, key).await.is_err() {
                 return false;
             }
@@ -222,9 +231,14 @@ impl Findings {
         {
             return false;
         }
-        replica
-            .on_host(hosts, |host, key| host.stop_corrupt_replica(key, "a corrupt file cannot be repaired"))
-            .await;
+        let stop = |host: &mut Host, key| {
+            // Without the marker, the next start would try to fetch the entries again.
+            if key == PartitionKey::META {
+                let _ = unclean_stop::set_metadata_cut(&**host.disk(), true);
+            }
+            host.stop_corrupt_replica(key, "a corrupt file cannot be repaired");
+        };
+        replica.on_host(hosts, stop).await;
         true
     }
 

@@ -120,9 +120,9 @@ impl NodeMembership {
         access(&mut self.disk_history.lock())
     }
 
-    /// Whether this node's disk was restored from an older copy and some of its replicas do not vote yet.
+    /// Whether this node's disk or its metadata log has returned to an earlier state, and some of its replicas do not vote yet.
     pub fn is_recovering_from_rollback(&self) -> bool {
-        self.with_disk_history(|tracker| tracker.is_recovering())
+        self.with_disk_history(|tracker| tracker.is_recovering()) || self.startup.is_metadata_cut()
     }
 
     /// Whether the node has registered with the controller since it started.

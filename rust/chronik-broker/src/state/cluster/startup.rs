@@ -18,6 +18,7 @@ pub(crate) struct StartupState {
     /// Whether the metadata log on the disk had entries at startup.
     had_metadata: AtomicBool,
     stopped_uncleanly: AtomicBool,
+    is_metadata_cut: AtomicBool,
     /// Set from the operator's consent to a loss of metadata until the ACLs have been marked as unconfirmed.
     pub(crate) may_lack_revocations: watch::Sender<bool>,
 }
@@ -81,6 +82,15 @@ impl StartupState {
     /// Whether replicas are still suspended because of an unclean stop.
     pub(crate) fn has_stopped_uncleanly(&self) -> bool {
         self.stopped_uncleanly.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_metadata_cut(&self, is_cut: bool) {
+        self.is_metadata_cut.store(is_cut, Ordering::Relaxed);
+    }
+
+    /// Whether the metadata replica is still suspended because its corrupt log was cut.
+    pub(crate) fn is_metadata_cut(&self) -> bool {
+        self.is_metadata_cut.load(Ordering::Relaxed)
     }
 
     /// Records that the metadata log on the disk had entries at startup.
