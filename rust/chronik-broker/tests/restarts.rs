@@ -235,7 +235,12 @@ fn corrupt_replica_is_replaced_by_a_new_voter() {
         let leadership =
             cluster.node(NodeId(1)).broker.node().with_cluster_view(|view| view.leadership(key).cloned());
         leadership.is_some_and(|leadership| leadership.isr.len() == 3 && leadership.leader.is_some())
-            && cluster.node(node).host.borrow().replica(key).is_some()
+            && cluster
+                .node(node)
+                .host
+                .borrow()
+                .replica(key)
+                .is_some_and(|replica| replica.membership().voters.contains(&replica.member_id()))
     });
     assert_eq!(cluster.node(node).counter_values()["replicas_replaced"], 1);
     assert_eq!(cluster.fetch(node, "t", offset, 500).high_watermark, offset + 1);

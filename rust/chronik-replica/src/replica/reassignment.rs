@@ -194,11 +194,12 @@ impl Reassignment {
             let in_sync = |node| !env.is_down(node) && followers.isr.contains(node, lag_max_ms, now_ms);
             id == member.raft_id() || node_of(id).is_some_and(in_sync)
         };
-        let is_live = |id: u64| {
+        let has_responded = |id: u64| {
             let responds =
                 |node| within_ms.is_some_and(|ms| followers.isr.has_responded_within(node, ms, now_ms));
-            id == member.raft_id() || (is_in_sync(id) && node_of(id).is_some_and(responds))
+            id == member.raft_id() || node_of(id).is_some_and(responds)
         };
+        let is_live = |id: u64| is_in_sync(id) && has_responded(id);
         let is_ready_to_vote = |new: MemberId| {
             !env.is_down(new.node)
                 && has_replicated(required, new, member, followers)
@@ -230,11 +231,11 @@ impl Reassignment {
                 let kind = NewMember { is_throttled: is_throttled(new.node), is_repair };
                 adding_members.try_take(key, new.node, kind, env.board.live_nodes())
             }
-            // An additional live voter cannot cause the loss of a live majority, so a promotion relies on the
-            // ISR and does not wait for new responses.
+            // The order of the steps depends on which voters are gone, and one may have died a moment ago.
             MemberChange::Promote(new) => {
                 let promoted = raft_id(new);
                 is_ready_to_vote(new)
+                    && voters().all(|id| has_responded(id) || is_gone(id))
                     && (leaving().next().is_some() || !would_be_needed(new))
                     && members.has_majority_after(change, |id| id == promoted || is_in_sync(id))
             }
