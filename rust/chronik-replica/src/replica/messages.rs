@@ -252,9 +252,12 @@ fn check_disk_space_and_snapshot(member: &mut RaftMember, message: &Message, env
         MessageType::MsgAppend => {
             let entries = message.get_entries();
             // A member that is about to catch up may already have been promoted.
-            let is_copying = entries.last().is_some_and(|last| last.index < message.commit)
+            let is_copying = entries.first().is_some_and(|first| first.index < message.commit)
                 && !member.members().is_voter(member.raft_id());
-            if is_copying && !member.disk_budget.has_space_to_copy(data_bytes(entries), env) {
+            // The earlier messages of this turn are not on the disk yet.
+            if is_copying
+                && !member.disk_budget.has_space_to_copy(data_bytes(entries) + member.unwritten_bytes(), env)
+            {
                 return false;
             }
             let has_space = member.disk_budget.has_space_to_replicate(entries, env);

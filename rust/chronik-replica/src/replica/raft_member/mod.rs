@@ -264,6 +264,11 @@ impl RaftMember {
         Index(self.raw.raft.raft_log.last_index())
     }
 
+    /// Returns the size of the entries that Raft has accepted but not yet handed to the log.
+    pub(super) fn unwritten_bytes(&self) -> usize {
+        self.raw.raft.raft_log.unstable.entries_size
+    }
+
     /// Returns the commit index.
     pub(super) fn commit_index(&self) -> Index {
         Index(self.raw.raft.raft_log.committed)
