@@ -222,7 +222,7 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
     let (response, _) = encoded?;
     match response {
         Some(response) if connection.auth.has_failed() => Err(CloseReason::AuthenticationFailed { response }),
-        Some(response) if connection.coordinator_search.has_expired() => {
+        Some(response) if connection.coordinator_search().has_expired() => {
             Err(CloseReason::CutOff { response })
         }
         response => Ok(response),

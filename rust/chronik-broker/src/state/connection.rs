@@ -44,9 +44,8 @@ pub struct Connection {
     pub(crate) streams: Arc<BatchStreams>,
     /// The order of a forwarded batch, which follows from the client's connection to the other node.
     pub(crate) forwarded_order: Option<BatchOrder>,
-    mute: Arc<MuteState>,
+    delays: Arc<Delays>,
     is_disconnected: watch::Sender<bool>,
-    pub(crate) coordinator_search: Arc<CoordinatorSearch>,
     /// The authentication state, including the client's principal.
     pub(crate) auth: Arc<AuthenticationState>,
     /// The share sessions opened on this connection.
@@ -55,13 +54,14 @@ pub struct Connection {
 
 /// The delays of a connection's requests.
 #[derive(Debug, Default)]
-struct MuteState {
+struct Delays {
     /// The end of quota throttling.
     until_ms: AtomicU64,
     /// When an interception (a rule by which a test delays or fails requests) last released a request.
     delay_ended_ms: AtomicU64,
     /// Held by the first waiting request. The lock is fair, so requests resume in arrival order.
     wait_order: Mutex<()>,
+    coordinator_search: CoordinatorSearch,
 }
 
 /// How long a client has asked a node that is cut off for a coordinator.
@@ -103,9 +103,8 @@ impl Connection {
             write_order: Arc::default(),
             streams: Arc::default(),
             forwarded_order: None,
-            mute: Arc::default(),
+            delays: Arc::default(),
             is_disconnected: watch::Sender::new(false),
-            coordinator_search: Arc::default(),
             auth: Arc::default(),
             share_sessions: Arc::default(),
         }
@@ -119,6 +118,10 @@ impl Connection {
     /// Marks the client as authenticated as `principal` by its TLS certificate.
     pub fn with_certificate_principal(self, principal: &str) -> Connection {
         Connection { auth: Arc::new(AuthenticationState::authenticated(principal)), ..self }
+    }
+
+    pub(crate) fn coordinator_search(&self) -> &CoordinatorSearch {
+        &self.delays.coordinator_search
     }
 
     /// Whether the client has completed authentication, or needs none.
@@ -175,23 +178,23 @@ impl Connection {
 
     /// Delays this connection's requests until `until_ms`, because the client exceeded a quota.
     pub(crate) fn mute_until(&self, until_ms: u64) {
-        self.mute.until_ms.fetch_max(until_ms, Ordering::Relaxed);
+        self.delays.until_ms.fetch_max(until_ms, Ordering::Relaxed);
     }
 
     /// Whether a quota delays this connection's requests at `now_ms`.
     pub fn is_throttled(&self, now_ms: u64) -> bool {
-        now_ms < self.mute.until_ms.load(Ordering::Relaxed)
+        now_ms < self.delays.until_ms.load(Ordering::Relaxed)
     }
 
     /// Waits until the connection is no longer muted. Does not yield if it is not muted and no earlier
     /// request is waiting.
     pub(crate) async fn wait_until_unmuted(&self, runtime: &dyn Runtime) {
-        if self.mute.until_ms.load(Ordering::Relaxed) == 0 {
+        if self.delays.until_ms.load(Ordering::Relaxed) == 0 {
             // The connection was never muted, so there is no waiting request that this one could overtake.
             return;
         }
-        let _guard = self.mute.wait_order.lock().await;
-        let until_ms = self.mute.until_ms.load(Ordering::Relaxed);
+        let _guard = self.delays.wait_order.lock().await;
+        let until_ms = self.delays.until_ms.load(Ordering::Relaxed);
         if runtime.now_ms() < until_ms {
             runtime.sleep_until(until_ms).await;
         }
@@ -205,13 +208,13 @@ impl Connection {
 
     /// Records that an interception has released a request of this connection.
     pub(crate) fn end_delay(&self, now_ms: u64) {
-        self.mute.delay_ended_ms.store(now_ms, Ordering::Relaxed);
+        self.delays.delay_ended_ms.store(now_ms, Ordering::Relaxed);
     }
 
     /// Returns the time of the last [`Connection::end_delay`], or 0. The timeouts of the Produce requests that
     /// waited behind a delayed one start then.
     pub(crate) fn delay_ended_ms(&self) -> u64 {
-        self.mute.delay_ended_ms.load(Ordering::Relaxed)
+        self.delays.delay_ended_ms.load(Ordering::Relaxed)
     }
 }
 

@@ -89,7 +89,7 @@ async fn find_coordinator(context: &Context, key_type: i8, key: String) -> Coord
         && context.can_move()
         && context.connection.is_client()
         && context.broker.node.view.with(|view| view.live_leader(PartitionKey::META)).is_none();
-    context.connection.coordinator_search.record(
+    context.connection.coordinator_search().record(
         is_cut_off,
         context.arrived_ms,
         context.broker.runtime.now_ms(),
