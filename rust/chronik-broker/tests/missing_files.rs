@@ -317,12 +317,16 @@ fn a_lost_closed_segment_is_fetched_without_replacing_the_replica() {
     let ((mut cluster, key), node) = (cluster_with_small_segments(3), NodeId(3));
     send_values(&mut cluster, 30);
     cluster.advance_ms(10_000);
+    cluster.node(node).host.borrow_mut().write_index_files(|| true);
     cluster.kill(node);
     let (disk, dir) = (cluster.stopped_disk(node).clone(), replica_directory(key));
     let name = segment_file_names(&disk, key).remove(1);
     let length = disk.file_length(&dir, &name);
     disk.remove(&dir, &name).expect("removed");
     cluster.restart(node);
+    cluster.advance_ms(1_000);
+    // The harness verifies no files in the background, so a read has to find the loss.
+    (0..30).for_each(|offset| drop(cluster.fetch(node, "t", offset, 0)));
     cluster.wait_for("the repair", |_| disk.file_length(&dir, &name) == length);
     assert_eq!(
         cluster.node(node).host.borrow().replica(key).map(|replica| replica.member_id().generation),

@@ -389,7 +389,7 @@ mod tests {
     }
 
     #[test]
-    fn flipped_bit_is_an_error_without_fallback_to_the_older_slot() {
+    fn two_flipped_bits_are_an_error_without_fallback_to_the_older_slot() {
         let disk = MemDisk::new();
         let mut file = create_state_file(&disk);
         for term in 1..3 {
@@ -397,9 +397,11 @@ mod tests {
             file.prepare_sync().unwrap().sync().unwrap();
         }
         for byte in 0..SLOT_BYTES as u64 {
-            assert!(disk.flip_bit("p", STATE_FILE, SLOT_STRIDE_BYTES + byte, 3));
+            let flip =
+                || assert!((3..5).all(|bit| disk.flip_bit("p", STATE_FILE, SLOT_STRIDE_BYTES + byte, bit)));
+            flip();
             assert!(matches!(reopen(&disk), Err(LogError::Corrupt { .. })), "byte {byte}");
-            disk.flip_bit("p", STATE_FILE, SLOT_STRIDE_BYTES + byte, 3);
+            flip();
         }
         assert_eq!(reopen(&disk).unwrap(), state_with_term(2));
     }

@@ -45,12 +45,12 @@ fn a_full_partition_rejects_new_producers_and_evicts_only_idle_ones() {
     let newcomer = |world: &mut World| world.produce(1, idempotent_batch(5_000, 0, 0, "x"));
     assert_eq!(newcomer(&mut world), Err(AppendError::TooManyProducers(KEY, count)));
     check_at(&mut world, 1);
-    check_at(&mut world, 6);
+    check_at(&mut world, 16);
     assert_eq!(producer_counts(&mut world), [count; 3]);
     assert_eq!(world.produce(1, idempotent_batch(0, 0, 0, "x")).unwrap().base_offset, Offset(0));
 
     world.produce(1, idempotent_batch(1, 0, 1, "x")).unwrap();
-    check_at(&mut world, 7);
+    check_at(&mut world, 17);
     assert_eq!(producer_counts(&mut world), [1; 3]);
     newcomer(&mut world).unwrap();
     let config = world.host(1).config();

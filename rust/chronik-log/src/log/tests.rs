@@ -328,10 +328,13 @@ fn flipped_bit_in_synced_data_is_an_error_and_never_truncated() {
             if name == "state" && is_padding {
                 continue;
             }
-            assert!(disk.flip_bit(DIR, &name, byte, 2));
+            // One wrong bit in the state file is corrected.
+            let bits = if name == "state" { 2..4 } else { 2..3 };
+            let flip = || assert!(bits.clone().all(|bit| disk.flip_bit(DIR, &name, byte, bit)));
+            flip();
             let opened = open(&disk);
             assert!(matches!(opened, Err(LogError::Corrupt { .. })), "{name} byte {byte}: {opened:?}");
-            assert!(disk.flip_bit(DIR, &name, byte, 2));
+            flip();
         }
     }
     assert_eq!(open(&disk).unwrap().last_index(), Index(30));

@@ -329,4 +329,8 @@ impl Disk for MemDisk {
         let quota = self.shared.device.quota_bytes.load(Ordering::Relaxed);
         Ok((quota != u64::MAX).then(|| quota.saturating_sub(self.used_bytes())))
     }
+
+    fn volume_bytes(&self) -> Result<Option<u64>, DiskError> {
+        Ok(Some(self.shared.device.quota_bytes.load(Ordering::Relaxed)).filter(|quota| *quota != u64::MAX))
+    }
 }
