@@ -33,6 +33,7 @@ mod read_consistency;
 pub mod removal;
 mod reply;
 mod resolve;
+mod retention_pause;
 mod schema_validation;
 mod shared_map;
 mod size;

@@ -29,7 +29,7 @@ impl Survivors {
     ) -> Result<String, RecoveryError> {
         let copies = self.plan_copies(&**disk, false)?;
         self.copy_all(&copies, &**disk, progress)?;
-        found_cluster(disk, &self.inventory, cluster, self.report(), progress)
+        found_cluster(disk, &self.inventory, cluster, None, self.report(), progress)
     }
 
     /// Like [`restore`](Self::restore), but `disk` is that of the first survivor, whose journal must be replayed.
@@ -51,7 +51,7 @@ impl Survivors {
         recovery_marker::write(&**disk, &report)?;
         lock_out_earlier_releases(disk, cluster)?;
         self.copy_all(&copies, &**disk, progress)?;
-        found_cluster(disk, &self.inventory, cluster, report, progress)
+        found_cluster(disk, &self.inventory, cluster, None, report, progress)
     }
 
     /// Checks that the first survivor can become the new cluster.

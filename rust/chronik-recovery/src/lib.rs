@@ -33,5 +33,5 @@ pub use error::RecoveryError;
 pub use inventory::{Condition, Inventory, PartitionData};
 pub use new_cluster::NewCluster;
 pub use progress::Progress;
-pub use restore::{begin_restore, restore, verify_backup};
+pub use restore::{begin_restore, reject_backup_loss, restore, verify_backup};
 pub use survivors::{Source, Survivors};

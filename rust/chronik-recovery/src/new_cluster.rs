@@ -53,11 +53,12 @@ pub struct NewCluster {
 }
 
 /// Makes `disk`, whose intact logs `inventory` lists, the only member of a new cluster. Returns `report` with the
-/// changes that this took.
+/// changes that this took. Nothing ages between `backup_ms`, or else the time of the newest record, and now.
 pub(crate) fn found_cluster(
     disk: &Arc<dyn Disk>,
     inventory: &Inventory,
     cluster: &NewCluster,
+    backup_ms: Option<i64>,
     report: String,
     progress: &Progress,
 ) -> Result<String, RecoveryError> {
@@ -69,12 +70,13 @@ pub(crate) fn found_cluster(
         commits: PreparedCommits::default(),
         ends: SortedMap::new(),
         groups: SortedSet::new(),
+        newest_record_ms: None,
         report,
     };
     recovery.recover_partitions(progress)?;
     recovery.report_remaining_groups();
     recovery.keep_unused_replicas()?;
-    recovery.replace_metadata_and_identity()?;
+    recovery.replace_metadata_and_identity(backup_ms.or(recovery.newest_record_ms))?;
     // The surviving metadata may be older than some topics.
     chronik_broker::set_aside_unknown_topics(disk)?;
     recovery_marker::finish(&**disk, &recovery.report)?;
@@ -114,6 +116,8 @@ struct Recovery<'a> {
     ends: SortedMap<PartitionKey, Offset>,
     /// The groups that have committed offsets.
     groups: SortedSet<Arc<str>>,
+    /// The largest timestamp of the partitions that are done, unless it lies in the future.
+    newest_record_ms: Option<i64>,
     report: String,
 }
 
@@ -159,6 +163,9 @@ impl Recovery<'_> {
         machine: Option<Box<dyn StateMachine>>,
     ) -> Result<OfflineReplica, LogError> {
         let log = PartitionLog::open(Arc::clone(self.disk), &partition.directory(), log_config(true))?;
+        let newest_ms = log.find_batch_with_max_timestamp(log.log_end())?.map(|batch| batch.max_timestamp);
+        self.newest_record_ms =
+            self.newest_record_ms.max(newest_ms.filter(|ms| (0..=self.cluster.now_ms).contains(ms)));
         let term = new_term(self.inventory, &log, partition.assignment().first_term());
         let mut replica = OfflineReplica::open(log, &partition.assignment().initial_members, machine, term)?;
         self.report += &self.commits.end_open_transactions(partition, &mut replica, self.cluster.now_ms)?;
@@ -247,7 +254,7 @@ impl Recovery<'_> {
         records
     }
 
-    fn replace_metadata_and_identity(&mut self) -> Result<(), LogError> {
+    fn replace_metadata_and_identity(&mut self, stopped_ms: Option<i64>) -> Result<(), LogError> {
         let (disk, node) = (self.disk, self.cluster.node);
         let NewCluster { cluster_id, directory, .. } = self.cluster;
         let replicas =
@@ -255,6 +262,7 @@ impl Recovery<'_> {
         let generations: SortedMap<_, _> = replicas.chain([(PartitionKey::META, 0)]).collect();
         let mut image =
             self.inventory.image.for_new_cluster(cluster_id, node, *directory, |key| generations[&key]);
+        image.add_retention_pause(stopped_ms.unwrap_or(self.cluster.now_ms)..self.cluster.now_ms);
         if image.may_control_access() {
             image.mark_acls_unconfirmed();
             self.report +=

@@ -35,7 +35,7 @@ pub fn begin_restore(disk: &dyn Disk) -> Result<(), RecoveryError> {
 /// Restores a backup to `disk`, after [`begin_restore`]. Returns the report for the operator.
 ///
 /// # Errors
-/// The backup is truncated or corrupt, it lacks a partition and `accept_loss` is not set, or the disk fails.
+/// The backup is truncated or corrupt, it is incomplete or not current and `accept_loss` is not set, or the disk fails.
 pub fn restore(
     mut backup: BackupReader<impl Read>,
     disk: &Arc<dyn Disk>,
@@ -58,11 +58,26 @@ pub fn restore(
     extract(&mut backup, next, &**disk, target, progress)?;
     inventory.verify(&**disk, progress)?;
     inventory.reject_corruption()?;
-    if !accept_loss {
-        inventory.reject_incomplete("use another backup")?;
-    }
     let warning = backup.header().warning.clone().or_else(|| inventory.backup_warning());
-    found_cluster(disk, &inventory, cluster, inventory.report(warning), progress)
+    if !accept_loss {
+        reject_backup_loss(warning.as_deref())?;
+    }
+    found_cluster(
+        disk,
+        &inventory,
+        cluster,
+        Some(backup.header().instant_ms),
+        inventory.report(warning),
+        progress,
+    )
+}
+
+/// Decides, for a restore and for its dry run, whether a backup with this warning needs the operator's consent.
+///
+/// # Errors
+/// It does.
+pub fn reject_backup_loss(warning: Option<&str>) -> Result<(), RecoveryError> {
+    warning.map_or(Ok(()), |warning| Err(RecoveryError::BackupLoss(warning.to_owned())))
 }
 
 /// Reads a backup without storing it. Returns a warning unless it is complete and current.

@@ -52,7 +52,7 @@ impl PartitionLog {
         let retention_ms = retention_ms.filter(|age_ms| self.config.can_reach_age(*age_ms, now_ms));
         let mut size_bytes: u64 = self.readable_segments().map(|segment| segment.size_bytes).sum();
         let expired_before_ms =
-            retention_ms.map_or(i64::MIN, |age_ms| now_ms.saturating_sub_unsigned(age_ms));
+            retention_ms.map_or(i64::MIN, |age_ms| self.config.expired_before_ms(age_ms, now_ms));
         let mut candidate = log_start;
         for segment in self.readable_segments() {
             if segment.end_offset > up_to {

@@ -41,6 +41,7 @@ static CHRONIK: &[ConfigKey] = &[
         .needs_level(Level::V4)
         .implemented(),
     boolean("chronik.acls.unconfirmed", "false").cluster_wide().needs_level(Level::V9).implemented(),
+    string("chronik.retention.pause", "").cluster_wide().needs_level(Level::V9).implemented(),
     long("chronik.dead.node.timeout.ms", "900000")
         .at_least(1_000)
         .cluster_wide()

@@ -256,6 +256,11 @@ static BROKERS: &[(&str, &str)] = &[
          not set `racks`.",
     ),
     (
+        "chronik.retention.pause",
+        "The period that does not count toward the age of records, as `FROM..TO` in milliseconds since 1970. A \
+         [restore](../operating/restore.md#retention) sets it.",
+    ),
+    (
         "chronik.acls.unconfirmed",
         "Whether only super users have access. A repair or a restore sets it, and you unset it to \
          [confirm the ACLs](../operating/restore.md#confirm-the-acls).",

@@ -9,7 +9,8 @@ use chronik_admin::format;
 use chronik_log::{ReadOnlyDisk, recovery_marker};
 use chronik_node::offline::{LockedDirectory, mark_for_restore};
 use chronik_recovery::{
-    BackupReader, NewCluster, RecoveryError, Survivors, begin_restore, restore, verify_backup,
+    BackupReader, NewCluster, RecoveryError, Survivors, begin_restore, reject_backup_loss, restore,
+    verify_backup,
 };
 
 use super::common::{CommandResult, STANDARD_STREAM, describe_backup, new_cluster, print_outcome};
@@ -72,14 +73,12 @@ fn reject_losses(survivors: &Survivors) -> CommandResult {
 fn check_backup(path: &Path, accept_loss: bool) -> CommandResult {
     let backup = open_backup(path)?;
     let description = describe_backup(backup.header());
-    let Some(warning) = with_progress(|progress| verify_backup(backup, progress))? else {
-        return Ok(output::write_stdout(&format!("The backup of {description} is intact.\n"))?);
-    };
-    output::write_stdout(&format!("The backup of {description} is readable.\n{warning}\n"))?;
-    if accept_loss {
-        return Ok(());
+    let warning = with_progress(|progress| verify_backup(backup, progress))?;
+    if !accept_loss {
+        reject_backup_loss(warning.as_deref())?;
     }
-    Err(format!("the backup is incomplete or not current; use another backup, or pass {ACCEPT_LOSS}").into())
+    let condition = warning.map_or("intact.".to_owned(), |warning| format!("readable.\n{warning}"));
+    Ok(output::write_stdout(&format!("The backup of {description} is {condition}\n"))?)
 }
 
 fn check_directories(sources: &[PathBuf], accept_loss: bool) -> CommandResult {

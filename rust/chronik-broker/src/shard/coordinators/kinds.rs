@@ -74,7 +74,8 @@ impl CoordinatorKind for Groups {
         let configured = GroupsConfig::from_image(image, config.node, &config.broker_config);
         // Monitors that were written for earlier releases cannot decode a record with a topic id.
         let stores_topic_ids = Release::from_config(&config.broker_config) >= Release(4, 1);
-        GroupsConfig { ages_from_ms: config.ages_from_ms, stores_topic_ids, ..configured }
+        let ages_from_ms = config.ages_from_ms.max(image.retention_pause().map(|pause| pause.end));
+        GroupsConfig { ages_from_ms, stores_topic_ids, ..configured }
     }
 
     fn error_reply(request: &GroupRequest, error_code: ErrorCode) -> GroupReply {

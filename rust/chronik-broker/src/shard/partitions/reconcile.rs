@@ -368,6 +368,7 @@ impl Partitions {
         let config = image.effective_topic_config(topic, node_config.node, &node_config.broker_config);
         let settings = topic_settings(&config, &node_config.settings(image));
         let mut log = log_config(&config, node_config.ages_from_ms);
+        log.retention_pause = image.retention_pause();
         log.is_retention_on_request = node_config.is_default_retention_on_request
             && image
                 .resolve_topic_config(topic, "retention.ms", node_config.node, &node_config.broker_config)
