@@ -36,7 +36,7 @@ use crate::shard::partitions::metadata_replica;
 use crate::shard::response_memory;
 use crate::shard::schemas::client::RegistryClient;
 use crate::shard::scrub::pass::start_scrubbing;
-use crate::shard::{data_directory, upgrade};
+use crate::shard::{data_directory, losses, upgrade};
 use crate::state::connection::{Connection, RequestClass};
 use crate::state::fences::requester::Requester;
 use crate::state::hosts::Hosts;
@@ -131,6 +131,13 @@ impl Broker {
                 Rc::clone(&self.parts.peers),
                 Rc::clone(&self.parts.replica_queries),
             );
+            runtime
+                .spawn(Box::pin(losses::record_local_losses_forever(context.clone(), Rc::clone(controller))));
+            runtime.spawn(Box::pin(losses::abort_abandoned_transactions_forever(
+                context.clone(),
+                Rc::clone(controller),
+                Rc::clone(&self.parts.replica_queries),
+            )));
             let registration = Registration::new(context, Rc::clone(cluster), Rc::clone(controller));
             runtime.spawn(Box::pin(Rc::clone(&registration).register_with_retries()));
             runtime.spawn(Box::pin(readiness::track_catch_up(Rc::clone(&self.parts))));

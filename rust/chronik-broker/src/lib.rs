@@ -33,7 +33,7 @@ pub use shard::admin::topics::CreateTopicResults;
 pub use shard::cluster::levels::RaiseError;
 pub use shard::cluster::lost_disk::{lost_disk_warning, survives_lost_disk};
 pub use shard::cluster::removal::{RemovalError, RemovalProgress};
-pub use shard::coordinators::local::{AbortingTransaction, LocalCoordinator};
+pub use shard::coordinators::local::{LocalCoordinator, UnfinishedTransaction};
 pub use shard::data_directory::{
     ACCEPT_ALL, ACCEPT_DATA_LOSS, DiskUser, check_identity_or_prepare_new_disk, replay_journal,
     set_aside_unknown_topics,

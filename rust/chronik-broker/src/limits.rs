@@ -440,3 +440,12 @@ pub const BACKUP_PARTITIONS_MAX: usize = 8_192;
 pub const BACKUP_READ_BYTES_MAX: usize = 1 << 20;
 /// Interval at which a node checks whether a backup keeps deleted files without reading, in milliseconds.
 pub(crate) const BACKUP_STALL_CHECK_MS: u64 = 5_000;
+
+/// Maximum number of records in one batch with which a coordinator adjusts to a loss.
+pub const LOSS_RECORDS_PER_BATCH_MAX: usize = 100;
+/// How long an unclean election waits for the coordinators to adjust. One that is offline does so when it returns.
+pub const LOSS_SETTLE_WAIT_MS: u64 = 1_000;
+/// How often a node of a cluster that has lost records looks for transactions that no coordinator will end.
+pub const ABANDONED_TRANSACTIONS_CHECK_MS: u64 = 2_000;
+/// Maximum number of open transactions about which one request asks a coordinator.
+pub const TRANSACTIONS_PER_QUERY_MAX: usize = 1_000;

@@ -20,7 +20,7 @@ use chronik_wire::messages::offset_fetch::{
 use chronik_wire::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment};
 use chronik_wire::types::{NodeId, PartitionKey, TopicId};
 
-const GROUP: &str = "readers";
+pub(crate) const GROUP: &str = "readers";
 const JOIN_VERSION: i16 = 5;
 const COMMIT_VERSION: i16 = 8;
 const OFFSET_FETCH_VERSION: i16 = 8;
@@ -127,7 +127,7 @@ impl TestCluster {
     }
 
     /// Commits an offset for partition 0 as `member`, or as a standalone consumer if it is `None`.
-    fn commit_offset(
+    pub(crate) fn commit_offset(
         &mut self,
         node: NodeId,
         member: Option<&(String, i32)>,
@@ -155,7 +155,12 @@ impl TestCluster {
     }
 
     /// Returns the group-level error code and the committed offset of a partition, or -1 if there is none.
-    fn fetch_committed_offset(&mut self, node: NodeId, topic: &str, partition: i32) -> (ErrorCode, i64) {
+    pub(crate) fn fetch_committed_offset(
+        &mut self,
+        node: NodeId,
+        topic: &str,
+        partition: i32,
+    ) -> (ErrorCode, i64) {
         let request = OffsetFetchRequest {
             groups: vec![OffsetFetchRequestGroup {
                 group_id: GROUP.to_owned(),

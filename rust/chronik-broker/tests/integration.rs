@@ -31,6 +31,7 @@ mod late_requests;
 mod leader_acks;
 mod levels;
 mod log_lifecycle;
+mod losses;
 mod metadata;
 mod metadata_repair;
 mod missing_files;

@@ -109,6 +109,7 @@ fn node_messages() -> Vec<NodeMessage> {
         },
         Superseded { call_id, time },
         Unproven { call_id, time },
+        TransactionsRequest { call_id, coordinator: KEY, open: vec![(KEY, 7)] },
     ]
 }
 

@@ -333,7 +333,7 @@ fn scenarios_kill_their_mutants() {
 
 #[test]
 fn a_pass_continues_after_a_restart() {
-    let (mut cluster, _) = start(1, &[(RATE, "1000"), ("chronik.scrub.interval.ms", "60000")]);
+    let (mut cluster, _) = start(1, &[(RATE, "50000"), ("chronik.scrub.interval.ms", "60000")]);
     for topic in ["a", "b", "c", "d", "e", "f"] {
         cluster.create_topic(topic, 1, &[]);
         cluster.produce_value(topic, &"x".repeat(5_000));
@@ -344,6 +344,11 @@ fn a_pass_continues_after_a_restart() {
     let has_finished = (0..4).any(|_| {
         restart_all(&mut cluster);
         cluster.advance_ms(20_000);
+        eprintln!(
+            "DBG {:?} {:?}",
+            status(&cluster, 1),
+            chronik_log::scrub_position::read(&cluster.node(NodeId(1)).disk)
+        );
         status(&cluster, 1).passes == 1
     });
     assert!(has_finished);

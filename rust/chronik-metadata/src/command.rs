@@ -150,6 +150,15 @@ pub enum Action {
     },
     /// Rebuilds partitions that have lost their majority, each from one replica.
     ElectUnclean(ElectUnclean),
+    /// Records that partitions lose their records from these offsets on.
+    RecordLoss {
+        ends: crate::losses::LogEnds,
+    },
+    /// Records that the coordinator of a partition has adjusted to the first `count` losses.
+    SettleLosses {
+        coordinator: chronik_wire::types::PartitionKey,
+        count: u64,
+    },
     /// Adds partitions to existing topics.
     CreatePartitions(CreatePartitions),
     /// Alters client quotas. The changes to one entity are atomic.
@@ -207,7 +216,10 @@ impl Action {
             | Action::AlterScramCredentials(_)
             | Action::CreateDelegationToken(_)
             | Action::ExpireDelegationToken { .. } => Level::V1,
-            Action::StartDeletions(_) | Action::CompleteDeletions { .. } => Level::V9,
+            Action::StartDeletions(_)
+            | Action::CompleteDeletions { .. }
+            | Action::RecordLoss { .. }
+            | Action::SettleLosses { .. } => Level::V9,
             Action::DeclarePolicy(_) => Level::V7,
             Action::ElectUnclean(_) => Level::V4,
             Action::CancelRemoval { .. } => Level::V2,
@@ -305,6 +317,11 @@ impl Coded for Action {
                 out.push(30);
                 elect.put(out);
             }
+            Action::RecordLoss { ends } => {
+                out.push(34);
+                ends.put(out);
+            }
+            Action::SettleLosses { coordinator, count } => (35_u8, (*coordinator, *count)).put(out),
             Action::DeclarePolicy(declaration) => {
                 out.push(31);
                 declaration.put(out);
@@ -362,6 +379,8 @@ impl Coded for Action {
             31 => Action::DeclarePolicy(Coded::get(from)?),
             32 => Action::StartDeletions(Coded::get(from)?),
             33 => Action::CompleteDeletions { topics: Coded::get(from)? },
+            34 => Action::RecordLoss { ends: Coded::get(from)? },
+            35 => Action::SettleLosses { coordinator: Coded::get(from)?, count: Coded::get(from)? },
             value => return Err(DecodeError::unknown("action", value)),
         })
     }

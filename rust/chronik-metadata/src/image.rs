@@ -81,6 +81,7 @@ pub struct MetaImage {
     by_id: SharedMap<TopicId, Arc<Topic>>,
     /// The deleted topics whose names cannot be used yet, by name.
     pub deletions: Arc<SortedMap<String, PendingDeletion>>,
+    pub losses: Arc<crate::losses::Losses>,
     broker_configs: Arc<SortedMap<Option<NodeId>, SortedMap<String, String>>>,
     group_configs: Arc<SortedMap<String, SortedMap<String, String>>>,
     /// The members of the metadata Raft group by node, including tombstones of removed brokers.
@@ -113,6 +114,7 @@ impl Default for MetaImage {
             by_name: SharedMap::default(),
             by_id: SharedMap::default(),
             deletions: Arc::default(),
+            losses: Arc::default(),
             broker_configs: Arc::default(),
             group_configs: Arc::default(),
             quorum: Arc::default(),

@@ -93,6 +93,8 @@ pub const PRODUCER_ID_BLOCK: i32 = 1_000;
 
 /// The number of producer ids that a recovered cluster skips, because the lost cluster may have assigned them.
 pub(crate) const LOST_PRODUCER_IDS_MAX: i64 = 1_000_000_000;
+/// Maximum number of losses that wait for coordinators. Further ones are merged.
+pub(crate) const LOSSES_PENDING_MAX: usize = 64;
 
 /// Disk space that a removal or continuous balancing leaves free on a node that receives replicas.
 pub const RECEIVER_FREE_BYTES_MIN: u64 = 128 << 20;

@@ -21,6 +21,7 @@ use crate::command::{
 use crate::deletion::PendingDeletion;
 use crate::image::{MetaImage, Topic};
 use crate::limits;
+use crate::losses::Losses;
 use crate::policy::ClusterPolicy;
 use crate::quorum::QuorumMember;
 use crate::reply::CommandReply;
@@ -42,6 +43,8 @@ const SNAPSHOT_VERSION_WITH_ELECTIONS: u8 = 11;
 const SNAPSHOT_VERSION_WITH_POLICY: u8 = 12;
 /// The version that appends the pending deletions of topics, which exist from cluster level 9 on.
 const SNAPSHOT_VERSION_WITH_DELETIONS: u8 = 13;
+/// The version that appends the accepted losses, which exist from cluster level 9 on.
+const SNAPSHOT_VERSION_WITH_LOSSES: u8 = 14;
 
 /// Advertised addresses by broker and listener name.
 type Listeners = SortedMap<NodeId, SortedMap<String, Endpoint>>;
@@ -55,6 +58,7 @@ pub(crate) fn encode(image: &MetaImage, cursor: u64, replies: Vec<(CommandId, Co
     let (listeners, credentials) = (image.listeners(), &*image.scram_credentials);
     let elections = collect_elections(image);
     let version = match (listeners.is_empty(), credentials.is_empty()) {
+        _ if image.losses.count > 0 => SNAPSHOT_VERSION_WITH_LOSSES,
         _ if !image.deletions.is_empty() => SNAPSHOT_VERSION_WITH_DELETIONS,
         _ if *image.policy != ClusterPolicy::default() => SNAPSHOT_VERSION_WITH_POLICY,
         _ if !elections.is_empty() => SNAPSHOT_VERSION_WITH_ELECTIONS,
@@ -86,6 +90,9 @@ pub(crate) fn encode(image: &MetaImage, cursor: u64, replies: Vec<(CommandId, Co
     }
     if version >= SNAPSHOT_VERSION_WITH_DELETIONS {
         image.deletions.put(&mut out);
+    }
+    if version >= SNAPSHOT_VERSION_WITH_LOSSES {
+        image.losses.put(&mut out);
     }
     out
 }
@@ -166,7 +173,22 @@ pub(crate) fn decode(bytes: &Bytes) -> Result<DecodedSnapshot, DecodeError> {
     let (mut listeners, mut credentials, mut tokens) = (Listeners::new(), Credentials::new(), Tokens::new());
     let (mut level_2, mut policy) = (None, ClusterPolicy::default());
     let mut deletions = SortedMap::<String, PendingDeletion>::new();
+    let mut losses = Losses::default();
     match version {
+        SNAPSHOT_VERSION_WITH_LOSSES => {
+            let (fields, elections): (Level2Fields, UncleanElections);
+            (
+                (((((((stored, listeners), credentials), tokens), fields), elections), policy), deletions),
+                losses,
+            ) = coded::decode_versioned(bytes, version, label, bytes_max)?;
+            if losses.count == 0 {
+                return Err(DecodeError::inconsistent("the number of losses is 0"));
+            }
+            if !elections.is_empty() {
+                restore_elections(&mut stored.topics, elections)?;
+            }
+            level_2 = Some(fields);
+        }
         SNAPSHOT_VERSION_WITH_DELETIONS => {
             let (fields, elections): (Level2Fields, UncleanElections);
             (((((((stored, listeners), credentials), tokens), fields), elections), policy), deletions) =
@@ -236,6 +258,7 @@ pub(crate) fn decode(bytes: &Bytes) -> Result<DecodedSnapshot, DecodeError> {
         image.set_listeners(node, endpoints);
     }
     image.deletions = Arc::new(deletions);
+    image.losses = Arc::new(losses);
     image.policy = Arc::new(policy);
     image.scram_credentials = Arc::new(credentials);
     image.delegation_tokens = Arc::new(tokens);

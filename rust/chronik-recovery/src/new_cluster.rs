@@ -197,7 +197,7 @@ impl Recovery<'_> {
             }
             Some(InternalTopic::TransactionState) => {
                 let (machine, state) = offline_coordinator::<TransactionsState>(partition.key);
-                (self.open(partition, Some(machine))?, state.read().tombstones())
+                (self.open(partition, Some(machine))?, state.read().tombstones(|_| true))
             }
         };
         for chunk in records.chunks(limits::BATCH_RECORDS_MAX) {

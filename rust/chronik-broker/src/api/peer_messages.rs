@@ -7,6 +7,7 @@ use chronik_wire::types::NodeId;
 use crate::api::parts::BrokerParts;
 use crate::limits;
 use crate::shard::internal_rpc::replica_survey::SurveySubject;
+use crate::shard::losses;
 use crate::state::internal_rpc::calls::CallResponse;
 use crate::state::internal_rpc::message::NodeMessage;
 
@@ -88,6 +89,14 @@ pub(crate) fn dispatch_node_message(broker: &Rc<BrokerParts>, from: NodeId, mess
         }
         NodeMessage::EmptyEntryRequest { call_id, partition } => {
             runtime.spawn(Box::pin(Rc::clone(replica_queries).serve_empty_entry(from, call_id, partition)));
+        }
+        NodeMessage::TransactionsRequest { call_id, coordinator, open } => {
+            runtime.spawn(Box::pin(losses::serve_unfinished(
+                node.clone(),
+                (from, call_id),
+                coordinator,
+                open,
+            )));
         }
         NodeMessage::ClockRequest { call_id } => {
             let reply = Some(runtime.wall_ms().to_be_bytes().to_vec().into());

@@ -198,7 +198,9 @@ impl DataDirectory<'_> {
                     self.replicas.accept_loss(inspection.corrupt[index].key)
                 }
                 Step::Salvage(index) => {
-                    drop(apply_and_log(node, Salvage::plan(disk, &inspection.corrupt[index].dir)?)?)
+                    let salvage = Salvage::plan(disk, &inspection.corrupt[index].dir)?;
+                    self.replicas.report_loss(inspection.corrupt[index].key, salvage.kept_offsets().end);
+                    apply_and_log(node, salvage)?;
                 }
                 Step::FetchMetadataEntries | Step::RepairFromPeers(_) | Step::LeaveOffline(_) => {}
                 _ => inspection

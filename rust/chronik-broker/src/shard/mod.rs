@@ -16,6 +16,7 @@ pub(crate) mod errors;
 pub(crate) mod expiry;
 pub(crate) mod expiry_evidence;
 pub(crate) mod internal_rpc;
+pub(crate) mod losses;
 pub(crate) mod metadata;
 mod metadata_repair;
 pub(crate) mod partitions;

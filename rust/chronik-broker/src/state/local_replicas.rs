@@ -6,7 +6,7 @@ use chronik_log::{LogError, ReplicaRegistry, Salvage};
 use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::types::{Offset, PartitionKey};
 use parking_lot::Mutex;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::state::cluster::shared_view::SharedView;
 
@@ -26,6 +26,8 @@ pub(crate) struct LocalReplicas {
     accepted_losses: Mutex<SortedSet<PartitionKey>>,
     /// The partitions whose replicas have stopped, or have not opened, because they are corrupt.
     corrupt: Mutex<SortedSet<PartitionKey>>,
+    /// The offsets at which replicas continue after an accepted loss, until the controller has recorded them.
+    pub(crate) lost_ends: watch::Sender<SortedMap<PartitionKey, Offset>>,
     salvage_queues: Mutex<SortedMap<usize, mpsc::Sender<SalvageRequest>>>,
     view: Arc<SharedView>,
     wake: Arc<dyn Fn() + Send + Sync>,
@@ -43,6 +45,7 @@ impl LocalReplicas {
             reconciled_offsets,
             accepted_losses: Mutex::default(),
             corrupt: Mutex::default(),
+            lost_ends: watch::Sender::default(),
             salvage_queues: Mutex::default(),
             view,
             wake,
@@ -75,6 +78,14 @@ impl LocalReplicas {
 
     pub(crate) fn accept_loss(&self, key: PartitionKey) {
         self.accepted_losses.lock().insert(key);
+    }
+
+    /// Has the controller record that the partition continues at `end`.
+    pub(crate) fn report_loss(&self, key: PartitionKey, end: Offset) {
+        self.lost_ends.send_modify(|ends| {
+            let known = ends.entry(key).or_insert(end);
+            *known = end.min(*known);
+        });
     }
 
     pub(crate) fn is_loss_accepted(&self, key: PartitionKey) -> bool {

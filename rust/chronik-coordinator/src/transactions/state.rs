@@ -45,9 +45,10 @@ impl TransactionsState {
         self.transactions.iter().map(|(id, transaction)| (id, &**transaction))
     }
 
-    /// Returns the records that delete all transactional IDs.
-    pub fn tombstones(&self) -> Vec<CoordinatorRecord> {
-        self.transactions.keys().map(|id| record::encode_tombstone(id)).collect()
+    /// Returns the records that delete the transactional IDs whose status `is_forgotten`.
+    pub fn tombstones(&self, is_forgotten: impl Fn(TransactionStatus) -> bool) -> Vec<CoordinatorRecord> {
+        let forgotten = self.iter().filter(|(_, transaction)| is_forgotten(transaction.status));
+        forgotten.map(|(id, _)| record::encode_tombstone(id)).collect()
     }
 
     /// Returns the number of transactional IDs.

@@ -78,6 +78,14 @@ pub(crate) fn apply_action(state: &mut ControllerState, action: &Action) -> Repl
         Action::ElectUnclean(elect) => {
             check_item_count(elect.elections.len()).map(|()| unclean_elections::elect(state, elect))
         }
+        Action::RecordLoss { ends } => check_item_count(ends.len()).map(|()| {
+            state.image.record_loss(ends);
+            ReplyBody::Done
+        }),
+        Action::SettleLosses { coordinator, count } => {
+            std::sync::Arc::make_mut(&mut state.image.losses).settle(*coordinator, *count);
+            Ok(ReplyBody::Done)
+        }
         Action::AllocateProducerIds { broker } => brokers::allocate_producer_ids(state, *broker),
     };
     outcome.unwrap_or_else(ReplyBody::Rejected)

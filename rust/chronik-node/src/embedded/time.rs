@@ -4,7 +4,7 @@
 
 use std::time::Instant;
 
-use chronik_broker::{AbortingTransaction, GroupControl, LocalCoordinator};
+use chronik_broker::{GroupControl, LocalCoordinator, UnfinishedTransaction};
 use chronik_wire::types::PartitionKey;
 
 use super::error::{ClusterError, timeout_error};
@@ -95,7 +95,7 @@ fn await_timeout_aborts(
     key: PartitionKey,
     deadline: Instant,
 ) -> Result<Option<()>, ClusterError> {
-    let mut awaited: Option<Vec<AbortingTransaction>> = None;
+    let mut awaited: Option<Vec<UnfinishedTransaction>> = None;
     poll_until(runner, deadline, |quorums| {
         let Some(coordinator) = quorums.coordinator(key) else {
             return Ok((!quorums.has_quorum(key)).then_some(()));
@@ -112,7 +112,7 @@ fn await_timeout_aborts(
 }
 
 /// Whether every partition of the transaction can accept its marker. A deleted topic needs none.
-fn can_write_markers(transaction: &AbortingTransaction, quorums: &Quorums) -> bool {
+fn can_write_markers(transaction: &UnfinishedTransaction, quorums: &Quorums) -> bool {
     transaction.partitions.iter().all(|(topic, index)| {
         quorums
             .image

@@ -86,6 +86,23 @@ impl Host {
         self.submit(key, marker.to_request(deadline_ms))
     }
 
+    /// Aborts a producer's open transaction without its coordinator. It fails unless the producer still has `state`.
+    pub fn abort_if_unchanged(
+        &mut self,
+        key: PartitionKey,
+        state: ProducerState,
+        timestamp_ms: i64,
+        deadline_ms: u64,
+    ) -> AppendReceiver {
+        let ProducerState { producer, epoch, last_sequence, last_timestamp_ms, .. } = state;
+        let coordinator_epoch = state.coordinator_epoch.unwrap_or(0);
+        let marker =
+            EndMarker { producer, epoch, commit: false, coordinator_epoch, bumps_epoch: false, timestamp_ms };
+        let start = state.open_transaction_start.unwrap_or(Offset::UNKNOWN);
+        let condition = AppendCondition::Abandoned { start, last_sequence, last_timestamp_ms };
+        self.submit(key, AppendRequest { condition, ..marker.to_request(deadline_ms) })
+    }
+
     /// Appends an entry that takes no offset. It completes once a majority of the voters has persisted it.
     pub fn append_empty_entry(&mut self, key: PartitionKey, deadline_ms: u64) -> AppendReceiver {
         let (batch, condition) = (BytesMut::new(), AppendCondition::EmptyEntry);

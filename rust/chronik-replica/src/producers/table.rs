@@ -82,6 +82,13 @@ impl AppliedProducers {
         })
     }
 
+    /// Returns the first offset of a producer's open transaction, and its last sequence number and timestamp.
+    pub(crate) fn open_transaction(&self, id: i64) -> Option<(Offset, Option<i32>, i64)> {
+        let producer = self.by_id.get(&id)?;
+        let last = producer.batches.last().map(|batch| batch.sequences.last);
+        Some((producer.status.transaction_start?, last, producer.timestamp_ms))
+    }
+
     /// Records an applied batch. It is not validated again, because the leader did that before it proposed
     /// the batch.
     pub(crate) fn apply_batch(

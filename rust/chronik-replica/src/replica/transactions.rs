@@ -60,7 +60,7 @@ impl From<&AbortedRange> for AbortedTransaction {
 }
 
 /// The state of one producer in a partition.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ProducerState {
     /// The producer id.
     pub producer: i64,

@@ -137,7 +137,7 @@ async fn resume_vote(broker: &BrokerParts, key: PartitionKey, topic: &str, conse
     if key == PartitionKey::META && broker.node.membership.is_recovering_from_rollback() {
         check_no_label_is_newer(broker, committed).await?;
     }
-    let membership = Arc::clone(&broker.node.membership);
+    let (membership, replicas) = (Arc::clone(&broker.node.membership), Arc::clone(&broker.node.replicas));
     let resume = move |host: &mut Host| {
         let replica =
             host.replica(key).filter(|replica| replica.is_suspended() && replica.leader().is_none())?;
@@ -158,6 +158,8 @@ async fn resume_vote(broker: &BrokerParts, key: PartitionKey, topic: &str, conse
         if consent == Consent::AcceptLoss {
             if key == PartitionKey::META {
                 membership.startup.may_lack_revocations.send_replace(true);
+            } else {
+                replicas.report_loss(key, replica.log().log_end().max(committed));
             }
             host.end_suspension(key);
         }

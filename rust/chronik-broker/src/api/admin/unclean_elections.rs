@@ -3,13 +3,14 @@
 //!
 //! 1. This node surveys the replicas (`shard::internal_rpc::replica_survey`) and chooses the survivor
 //!    ([`unclean_election::plan`]). Nothing has changed so far.
-//! 2. One metadata command records the election and assigns new generations to the other replicas. From then
+//! 2. A loss is recorded for the coordinators (`shard::losses`).
+//! 3. One metadata command records the election and assigns new generations to the other replicas. From then
 //!    on the election completes without this node, and after any restart.
-//! 3. Each node applies the election to its replica (`shard::partitions::fencing`). The survivor becomes the leader,
+//! 4. Each node applies the election to its replica (`shard::partitions::fencing`). The survivor becomes the leader,
 //!    and the new replicas copy its log.
 
 use chronik_metadata::unclean_election::{self, Alternatives, ElectionPlan, SurveyStatus};
-use chronik_metadata::{Action, ElectUnclean, ItemError, MetaImage};
+use chronik_metadata::{Action, ElectUnclean, ItemError, LogEnds, MetaImage};
 use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{NodeId, PartitionKey};
@@ -17,9 +18,9 @@ use futures_util::future::join;
 
 use crate::api::parts::BrokerParts;
 use crate::limits;
-use crate::shard::errors;
 use crate::shard::internal_rpc::controller::ControllerError;
 use crate::shard::internal_rpc::replica_survey::SurveySubject;
+use crate::shard::{errors, losses};
 use crate::state::runtime::timeout_at;
 
 /// For each partition, its election or the reason why it has none.
@@ -124,7 +125,11 @@ async fn commit(broker: &BrokerParts, planned: &mut ElectionResults, live: Vec<N
     if command.elections.is_empty() {
         return;
     }
-    let is_applied = match broker.controller.call(Action::ElectUnclean(command), deadline_ms).await {
+    let hold = async {
+        record_losses(broker, planned, deadline_ms).await?;
+        broker.controller.call(Action::ElectUnclean(command), deadline_ms).await
+    };
+    let is_applied = match hold.await {
         Ok(reply) => {
             Ok(broker.controller.await_image(deadline_ms, |image| image.offset >= reply.offset).await)
         }
@@ -155,6 +160,26 @@ async fn commit(broker: &BrokerParts, planned: &mut ElectionResults, live: Vec<N
             Err(error) => error.clone(),
         });
     }
+}
+
+/// Lets the coordinators adjust before the partitions take new records. If an election then fails, a group at worst
+/// receives records again.
+async fn record_losses(
+    broker: &BrokerParts,
+    planned: &ElectionResults,
+    deadline_ms: u64,
+) -> Result<(), ControllerError> {
+    let ends: LogEnds = planned
+        .iter()
+        .filter_map(|(key, plan)| Some((*key, plan.as_ref().ok().filter(|plan| !plan.is_lossless)?.log_end)))
+        .collect();
+    if !ends.is_empty() {
+        losses::record(&broker.node, &broker.controller, ends, deadline_ms).await?;
+        let now_ms = broker.runtime.now_ms();
+        let until_ms = now_ms + limits::LOSS_SETTLE_WAIT_MS.min(deadline_ms.saturating_sub(now_ms) / 4);
+        broker.controller.await_image(until_ms, |image| image.losses.are_settled()).await;
+    }
+    Ok(())
 }
 
 /// Waits until this node knows a leader of a later term than `term`. Returns false at the deadline.

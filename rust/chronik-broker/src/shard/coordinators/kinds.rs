@@ -9,11 +9,12 @@ use chronik_coordinator::groups::{GroupReply, GroupRequest, Groups, GroupsConfig
 use chronik_coordinator::registry::{self, Command, RegistryConfig, RegistryCoordinator, RegistryError};
 use chronik_coordinator::share::{ShareConfig, ShareCoordinator, ShareReply, ShareRequest};
 use chronik_coordinator::transactions::{
-    TransactionCoordinator, TransactionReply, TransactionRequest, TransactionsConfig,
+    TransactionCoordinator, TransactionReply, TransactionRequest, TransactionStatus, TransactionsConfig,
 };
 use chronik_metadata::MetaImage;
+use chronik_sorted::SortedSet;
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::types::PartitionIndex;
+use chronik_wire::types::{PartitionIndex, PartitionKey};
 
 use super::Coordinators;
 use super::partition::CoordinatorPartitions;
@@ -44,6 +45,9 @@ pub(crate) trait CoordinatorKind:
 
     /// Builds the coordinator's configuration from the node's configuration and the current metadata.
     fn build_config(config: &BrokerConfig, image: &Arc<MetaImage>) -> Self::Config;
+
+    /// Returns the records that adjust the coordinator of `key` to the losses that wait for it in `image`.
+    fn adjust_to_losses(state: &Self::State, key: PartitionKey, image: &MetaImage) -> Vec<CoordinatorRecord>;
 
     /// Builds a reply to `request` that carries only `error_code`.
     fn error_reply(request: &Self::Request, error_code: ErrorCode) -> Self::Reply;
@@ -78,6 +82,13 @@ impl CoordinatorKind for Groups {
         GroupsConfig { ages_from_ms, stores_topic_ids, ..configured }
     }
 
+    fn adjust_to_losses(state: &Self::State, key: PartitionKey, image: &MetaImage) -> Vec<CoordinatorRecord> {
+        let rewinds = state.rewind_to_log_ends(|topic, index| {
+            image.losses.log_end(key, PartitionKey::new(image.topic(topic)?.id, PartitionIndex(index)))
+        });
+        log_rewinds(rewinds)
+    }
+
     fn error_reply(request: &GroupRequest, error_code: ErrorCode) -> GroupReply {
         request.call.error_reply(error_code)
     }
@@ -107,6 +118,12 @@ impl CoordinatorKind for TransactionCoordinator {
     fn build_config(config: &BrokerConfig, image: &Arc<MetaImage>) -> TransactionsConfig {
         let configured = TransactionsConfig::from_image(image, config.node, &config.broker_config);
         TransactionsConfig { ages_from_ms: config.ages_from_ms, ..configured }
+    }
+
+    /// A partition may have seen a later epoch of a producer than this log has, so each transactional id starts anew. A
+    /// commit that is decided is still completed.
+    fn adjust_to_losses(state: &Self::State, _: PartitionKey, _: &MetaImage) -> Vec<CoordinatorRecord> {
+        state.tombstones(|status| status != TransactionStatus::PrepareCommit)
     }
 
     fn error_reply(request: &TransactionRequest, error_code: ErrorCode) -> TransactionReply {
@@ -143,6 +160,14 @@ impl CoordinatorKind for ShareCoordinator {
         ShareConfig::from_image(image, config.node, &config.broker_config)
     }
 
+    fn adjust_to_losses(state: &Self::State, key: PartitionKey, image: &MetaImage) -> Vec<CoordinatorRecord> {
+        log_rewinds(
+            state.rewind_to_log_ends(|topic, index| {
+                image.losses.log_end(key, PartitionKey::new(topic, index))
+            }),
+        )
+    }
+
     fn error_reply(_: &ShareRequest, error_code: ErrorCode) -> ShareReply {
         Err(error_code)
     }
@@ -173,6 +198,10 @@ impl CoordinatorKind for RegistryCoordinator {
         RegistryConfig::after_recoveries(image.recovery_count())
     }
 
+    fn adjust_to_losses(state: &Self::State, _: PartitionKey, _: &MetaImage) -> Vec<CoordinatorRecord> {
+        state.skip_lost_ids()
+    }
+
     fn error_reply(_: &Command, error_code: ErrorCode) -> Self::Reply {
         Err(RegistryError::new(registry::code::STORE_FAILED, error_code.to_string()))
     }
@@ -180,4 +209,12 @@ impl CoordinatorKind for RegistryCoordinator {
     fn build_markers_written_request(_: &MarkerRequest, _: Vec<(String, PartitionIndex)>) -> Option<Command> {
         None
     }
+}
+
+fn log_rewinds(rewinds: Vec<(Arc<str>, CoordinatorRecord)>) -> Vec<CoordinatorRecord> {
+    let (groups, records): (SortedSet<_>, _) = rewinds.into_iter().unzip();
+    for group in groups {
+        tracing::warn!(?group, "the group had consumed lost records, and continues at the first new one");
+    }
+    records
 }

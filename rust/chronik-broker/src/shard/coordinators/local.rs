@@ -12,6 +12,7 @@ use chronik_coordinator::groups::{
 };
 use chronik_coordinator::transactions::{TransactionReply, TransactionRequest, TransactionStatus};
 use chronik_metadata::MetaImage;
+use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::list_transactions::ListTransactionsRequest;
 use chronik_wire::types::{PartitionIndex, PartitionKey};
 
@@ -25,9 +26,9 @@ pub struct LocalCoordinator {
     key: PartitionKey,
 }
 
-/// A transaction in the state `PrepareAbort`: it is aborted, but not all of its markers are written yet.
+/// A transaction whose markers are not all written yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct AbortingTransaction {
+pub struct UnfinishedTransaction {
     /// The `transactional.id` of the producer.
     pub transactional_id: String,
     /// The producer id and epoch of the markers.
@@ -90,34 +91,71 @@ impl LocalCoordinator {
 
     /// Returns the transactions that a transaction coordinator is aborting, including all that have timed out
     /// by now.
-    pub async fn aborting_transactions(self) -> Option<Vec<AbortingTransaction>> {
-        let state = TransactionStatus::PrepareAbort.name();
-        let list = ListTransactionsRequest { state_filters: vec![state.to_owned()], ..Default::default() };
+    pub async fn aborting_transactions(self) -> Option<Vec<UnfinishedTransaction>> {
+        self.describe_transactions(&[TransactionStatus::PrepareAbort], Vec::new()).await
+    }
+
+    /// Returns those pairs of a partition and a producer id for which a transaction coordinator will write a marker.
+    pub(crate) async fn unfinished_among(
+        self,
+        mut open: Vec<(PartitionKey, i64)>,
+    ) -> Option<Vec<(PartitionKey, i64)>> {
+        use TransactionStatus::{Ongoing, PrepareAbort, PrepareCommit};
+        let producers = open.iter().map(|(_, producer)| *producer).collect();
+        let unfinished =
+            self.describe_transactions(&[Ongoing, PrepareCommit, PrepareAbort], producers).await?;
+        let image = self.node.image();
+        open.retain(|(key, producer)| {
+            // This node may not know the topic yet.
+            let name = image.topic_by_id(key.topic).map(|topic| &*topic.name);
+            let is_same = |(topic, index): &(String, PartitionIndex)| {
+                *index == key.partition && name.is_none_or(|name| name == topic)
+            };
+            unfinished
+                .iter()
+                .any(|found| found.producer.0 == *producer && found.partitions.iter().any(is_same))
+        });
+        Some(open)
+    }
+
+    /// Returns the transactions in `states`, of all producers if `producer_id_filters` is empty.
+    async fn describe_transactions(
+        &self,
+        states: &[TransactionStatus],
+        producer_id_filters: Vec<i64>,
+    ) -> Option<Vec<UnfinishedTransaction>> {
+        let state_filters: Vec<_> = states.iter().map(|state| state.name().to_owned()).collect();
+        let list = ListTransactionsRequest {
+            state_filters: state_filters.clone(),
+            producer_id_filters,
+            ..Default::default()
+        };
         let TransactionReply::List(listed) =
             self.call_transaction_coordinator(TransactionRequest::List(list)).await?
         else {
             return None;
         };
-        let mut aborting = Vec::new();
+        (listed.error_code == ErrorCode::NONE).then_some(())?;
+        let mut found = Vec::new();
         for transaction in listed.transaction_states {
             let describe = TransactionRequest::Describe { transactional_id: transaction.transactional_id };
             let TransactionReply::Describe(described) = self.call_transaction_coordinator(describe).await?
             else {
                 return None;
             };
-            if described.transaction_state != state {
+            if !state_filters.contains(&described.transaction_state) {
                 continue;
             }
             let partitions = described.topics.iter().flat_map(|topic| {
                 topic.partitions.iter().map(|index| (topic.topic.clone(), PartitionIndex(*index)))
             });
-            aborting.push(AbortingTransaction {
+            found.push(UnfinishedTransaction {
                 partitions: partitions.collect(),
                 producer: (described.producer_id, described.producer_epoch),
                 transactional_id: described.transactional_id,
             });
         }
-        Some(aborting)
+        Some(found)
     }
 
     async fn call_group_coordinator(&self, call: GroupCall) -> Option<GroupReply> {

@@ -24,7 +24,7 @@ use chronik_coordinator::registry::RegistryCoordinator;
 use chronik_coordinator::share::ShareCoordinator;
 use chronik_coordinator::transactions::TransactionCoordinator;
 use chronik_coordinator::{StateFull, StateLimit};
-use chronik_metadata::MetaImage;
+use chronik_metadata::{Action, MetaImage};
 use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::{
     Acks, AppendError, AppendReceiver, Charge, GateError, GateErrorKind, GatePass, Host, LeaderChange,
@@ -73,6 +73,33 @@ impl Coordinators {
         if epoch.is_some() && !partition.is_running.replace(true) {
             self.runtime.spawn(Box::pin(supervise_coordinator::<K>(Rc::clone(self), change.key, partition)));
         }
+    }
+
+    /// Writes the adjustments to the losses in `image`, and settles those. No request is served in between, so repeating
+    /// it after a failure moves no position that was stored after the loss.
+    async fn adjust_to_losses<K: CoordinatorKind>(
+        &self,
+        key: PartitionKey,
+        partition: &CoordinatorPartition<K::State>,
+        epoch: LeaderEpoch,
+        image: &MetaImage,
+    ) -> Option<()> {
+        let records = K::adjust_to_losses(&partition.shared_state().read(), key, image);
+        for chunk in records.chunks(limits::LOSS_RECORDS_PER_BATCH_MAX) {
+            let batch = CoordinatorBatch { records: chunk.to_vec(), transaction: None };
+            let bytes = encode_batch(&batch, self.runtime.wall_ms()).ok()?;
+            let view = self.hosts.own_host().borrow().view(key).ok()?;
+            (view.leader_epoch == epoch).then_some(())?;
+            let outcome = self.hosts.own_host().borrow_mut().append(key, bytes, Acks::All, u64::MAX);
+            outcome.await.ok()?.ok()?;
+        }
+        let deadline_ms = self.runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS;
+        // A deposed leader may have found nothing to adjust in an outdated state.
+        let gate = self.hosts.own_host().borrow_mut().enter_gate(key, deadline_ms);
+        gate.await.ok()?.ok().filter(|_| partition.leader_epoch.get() == Some(epoch))?;
+        let settle = Action::SettleLosses { coordinator: key, count: image.losses.count };
+        let reply = self.controller.call(settle, deadline_ms).await.ok()?;
+        self.controller.await_image(deadline_ms, |image| image.offset >= reply.offset).await.then_some(())
     }
 
     fn clock(&self) -> &ClusterClock {
@@ -223,6 +250,12 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
             // The node may have started with a wrong clock.
             shard.evidence.confirm_time().await;
         }
+        let images = shard.metadata.subscribe();
+        while let Some(image) =
+            Some(shard.metadata.image()).filter(|image| image.losses.await_coordinator(key))
+        {
+            shard.adjust_to_losses::<K>(key, partition, epoch, &image).await?;
+        }
         let view = shard.hosts.own_host().borrow().view(key).ok()?;
         if !view.is_established_leader
             || view.leader_epoch != epoch
@@ -230,8 +263,6 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
         {
             return None;
         }
-        let mut images = shard.metadata.subscribe();
-        images.mark_unchanged();
         let (state, markers) = partition.clone_state_and_subscribe_to_markers();
         let state_machine = K::activate(
             state,
@@ -313,6 +344,8 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
             // Metadata changes come before requests, because the client may already have seen the newest
             // metadata.
             changed = self.images.changed() => match changed {
+                // The next instance adjusts to the loss before it starts.
+                Ok(()) if shard.metadata.image().losses.await_coordinator(self.key) => NextStep::Stop,
                 Ok(()) => {
                     self.state_machine.configure(K::build_config(&shard.config, &shard.metadata.image()));
                     NextStep::Continue

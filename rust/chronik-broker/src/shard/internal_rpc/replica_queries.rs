@@ -159,7 +159,7 @@ impl ReplicaQueries {
         self.rpc.send(from, NodeMessage::ReplicaReply { call_id, reply });
     }
 
-    pub(super) async fn query(
+    pub(crate) async fn query(
         &self,
         node: NodeId,
         until_ms: u64,

@@ -61,6 +61,9 @@ pub(crate) async fn choose_remedy(
     ) {
         return Remedy::Wait;
     }
+    if !plan.is_lossless {
+        node.replicas.report_loss(key, plan.log_end);
+    }
     let elections = [((key.topic, key.partition), plan.election)].into_iter().collect();
     Remedy::Elect(ElectUnclean { elections, live: survey.live.into_iter().collect() }, plan.report())
 }

@@ -42,6 +42,7 @@ pub(crate) async fn apply(context: &ShardContext, key: PartitionKey) -> Result<b
         node.scrub.await_repair_attempt(key).await;
     }
     let Some(salvage) = plan(context, key).await? else { return Ok(false) };
+    node.replicas.report_loss(key, salvage.kept_offsets().end);
     node.replicas.request_salvage(hosts.shard(key), key, salvage).await
 }
 

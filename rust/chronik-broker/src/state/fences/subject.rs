@@ -348,6 +348,8 @@ impl Subjects {
             | Action::CompleteDeletions { .. }
             | Action::ReplaceReplicas { .. }
             | Action::ElectUnclean(_)
+            | Action::RecordLoss { .. }
+            | Action::SettleLosses { .. }
             | Action::NameListeners(_)
             | Action::DeclarePolicy(_)
             | Action::CreateDelegationToken(_)

@@ -204,6 +204,14 @@ pub enum NodeMessage {
         call_id: u64,
         partition: PartitionKey,
     },
+    /// Asks a transaction coordinator which of these open transactions it will end (see `shard::losses`).
+    TransactionsRequest {
+        /// The id that the reply echoes. The reply's payload is the encoded subset.
+        call_id: u64,
+        coordinator: PartitionKey,
+        /// The partition and the producer id of each.
+        open: Vec<(PartitionKey, i64)>,
+    },
     /// Requests the receiver's wall clock, as big-endian milliseconds.
     ClockRequest {
         /// The id that the reply echoes.
@@ -214,7 +222,7 @@ pub enum NodeMessage {
         /// The sender's incarnation.
         incarnation: u64,
     },
-    /// The response to `StandingRequest`, `EntryRequest`, `EmptyEntryRequest` or `ClockRequest`.
+    /// The response to `StandingRequest`, `EntryRequest`, `EmptyEntryRequest`, `TransactionsRequest` or `ClockRequest`.
     ReplicaReply {
         /// The id from the request.
         call_id: u64,
@@ -406,6 +414,7 @@ coded_enum!(NodeMessage, "node message" {
     77 => CallEnded { call_id },
     78 => Superseded { call_id, time },
     79 => Unproven { call_id, time },
+    80 => TransactionsRequest { call_id, coordinator, open },
 });
 
 impl Coded for PeerMessage {

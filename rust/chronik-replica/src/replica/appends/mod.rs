@@ -81,6 +81,14 @@ pub enum AppendCondition {
         /// Whether the marker's epoch is one higher than that of the transaction's records.
         bumps_epoch: bool,
     },
+    /// The batch is an abort marker that no coordinator has requested. The producer must have written nothing since it
+    /// had this state, because the marker could otherwise end its next transaction.
+    Abandoned {
+        /// The first offset of the open transaction.
+        start: Offset,
+        last_sequence: Option<i32>,
+        last_timestamp_ms: i64,
+    },
     /// There is no batch. The append completes when an empty entry is committed, whatever `min.insync.replicas` is.
     EmptyEntry,
 }

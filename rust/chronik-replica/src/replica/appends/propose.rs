@@ -228,6 +228,15 @@ impl Appends {
             (ProducerEffect::TransactionEnd(marker), AppendCondition::Marker { bumps_epoch }) => {
                 self.check_marker(marker, bumps_epoch, position.1, context)
             }
+            (
+                ProducerEffect::TransactionEnd(marker),
+                AppendCondition::Abandoned { start, last_sequence, last_timestamp_ms },
+            ) if !self.pending_producers.has_pending(marker.producer)
+                && context.state.producers.open_transaction(marker.producer)
+                    == Some((start, last_sequence, last_timestamp_ms)) =>
+            {
+                self.check_marker(marker, false, position.1, context)
+            }
             // Only the broker builds markers, at a coordinator's request. A marker from any other source is
             // invalid.
             (ProducerEffect::TransactionEnd(_), _) => AppendDecision::Rejected(AppendError::InvalidBatch),
