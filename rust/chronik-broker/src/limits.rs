@@ -195,7 +195,9 @@ const _: () = assert!(chronik_metadata::limits::COMMAND_BYTES_MAX <= NODE_MESSAG
 const _: () = assert!(chronik_metadata::limits::PARTITIONS_MAX * 320 <= NODE_MESSAGE_BYTES_MAX);
 /// Maximum size of a record batch, whatever `max.message.bytes` allows. A batch must fit into one log entry.
 pub const BATCH_BYTES_MAX: usize = chronik_log::limits::ENTRY_DATA_BYTES_MAX;
-/// The factor by which an LZ4 batch may grow beyond `max.message.bytes` when its blocks are made independent.
+/// The largest window or block that the decoder of a stored batch fills. A batch that needs more is recompressed.
+pub const STORED_WINDOW_BYTES_MAX: usize = 4 << 20;
+/// The factor by which a batch may grow beyond `max.message.bytes` when it is recompressed with the same codec.
 pub const PORTABLE_BATCH_GROWTH_MAX: usize = 4;
 const _: () = assert!(chronik_metadata::limits::BROKERS_MAX <= chronik_log::limits::IDENTITY_MEMBERS_MAX);
 const _: () = assert!(chronik_metadata::limits::BROKERS_MAX <= chronik_replica::limits::RAFT_MEMBERS_MAX);

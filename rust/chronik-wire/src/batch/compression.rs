@@ -13,7 +13,7 @@ use super::lz4::{self, Lz4Decoder};
 use super::reused::Reused;
 use super::snappy::{self, SnappyDecoder};
 use super::{BatchError, Compression};
-use crate::limits::{MAX_DECOMPRESSED_BYTES, MAX_SNAPPY_RATIO};
+use crate::limits::MAX_DECOMPRESSED_BYTES;
 
 thread_local! {
     static ZSTD: Cell<Option<CCtx<'static>>> = const { Cell::new(None) };
@@ -69,11 +69,12 @@ impl Compression {
         reader.map_err(|error| self.decompress_error(error))
     }
 
-    /// Estimates the largest block or window that decompressing `input` as a stream holds in memory.
+    /// Returns an upper bound for the block or window that decompressing `input` as a stream holds in memory. A decoder uses
+    /// no more of it than it has produced.
     pub fn window_bytes(self, input: &[u8]) -> usize {
         match self {
             Compression::None | Compression::Gzip => 0,
-            Compression::Snappy => input.len().saturating_mul(MAX_SNAPPY_RATIO),
+            Compression::Snappy => SnappyDecoder::block_bytes_max(input),
             Compression::Lz4 => lz4::BLOCK_BYTES_MAX,
             Compression::Zstd => ZstdDecoder::window_bytes(input),
         }

@@ -6,7 +6,10 @@ use std::ops::Range;
 
 use bytes::{Buf, Bytes};
 use flate2::bufread::GzDecoder;
-use zstd::zstd_safe::{DCtx, DParameter, InBuffer, OutBuffer, ResetDirective, get_error_name};
+use zstd::zstd_safe::{
+    DCtx, DParameter, InBuffer, OutBuffer, ResetDirective, find_frame_compressed_size, get_error_name,
+    get_frame_content_size,
+};
 
 use super::reused::Reused;
 use crate::limits::MAX_ZSTD_WINDOW_LOG;
@@ -150,14 +153,18 @@ impl ZstdDecoder {
         Ok(ZstdDecoder { context, input, is_frame_complete: false })
     }
 
-    /// Returns an upper bound for the window of the first frame (RFC 8878, section 3.1.1.1).
-    pub(super) fn window_bytes(input: &[u8]) -> usize {
+    /// Returns an upper bound for the largest window of any frame (RFC 8878, section 3.1.1.1).
+    pub(super) fn window_bytes(mut input: &[u8]) -> usize {
         const WINDOW_DESCRIPTOR_AT: usize = 5;
-        let bytes = match (zstd::zstd_safe::get_frame_content_size(input), input.get(WINDOW_DESCRIPTOR_AT)) {
-            (Ok(Some(content_bytes)), _) => content_bytes,
-            (_, descriptor) => descriptor.map_or(0, |byte| 2_048 << (byte >> 3)),
-        };
-        bytes.min(1 << MAX_ZSTD_WINDOW_LOG) as usize
+        let mut largest = 0;
+        while let Some(descriptor) = input.get(WINDOW_DESCRIPTOR_AT) {
+            let content_bytes = get_frame_content_size(input).ok().flatten();
+            largest = largest.max(content_bytes.unwrap_or(2_048 << (descriptor >> 3)));
+            // Decoding fails in a frame whose end cannot be found.
+            input =
+                find_frame_compressed_size(input).ok().and_then(|end| input.get(end..)).unwrap_or_default();
+        }
+        largest.min(1 << MAX_ZSTD_WINDOW_LOG) as usize
     }
 }
 

@@ -25,6 +25,21 @@ impl SnappyDecoder {
         take(&mut input, if is_framed { XERIAL_HEADER_BYTES } else { 0 })?;
         Ok(SnappyDecoder { input, is_framed })
     }
+
+    /// Returns the largest size that a block declares, as far as the input can be decoded.
+    pub(super) fn block_bytes_max(input: &[u8]) -> usize {
+        let declared = |block: &[u8]| {
+            snap::raw::decompress_len(block).unwrap_or(0).min(block.len().saturating_mul(MAX_SNAPPY_RATIO))
+        };
+        if !input.starts_with(XERIAL_MAGIC) {
+            return declared(input);
+        }
+        let (mut rest, mut largest) = (input.get(XERIAL_HEADER_BYTES..).unwrap_or_default(), 0);
+        while let Some(block) = rest.try_get_u32().ok().and_then(|length| rest.split_off(..length as usize)) {
+            largest = largest.max(declared(block));
+        }
+        largest
+    }
 }
 
 impl BlockDecoder for SnappyDecoder {

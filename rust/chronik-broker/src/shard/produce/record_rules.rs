@@ -38,6 +38,16 @@ impl From<BatchError> for BatchRejection {
     }
 }
 
+fn reject_window(window_bytes: usize) -> BatchRejection {
+    let message = format!(
+        "Decompressing the batch takes up to {} MiB, which needs --memory-limit {}MiB. Send smaller batches, or lower the \
+         compression level.",
+        window_bytes.div_ceil(1 << 20),
+        chronik_replica::MemoryBudget::limit_for_entry(window_bytes).div_ceil(1 << 20)
+    );
+    BatchRejection { message: Some(message), ..ErrorCode::MESSAGE_TOO_LARGE.into() }
+}
+
 /// A batch as it will be stored, in an unshared buffer, and its original header.
 pub(crate) type PrepareResult = Result<(BytesMut, BatchHeader), BatchRejection>;
 
@@ -63,21 +73,38 @@ impl ProducedBatch {
 
     /// Estimates the memory of the preparation, in addition to the request.
     pub(crate) fn memory_bytes(&self) -> usize {
-        self.codec().window_bytes(self.payload())
-            + self.new_codec().map_or(0, |_| 2 * self.stored_bytes_max())
+        self.window_bytes().min(self.entry_bytes_max)
+            + if self.may_grow() { 2 * self.stored_bytes_max() } else { 0 }
     }
 
     /// Whether the stored batch can be larger than the received one.
     pub(crate) fn may_grow(&self) -> bool {
-        self.new_codec().is_some()
+        self.new_codec().is_some() || self.window_bytes() > limits::STORED_WINDOW_BYTES_MAX
     }
 
     /// Validates the batch, and recompresses it if necessary. Its maximum timestamp is set to
     /// `wall_ms` for `LogAppendTime`, and is otherwise corrected to match the records.
     pub(crate) fn prepare(self) -> PrepareResult {
         let batch = self.validate_header()?;
-        let summary = validate_records_up_to(&batch, &self.rules(), usize::MAX)?;
-        self.finish(batch, &summary)
+        let (rules, window_bytes) = (self.rules(), self.window_bytes());
+        // Streaming compressors declare a large window even for a small batch, so the content decides.
+        let validate_within = |bytes: usize| match validate_records_up_to(
+            &batch,
+            &rules,
+            if window_bytes > bytes { bytes } else { usize::MAX },
+        ) {
+            Err(BatchError::DecompressionBomb { .. }) if window_bytes > bytes => Ok(None),
+            result => result.map(Some),
+        };
+        let (summary, codec) = match validate_within(limits::STORED_WINDOW_BYTES_MAX)? {
+            Some(summary) => (summary, self.new_codec()),
+            // The reservation covers this window only here. Compaction and searches get a batch with a small one.
+            None => (
+                validate_within(self.entry_bytes_max)?.ok_or_else(|| reject_window(window_bytes))?,
+                self.new_codec().or(Some(self.codec())),
+            ),
+        };
+        self.finish(batch, &summary, codec)
     }
 
     /// Like [`prepare`](Self::prepare), but returns the batch unchanged if it is too much work for a shard, either by its
@@ -91,9 +118,12 @@ impl ProducedBatch {
             Err(rejection) => return Ok(Err(rejection)),
         };
         let limit = limits::PRODUCE_COST_PER_TURN / self.new_codec().map_or(1, |_| limits::COMPRESSION_COST);
-        let limit = limit.min(self.records.len() * limits::SMALL_BATCH_RATIO_MAX);
+        let limit = limit
+            .min(self.records.len() * limits::SMALL_BATCH_RATIO_MAX)
+            .min(limits::STORED_WINDOW_BYTES_MAX);
+        let codec = self.new_codec();
         match validate_records_up_to(&batch, &self.rules(), limit) {
-            Ok(summary) => Ok(self.finish(batch, &summary)),
+            Ok(summary) => Ok(self.finish(batch, &summary, codec)),
             Err(BatchError::DecompressionBomb { .. }) => Err(self),
             Err(error) => Ok(Err(error.into())),
         }
@@ -110,6 +140,10 @@ impl ProducedBatch {
         self.records.get(HEADER_BYTES..).unwrap_or_default()
     }
 
+    fn window_bytes(&self) -> usize {
+        self.codec().window_bytes(self.payload())
+    }
+
     /// Returns the codec with which the batch must be recompressed, if any.
     fn new_codec(&self) -> Option<Compression> {
         let codec = self.codec();
@@ -120,7 +154,7 @@ impl ProducedBatch {
     /// Returns the largest size after recompression. `max.message.bytes` applies only to a change of codec, which the
     /// topic's owner has chosen.
     fn stored_bytes_max(&self) -> usize {
-        let keeps_codec = self.new_codec() == Some(self.codec());
+        let keeps_codec = self.new_codec().is_none_or(|codec| codec == self.codec());
         let grown_bytes =
             if keeps_codec { self.records.len() * limits::PORTABLE_BATCH_GROWTH_MAX } else { 0 };
         self.max_bytes().max(grown_bytes).min(limits::BATCH_BYTES_MAX).min(self.entry_bytes_max)
@@ -152,12 +186,17 @@ impl ProducedBatch {
         Ok(batch)
     }
 
-    fn finish(self, batch: BatchView, summary: &RecordsSummary) -> PrepareResult {
+    fn finish(
+        self,
+        batch: BatchView,
+        summary: &RecordsSummary,
+        new_codec: Option<Compression>,
+    ) -> PrepareResult {
         if !summary.rejected.is_empty() {
             return Err(reject_records(&summary.rejected, &self.rules()));
         }
         let (header, append_time_ms) = (*batch.header(), self.append_time_ms());
-        let stored = match self.new_codec() {
+        let stored = match new_codec {
             Some(codec) => recompress(&batch, codec, self.stored_bytes_max())?,
             None => batch.into_bytes(),
         };
