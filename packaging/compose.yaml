@@ -13,6 +13,8 @@ x-node: &node
   pull_policy: never
   restart: unless-stopped
   stop_grace_period: 30s
+  # A node plans with the memory of its container.
+  mem_limit: 1g
   ulimits:
     nofile: 100000
 

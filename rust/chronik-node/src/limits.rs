@@ -172,6 +172,18 @@ pub const MEMORY_CHECK_INTERVAL_MS: u64 = 1_000;
 pub const HEAP_SLACK_DIVISOR: usize = 64;
 /// The maximum of that amount. It holds the buffers of several large requests or responses.
 pub const HEAP_SLACK_BYTES_MAX: usize = 32 << 20;
+/// A server slows clients down when less than this part of its memory limit is left.
+pub const MEMORY_MARGIN_DIVISOR: usize = 8;
+/// How long it does so before it measures again.
+pub const MEMORY_SQUEEZE_MS: u64 = 100;
+/// A server measures its memory again before it can have reached that margin at this rate.
+pub const MEMORY_GROWTH_BYTES_PER_MS: usize = 1 << 20;
+/// The shortest interval between two such measurements.
+pub const MEMORY_CHECK_INTERVAL_MS_MIN: u64 = 10;
+/// The memory limit that each client connection needs. One with a waiting fetch takes half of it.
+pub const CONNECTION_LIMIT_BYTES: usize = 96 << 10;
+/// The client connections that a node accepts however little memory it has, so that it can still be administered.
+pub const CONNECTIONS_GUARANTEED: usize = 128;
 /// The approximate memory of a server without shards and replicas.
 pub const SERVER_BASE_BYTES: usize = 24 << 20;
 /// The same for each shard.

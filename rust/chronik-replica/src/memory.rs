@@ -7,12 +7,15 @@
 //! coordinators therefore grow beyond their shares: first into half of each other's, while that is unused, and then into
 //! most of those of the caches.
 //!
+//! The counts are estimates, and miss some memory. A server therefore also measures its process, and *squeezes* the shares
+//! of all uses that only cost time while it is close to the limit.
+//!
 //! The budget only counts. An owner checks [`MemoryBudget::available`] before it accepts optional work, and
 //! records what it holds in a [`Charge`]. Charging never fails, because committed and stored state must be
 //! applied under any limit.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use chronik_wire::limits::MAX_DECOMPRESSED_BYTES;
@@ -24,6 +27,8 @@ const RESPONSES_BYTES_MAX: usize = 2 << 30;
 /// The uses that give up memory for state, and how many quarters of their shares they give up at most.
 const LENDERS: [MemoryUse; 3] = [MemoryUse::Caches, MemoryUse::FetchSessions, MemoryUse::Compaction];
 const LENT_QUARTERS_MAX: usize = 3;
+/// The part of a share that is left while the budget is squeezed.
+const SQUEEZE_DIVISOR: usize = 8;
 /// The part of the limit that one request, batch or record may have.
 const ENTRY_DIVISOR: usize = 4;
 /// The precision of [`Charge::set_rounded`].
@@ -78,17 +83,37 @@ uses! {
 #[derive(Debug)]
 pub struct MemoryBudget {
     limit_bytes: usize,
+    is_squeezed: AtomicBool,
     used: [AtomicUsize; MemoryUse::ALL.len()],
     peaks: [AtomicUsize; MemoryUse::ALL.len()],
 }
 
 impl MemoryBudget {
     pub fn new(limit_bytes: usize) -> Arc<MemoryBudget> {
-        Arc::new(MemoryBudget { limit_bytes, used: Default::default(), peaks: Default::default() })
+        Arc::new(MemoryBudget {
+            limit_bytes,
+            is_squeezed: AtomicBool::new(false),
+            used: Default::default(),
+            peaks: Default::default(),
+        })
     }
 
     pub fn limit_bytes(&self) -> usize {
         self.limit_bytes
+    }
+
+    /// Sets whether the process is close to the limit, whatever the charges say.
+    pub fn set_squeezed(&self, is_squeezed: bool) {
+        self.is_squeezed.store(is_squeezed, Ordering::Relaxed);
+    }
+
+    pub fn is_squeezed(&self) -> bool {
+        self.is_squeezed.load(Ordering::Relaxed)
+    }
+
+    /// Returns the part of an allowance of `bytes` that may be used now.
+    pub fn squeeze(&self, bytes: usize) -> usize {
+        if self.is_squeezed() { bytes.div_ceil(SQUEEZE_DIVISOR) } else { bytes }
     }
 
     /// Returns the size of the largest request, and of the largest batch after recompression.
@@ -156,7 +181,9 @@ impl MemoryBudget {
     }
 
     pub fn available(&self, usage: MemoryUse) -> usize {
-        self.share(usage).saturating_sub(self.used(usage))
+        let is_state = matches!(usage, MemoryUse::Producers | MemoryUse::Coordinators | MemoryUse::Schemas);
+        let share = if is_state { self.share(usage) } else { self.squeeze(self.share(usage)) };
+        share.saturating_sub(self.used(usage))
     }
 
     /// Whether less than a quarter of the share is left.
@@ -233,6 +260,14 @@ impl Drop for Charge {
 mod tests {
     use super::MemoryUse::{Caches, Coordinators, Producers};
     use super::*;
+
+    #[test]
+    fn a_squeeze_slows_requests_down_and_rejects_no_state() {
+        let memory = MemoryBudget::new(100_000);
+        let before = memory.available(Producers);
+        memory.set_squeezed(true);
+        assert_eq!((memory.available(MemoryUse::Requests), memory.available(Producers)), (1_250, before));
+    }
 
     #[test]
     fn state_borrows_from_the_caches_and_leaves_memory_for_other_state() {

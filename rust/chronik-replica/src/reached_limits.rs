@@ -29,7 +29,7 @@ enum Effect {
 }
 
 /// Every limit. `docs/reference/limits.md` explains them.
-const LIMITS: [(&str, Effect); 29] = [
+const LIMITS: [(&str, Effect); 30] = [
     ("compaction_space", Effect::Postpones),
     ("connections", Effect::Rejects),
     ("coordinator_memory", Effect::Rejects),
@@ -50,6 +50,7 @@ const LIMITS: [(&str, Effect); 29] = [
     ("partition_transactions", Effect::Rejects),
     ("peer_calls", Effect::Delays),
     ("peer_queue", Effect::Delays),
+    ("process_memory", Effect::Delays),
     ("producer_evictions", Effect::None),
     ("producers", Effect::Rejects),
     ("quota_buckets", Effect::None),

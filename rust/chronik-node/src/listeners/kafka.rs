@@ -53,7 +53,13 @@ pub(crate) async fn run_accept_loop(
                 let settings = || connection_settings(&shard, node);
                 let permit =
                     limiter.admit(node, address.ip(), settings, |max| report_wait(&shard, node, max));
-                let permit = permit.await.map_err(|error| error.to_string());
+                let permit = permit.await.and_then(|permit| {
+                    let hosted = shard.hosted_node(node);
+                    hosted
+                        .map_or(Ok(()), |hosted| limiter.check_memory(node, &hosted.state.config.memory))?;
+                    Ok(permit)
+                });
+                let permit = permit.map_err(|error| error.to_string());
                 let admitted = permit
                     .and_then(|permit| dispatch_connection(&shard, node, stream, address, &kind, permit));
                 if let Err(reason) = admitted

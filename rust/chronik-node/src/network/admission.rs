@@ -1,7 +1,7 @@
 //! Limits client connections per IP address, per node and per process, so that a flood of connections leaves
 //! enough file descriptors for peer connections and log files.
 //!
-//! A connection over the per-address or per-process limit is rejected. At the per-node limit
+//! A connection over the per-address or per-process limit is rejected, and so is one that lacks memory. At the per-node limit
 //! (`max.connections`), a new connection waits until another one closes.
 
 use std::collections::HashMap;
@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use chronik_metadata::ConnectionSettings;
+use chronik_replica::MemoryBudget;
 use chronik_wire::types::NodeId;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -61,6 +62,10 @@ pub(crate) enum ConnectionLimitError {
     /// The process has reached its connection limit.
     #[error("this process has reached its limit of {max} connections")]
     Process { max: usize },
+    #[error(
+        "{open} connections are open, and more do not fit into memory; set --memory-limit above {limit_mib}MiB"
+    )]
+    Memory { open: usize, limit_mib: usize },
     /// The client's IP address has reached its limit on this node.
     #[error("this address has reached its limit of {max} connections (max.connections.per.ip)")]
     Address { max: usize },
@@ -120,6 +125,21 @@ impl ConnectionLimiter {
             clients: Mutex::default(),
             freed: Notify::new(),
         })
+    }
+
+    /// Checks that the node has the memory for the connections that it has admitted.
+    pub(crate) fn check_memory(
+        &self,
+        node: NodeId,
+        memory: &MemoryBudget,
+    ) -> Result<(), ConnectionLimitError> {
+        let admitted = self.clients.lock().get(&node).map_or(0, |clients| clients.open);
+        let max =
+            if memory.is_squeezed() { 0 } else { memory.limit_bytes() / limits::CONNECTION_LIMIT_BYTES };
+        if admitted <= max.max(limits::CONNECTIONS_GUARANTEED) {
+            return Ok(());
+        }
+        Err(ConnectionLimitError::Memory { open: admitted - 1, limit_mib: memory.limit_bytes() >> 20 })
     }
 
     fn update_log_file_limit(&self) {

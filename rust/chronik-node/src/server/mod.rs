@@ -9,6 +9,7 @@ mod http;
 mod joining;
 mod levels;
 mod memory_check;
+mod memory_guard;
 pub mod offline;
 mod options;
 mod outdated_peers;
@@ -255,6 +256,8 @@ impl NodeServer {
             server.spawn_monitor(disk_space.run())?;
         }
         if let Some(data_dir) = &options.data_dir {
+            // Without a data directory, the logs are in memory, and no delay would free any.
+            server.spawn_monitor(memory_guard::run(Arc::clone(&plan.node.config)))?;
             server.start_backup_endpoint(data_dir.clone())?;
             let watchdog = Watchdog::start(
                 Arc::clone(&plan.node.disk),

@@ -11,13 +11,22 @@ pub fn default_memory_limit() -> usize {
     usize::try_from(bytes.unwrap_or(limits::MEMORY_BYTES_ASSUMED)).unwrap_or(usize::MAX)
 }
 
+/// Returns the resident memory of this process in bytes, or `None` without Linux's `/proc`.
+pub(crate) fn resident_bytes() -> Option<usize> {
+    usize::try_from(read_size(Path::new("/proc/self/status"), "VmRSS:")?).ok()
+}
+
+/// Returns, in bytes, the size after `label` in a file of `/proc`.
+fn read_size(file: &Path, label: &str) -> Option<u64> {
+    let text = fs::read_to_string(file).ok()?;
+    let size = text.lines().find_map(|line| line.strip_prefix(label))?;
+    Some(size.trim().strip_suffix("kB")?.trim().parse::<u64>().ok()? << 10)
+}
+
 /// Returns the machine's memory in bytes, or the lowest cgroup limit of this process if that is smaller.
 /// Returns `None` without Linux's `/proc`. `root` is the root of the file system, which tests replace.
 fn read_memory_limit(root: &Path) -> Option<u64> {
-    let physical_bytes = fs::read_to_string(root.join("proc/meminfo")).ok().and_then(|text| {
-        let total = text.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
-        Some(total.trim().strip_suffix("kB")?.trim().parse::<u64>().ok()? << 10)
-    });
+    let physical_bytes = read_size(&root.join("proc/meminfo"), "MemTotal:");
     let groups = fs::read_to_string(root.join("proc/self/cgroup")).unwrap_or_default();
     let cgroup_limits = groups.lines().flat_map(|line| cgroup_limit_files(root, line)).filter_map(|file| {
         // Without a limit, cgroup v2 has "max", which does not parse, and v1 has a number larger than any
@@ -32,16 +41,19 @@ fn read_memory_limit(root: &Path) -> Option<u64> {
 fn cgroup_limit_files(root: &Path, line: &str) -> Vec<PathBuf> {
     let mut fields = line.splitn(3, ':').skip(1);
     let (Some(controllers), Some(group)) = (fields.next(), fields.next()) else { return Vec::new() };
-    let (mount, file) = match controllers {
-        "" => ("sys/fs/cgroup", "memory.max"),
+    let (mount, files): (_, &[&str]) = match controllers {
+        // Above `memory.high`, the kernel throttles the process.
+        "" => ("sys/fs/cgroup", &["memory.max", "memory.high"]),
         controllers if controllers.split(',').any(|name| name == "memory") => {
-            ("sys/fs/cgroup/memory", "memory.limit_in_bytes")
+            ("sys/fs/cgroup/memory", &["memory.limit_in_bytes"])
         }
         _ => return Vec::new(),
     };
     let mount = root.join(mount);
     let groups = iter::successors(Some(Path::new(group.trim_start_matches('/'))), |group| group.parent());
-    groups.map(|group| mount.join(group).join(file)).collect()
+    groups
+        .flat_map(|group| files.iter().map(|file| mount.join(group).join(file)).collect::<Vec<_>>())
+        .collect()
 }
 
 #[cfg(test)]
@@ -68,6 +80,8 @@ mod tests {
         assert_eq!(memory_limit_from_files(&unlimited), Some(16_000_000 << 10));
         let container = [MEMINFO, ("proc/self/cgroup", "0::/"), ("sys/fs/cgroup/memory.max", "268435456\n")];
         assert_eq!(memory_limit_from_files(&container), Some(256 << 20));
+        let throttled = [&container[..], &[("sys/fs/cgroup/memory.high", "134217728\n")]].concat();
+        assert_eq!(memory_limit_from_files(&throttled), Some(128 << 20));
         let service = [
             MEMINFO,
             ("proc/self/cgroup", "0::/system.slice/chronik.service\n"),

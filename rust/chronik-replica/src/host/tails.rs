@@ -75,7 +75,7 @@ impl TailBudget {
         self.turn += 1;
         self.update_charge(replicas);
         let config = &replicas.shared.env.config;
-        let max_bytes = config.memory.after_lending(config.tail_bytes_max);
+        let max_bytes = config.memory.squeeze(config.memory.after_lending(config.tail_bytes_max));
         if self.bytes <= max_bytes || is_injected(Mutant::TailsUnbounded) {
             return;
         }

@@ -68,6 +68,12 @@ pub struct RequestBudget {
     waiting: RefCell<Vec<Waker>>,
 }
 
+impl RequestBudget {
+    fn max(&self) -> usize {
+        self.node.memory.squeeze(self.max)
+    }
+}
+
 /// The part of the budget that one connection uses. It is released on drop.
 #[derive(Debug)]
 pub(super) struct BudgetShare {
@@ -120,7 +126,7 @@ impl BudgetShare {
         budget.arriving.set(budget.arriving.get() + arriving - self.arriving_bytes);
         (self.request_bytes, self.arriving_bytes) = (requests, arriving);
         budget.charge.borrow_mut().set_rounded(budget.used.get() + budget.arriving.get());
-        if budget.used.get() < budget.max {
+        if budget.used.get() < budget.max() {
             budget.waiting.take().into_iter().for_each(Waker::wake);
         }
     }
@@ -128,7 +134,7 @@ impl BudgetShare {
     /// Whether the connection may read more. `frame_bytes` is the length of the large frame that is arriving, or 0.
     /// If the result is false, the task is woken when it should check again.
     pub(super) fn may_read(&mut self, frame_bytes: usize, context: &Context<'_>) -> bool {
-        let RequestBudget { node, max, used, waiting, .. } = &*self.budget;
+        let (RequestBudget { node, used, waiting, .. }, max) = (&*self.budget, self.budget.max());
         // A connection leaves as much memory as it holds. The completion of its own requests wakes it.
         if self.ticket.is_none() && self.request_bytes > max.saturating_sub(used.get()) {
             return false;
@@ -144,16 +150,16 @@ impl BudgetShare {
         if !self.ticket.get_or_insert_with(|| FrameTicket::new(pool, frame_bytes, context)).is_admitted() {
             return false;
         }
-        if used.get() >= *max && !waiting.borrow().iter().any(|waker| waker.will_wake(context.waker())) {
+        if used.get() >= max && !waiting.borrow().iter().any(|waker| waker.will_wake(context.waker())) {
             waiting.borrow_mut().push(context.waker().clone());
         }
-        used.get() < *max
+        used.get() < max
     }
 
     /// Whether other clients lack the memory of this connection's requests.
     pub(super) fn holds_contended_requests(&self) -> bool {
         self.ticket.iter().chain(&self.oversized).any(FrameTicket::is_contended)
-            || (self.request_bytes > 0 && self.budget.used.get() >= self.budget.max)
+            || (self.request_bytes > 0 && self.budget.used.get() >= self.budget.max())
             || (self.arriving_bytes > 0 && self.budget.node.memory.available(Requests) == 0)
     }
 
