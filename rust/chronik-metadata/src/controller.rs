@@ -109,6 +109,20 @@ impl Controller {
         size::check_size_limit(&self.state, action, settings_bytes_max)
     }
 
+    /// Checks that the result of `action` fits into a memory limit. `limit_for_batch` returns the limit that a value of
+    /// `max.message.bytes` needs.
+    ///
+    /// # Errors
+    /// POLICY_VIOLATION, with the limit that the action needs.
+    pub fn check_memory_limit(
+        &self,
+        action: &Action,
+        limit_bytes: usize,
+        limit_for_batch: fn(usize) -> usize,
+    ) -> Result<(), ItemError> {
+        crate::memory::check_limit(&self.state, action, limit_bytes, limit_for_batch)
+    }
+
     /// Returns the image as of the last applied command.
     pub fn image(&self) -> Arc<MetaImage> {
         self.published.clone()

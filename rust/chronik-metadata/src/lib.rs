@@ -25,6 +25,7 @@ mod image;
 mod label;
 pub mod limits;
 mod losses;
+mod memory;
 mod new_cluster;
 mod placement;
 pub mod planner;

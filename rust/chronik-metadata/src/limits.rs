@@ -14,6 +14,10 @@ pub const SNAPSHOT_BYTES_MAX: usize = MAX_STORED_STATE_BYTES;
 /// tokens. The rest of the state consists of topics and brokers, which are limited by number, and the reply
 /// cache.
 pub const SETTINGS_BYTES_MAX: usize = MAX_STATE_BYTES / 2;
+/// The memory limit that settings need, as a multiple of their size. A change or a snapshot holds several copies.
+pub const SETTINGS_MEMORY_FACTOR: usize = 32;
+/// The memory limit that each replica needs. An idle one takes a quarter of it.
+pub const REPLICA_LIMIT_BYTES: usize = 48 << 10;
 /// Longer error messages are truncated to this length.
 pub use chronik_wire::limits::STRING_BYTES_MAX;
 /// The maximum number of items, such as topics, partitions, config resources or ACLs, in one command.

@@ -20,26 +20,29 @@ pub(crate) fn check_size_limit(
     action: &Action,
     bytes_max: usize,
 ) -> Result<(), ItemError> {
-    if !may_add_settings(action) {
-        return Ok(());
-    }
-    let before = settings_bytes(&state.image);
-    // An action stores little more than its own encoded size, so the trial run is skipped if twice that size
-    // still fits.
-    if before + 2 * encoded_bytes(action) <= bytes_max {
-        return Ok(());
-    }
-    let mut trial_state = state.clone();
-    apply::apply_action(&mut trial_state, action);
-    let after = settings_bytes(&trial_state.image);
-    if after <= before.max(bytes_max) {
-        return Ok(());
-    }
+    let Some(after) = excess_settings_bytes(state, action, bytes_max) else { return Ok(()) };
     let message = format!(
         "The cluster's configuration overrides, ACLs, quotas, credentials and tokens would take {after} bytes, but \
          the limit is {bytes_max}. Delete unused ones first."
     );
     Err(ItemError::new(ErrorCode::POLICY_VIOLATION, message))
+}
+
+/// Returns the size that the settings would have, if the action grows them beyond `bytes_max`.
+pub(crate) fn excess_settings_bytes(
+    state: &ControllerState,
+    action: &Action,
+    bytes_max: usize,
+) -> Option<usize> {
+    let before = may_add_settings(action).then(|| settings_bytes(&state.image))?;
+    // An action stores little more than its own encoded size, so the trial run is skipped if twice that size
+    // still fits.
+    if before + 2 * encoded_bytes(action) <= bytes_max {
+        return None;
+    }
+    let mut trial_state = state.clone();
+    apply::apply_action(&mut trial_state, action);
+    Some(settings_bytes(&trial_state.image)).filter(|after| *after > before.max(bytes_max))
 }
 
 fn may_add_settings(action: &Action) -> bool {

@@ -104,9 +104,17 @@ impl MetadataState {
         self.controller.lock().snapshot()
     }
 
-    /// Checks that `action` would not make the metadata exceed its size limit.
-    pub(crate) fn check_size_limit(&self, action: &Action) -> Result<(), ItemError> {
-        self.controller.lock().check_size_limit(action, chronik_metadata::limits::SETTINGS_BYTES_MAX)
+    /// Checks that `action` would not make the metadata exceed its size limit, or a node its memory limit.
+    pub(crate) fn check_limits(
+        &self,
+        action: &Action,
+        memory: &chronik_replica::MemoryBudget,
+    ) -> Result<(), ItemError> {
+        let controller = self.controller.lock();
+        controller.check_size_limit(action, chronik_metadata::limits::SETTINGS_BYTES_MAX)?;
+        controller.check_memory_limit(action, memory.limit_bytes(), |bytes| {
+            chronik_replica::MemoryBudget::limit_for_entry(bytes.min(crate::limits::BATCH_BYTES_MAX))
+        })
     }
 }
 

@@ -237,7 +237,7 @@ fn update_matching_assignments(
 }
 
 /// Returns the number of target replicas on each broker.
-pub(super) fn replica_counts_by_broker(image: &MetaImage) -> SortedMap<NodeId, usize> {
+pub(crate) fn replica_counts_by_broker(image: &MetaImage) -> SortedMap<NodeId, usize> {
     let mut load = SortedMap::new();
     let members = image.topics().flat_map(|topic| &topic.partitions).flat_map(Assignment::target_members);
     members.for_each(|member| *load.entry(member.node).or_default() += 1);

@@ -189,6 +189,12 @@ impl ControllerClient {
         if self.pass_metadata_gate(gate_ms).await.is_err() {
             return Err(ControllerError::TimedOut { waited_ms: self.runtime.now_ms() - started_ms });
         }
+        if let Err(error) = self.metadata.check_limits(&action, &self.config.memory) {
+            return Ok(CommandReply {
+                offset: chronik_wire::types::Offset::UNKNOWN,
+                body: ReplyBody::Rejected(error),
+            });
+        }
         Ok(self.metadata.dry_run(&Command { id: self.rpc.next_command_id(), action }))
     }
 
@@ -233,9 +239,9 @@ impl ControllerClient {
         }
     }
 
-    /// Returns a rejection if the command would make the metadata exceed its size limit.
+    /// Returns a rejection if the command would make the metadata exceed its size limit, or a node its memory limit.
     fn reject_if_metadata_full(&self, action: &Action) -> Option<CommandReply> {
-        let error = self.metadata.check_size_limit(action).err()?;
+        let error = self.metadata.check_limits(action, &self.config.memory).err()?;
         increment(&self.counters.state_limit_rejections);
         let message = format!("rejecting a metadata change: {}", error.message);
         self.config.reached_limits.record("metadata_size", message);
