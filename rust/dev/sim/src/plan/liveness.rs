@@ -24,6 +24,9 @@ const REQUEST_TIMEOUT_MS: u64 = 1_500;
 /// The number of slow syncs for which a probe waits for a response in addition.
 const REQUEST_SYNCS: u64 = 4;
 
+/// The number of partitions that a plan with failing moves reassigns.
+const MOVED_PARTITIONS: usize = 12;
+
 /// The time within which a test cluster accepts a write after a crash (P10), in milliseconds.
 const FAILOVER_MS: u64 = 500;
 /// The time after which a client of such a cluster notices that a node has stopped silently, in milliseconds.
@@ -104,6 +107,39 @@ impl Plan {
         });
         let kind = crash(Target::Node(crashed), &mut random);
         plan.faults.push(Fault { at_ms, for_ms: plan.duration_ms, kind });
+        plan
+    }
+
+    /// Generates a plan in which the replicas of a dead node move to a new one, which dies or fills its disk during the
+    /// copy. The other two nodes have every record, and must keep working.
+    pub fn draw_failing_moves(seed: u64, duration_ms: u64) -> Plan {
+        let mut plan = draw_healthy_plan(seed, duration_ms);
+        let mut random = Random::new(seed ^ 0x006d_6f76_6573);
+        let cluster = &mut plan.cluster;
+        (cluster.nodes, cluster.replication_factor, cluster.balancing) = (3, None, None);
+        cluster.clock_per_mille.truncate(3);
+        cluster.min_insync = cluster.min_insync.min(2);
+        plan.maybe_add_large_batches(1_000, &mut random);
+        let (dead, target) = (random.between(1, 3) as i32, Target::Node(4));
+        plan.workload.progress = Some(ProgressPlan {
+            nodes: (1..=3).filter(|node| *node != dead).collect(),
+            bound_ms: BOUND_MS,
+            request_timeout_ms: REQUEST_TIMEOUT_MS,
+            keeps_leaders: false,
+            only_writes: false,
+        });
+        let crash_ms = WARM_UP_MS + random.below(duration_ms / 4 + 1);
+        let (join_ms, move_ms) = (crash_ms + 2_000, crash_ms + 5_000);
+        let failure = match random.chance(500) {
+            true => crash(target, &mut random),
+            false => FaultKind::FullDisk { target, room_bytes: random.log_uniform(1_000, 2_000_000) },
+        };
+        let mut add = |at_ms, for_ms, kind| plan.faults.push(Fault { at_ms, for_ms, kind });
+        add(crash_ms, duration_ms, crash(Target::Node(dead), &mut random));
+        add(join_ms, 0, FaultKind::AddNode);
+        (0..MOVED_PARTITIONS)
+            .for_each(|partition| add(move_ms, 0, FaultKind::Reassign { partition, without: dead }));
+        add(move_ms + random.log_uniform(1, 1_000), duration_ms, failure);
         plan
     }
 

@@ -18,6 +18,8 @@ pub enum Mode {
     Liveness,
     /// One crash in a test cluster, which may delay a write only briefly.
     Failover,
+    /// Moves of large batches away from a dead node, to one that dies or fills its disk.
+    Moves,
     /// Long cuts, after which the nodes must agree with the replicas without any client traffic.
     Convergence,
 }
@@ -32,6 +34,7 @@ impl Mode {
             Mode::Clients => Plan::draw_clients,
             Mode::Liveness => Plan::draw_liveness,
             Mode::Failover => Plan::draw_failover,
+            Mode::Moves => Plan::draw_failing_moves,
             Mode::Convergence => Plan::draw_convergence,
         }
     }
@@ -40,7 +43,8 @@ impl Mode {
 impl Plan {
     pub(super) fn draw_mixed(seed: u64, duration_ms: u64) -> Plan {
         let mode = match Random::new(seed ^ 0x006d_6978_6564).below(100) {
-            0..55 => Mode::Swarm,
+            0..51 => Mode::Swarm,
+            51..55 => Mode::Moves,
             55..70 => Mode::Clients,
             70..85 => Mode::Standard,
             85..90 => Mode::Liveness,
