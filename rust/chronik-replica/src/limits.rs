@@ -282,3 +282,5 @@ pub const HELD_BYTES_MAX: usize = EARLY_BYTES_MAX;
 /// The interval at which a host releases cached entries that nothing has used since the previous release, in
 /// milliseconds.
 pub const TAIL_RELEASE_INTERVAL_MS: u64 = 1_000;
+/// The smallest index whose segment is closed for lack of memory. Such a segment has at least 0.7 MB by default.
+pub const ROLLED_INDEX_BYTES_MIN: usize = 4 << 10;

@@ -78,6 +78,8 @@ uses! {
     Compaction = "compaction", 6;
     /// The request bodies and unsent responses of the HTTP ports.
     Http = "http", 4;
+    /// The indexes of active segments.
+    Indexes = "indexes", 2;
 }
 
 #[derive(Debug)]
@@ -278,6 +280,6 @@ mod tests {
         assert_eq!((memory.used(Producers), memory.available(Coordinators)), (28_250, 7_500));
         let _coordinators = memory.charge(Coordinators, memory.available(Coordinators));
         assert_eq!(memory.share(Caches), 2_000);
-        assert_eq!(MemoryUse::ALL.iter().map(|usage| memory.share(*usage)).sum::<usize>(), 76_000);
+        assert_eq!(MemoryUse::ALL.iter().map(|usage| memory.share(*usage)).sum::<usize>(), 78_000);
     }
 }

@@ -58,6 +58,11 @@ impl PartitionLog {
         self.segments.active().is_some_and(|segment| segment.has_batches() && segment.base_offset < offset)
     }
 
+    /// Returns the memory of the active segment's index, most of which is freed once the segment is closed.
+    pub fn active_index_bytes(&self) -> usize {
+        self.segments.active().and_then(|segment| segment.index.all_points()).map_or(0, size_of_val)
+    }
+
     /// Closes the active segment, so that it can be compacted. The next append begins a new one.
     pub fn roll(&mut self) {
         self.segments.close_active();

@@ -9,6 +9,7 @@
 mod cold_reads;
 mod early_messages;
 mod held_messages;
+mod indexes;
 mod inputs;
 mod log_tasks;
 mod recovery;

@@ -25,6 +25,7 @@ pub(super) struct TailBudget {
     turn: u64,
     next_release_ms: u64,
     memory: Option<Charge>,
+    indexes: super::indexes::IndexBudget,
 }
 
 impl TailBudget {
@@ -39,6 +40,10 @@ impl TailBudget {
             return;
         }
         self.next_release_ms = now_ms + limits::TAIL_RELEASE_INTERVAL_MS;
+        // Indexes grow only by appends, which leave a tail.
+        if !self.by_key.is_empty() {
+            self.indexes.enforce(replicas);
+        }
         self.by_key.retain(|key, tail| {
             let remaining = replicas.with_replica(*key, |replica, shared| {
                 replica.raft_member().release_unused_tail(&shared.env);

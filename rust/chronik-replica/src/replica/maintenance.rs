@@ -236,6 +236,14 @@ impl Replica {
         self.save_boundary_snapshot_or_stop(shared);
     }
 
+    /// Closes the active segment, so that its index moves to a file.
+    pub(crate) fn close_active_segment(&mut self, shared: &mut Shared) {
+        if !self.member.is_stopped() {
+            self.member.log_mut().roll();
+            self.save_boundary_snapshot_or_stop(shared);
+        }
+    }
+
     fn save_boundary_snapshot_or_stop(&mut self, shared: &mut Shared) {
         if let Err(error) = self.save_boundary_snapshot(shared) {
             self.stop_on_log_error("cannot save snapshot", &error, shared);
