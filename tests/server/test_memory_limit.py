@@ -1,12 +1,15 @@
 """A server stays within `--memory-limit` next to careless clients, and continues to serve the others."""
 
+import itertools
 import re
 import socket
 import sys
+from compression import zstd
 from contextlib import ExitStack, suppress
 from pathlib import Path
 
 import pytest
+from crc32c import crc32c
 
 from chronik._chronik import encode_records
 from chronik.testing import Connection, encode_batch, wait_for
@@ -22,6 +25,7 @@ MIB = 1 << 20
 LIMIT = 128 * MIB
 PARTITIONS, SESSIONS = 8, 20
 VALUE = bytes(900_000)
+MESSAGE_TOO_LARGE = 10
 
 
 class Node:
@@ -35,7 +39,7 @@ class Node:
         self.stack, self.web = stack, WebClient(f"http://{HOST}:{port}")
         stack.enter_context(self.server)
         self.client = self.connect()
-        self.client.create_topic("backlog", PARTITIONS, config={"max.message.bytes": str(LIMIT)})
+        self.client.create_topic("backlog", PARTITIONS, config={"max.message.bytes": str(LIMIT // 4)})
         batch = encode_batch([VALUE])
         for partition in range(PARTITIONS):
             assert self.client.produce("backlog", batch=batch, partition=partition).error_code == 0
@@ -103,8 +107,6 @@ def test_a_batch_above_the_shares_makes_progress_up_to_a_quarter_of_the_limit(no
     for offset in (1, 2):
         assert node.client.produce("backlog", batch=batch).error_code == 0
         assert len(node.client.fetch("backlog", offset).data) == len(batch)
-    node.server.wait_for_log(f"too small for max.message.bytes={LIMIT} of topic backlog")
-    node.server.wait_for_log("so the node rejects the largest batches; set --memory-limit to at least")
     node.begin_request(LIMIT // 4 + 1)
     node.server.wait_for_log("exceeds a quarter of the memory limit")
 
@@ -154,4 +156,85 @@ def test_a_limit_that_is_too_small_is_reported_and_the_data_opens(node):
     node.server.command.append("--memory-limit=32MiB")
     node.server.start()
     node.server.wait_for_log(f"32 MiB is too small for {PARTITIONS} replicas on 2 shards")
+    node.server.wait_for_log("of topic backlog, so the node rejects the largest batches; set --memory-limit to")
     assert node.connect().fetch("backlog").values == [VALUE]
+
+
+@pytest.mark.parametrize("validate_only", [False, True])
+def test_what_cannot_fit_is_rejected_with_the_limit_that_it_needs(node, validate_only):
+    def create(partitions=1, count=1, **config):
+        configs = [{"name": name.replace("_", "."), "value": value} for name, value in config.items()]
+        topic = {"num_partitions": partitions, "replication_factor": 1, "configs": configs}
+        topics = [topic | {"name": f"topic-{next(numbers)}"} for _ in range(count)]
+        result = node.client.ask("CreateTopics", 4, topics=topics, validate_only=validate_only, timeout_ms=20_000)
+        return result["topics"][0]["error_message"] or ""
+
+    numbers = itertools.count()
+    assert "3008 replicas on one node. Set --memory-limit to at least 141MiB" in create(3_000)
+    assert "Set --memory-limit to at least 160MiB" in create(max_message_bytes=str(40 * MIB))
+    if not validate_only:
+        errors = [create(count=50, leader_replication_throttled_replicas="0:1," * 4_000 + "0:1") for _ in range(6)]
+        assert errors[:5] == [""] * 5
+        assert "bytes of settings, ACLs, quotas and credentials. Set --memory-limit to at least" in errors[5]
+
+
+def test_connections_beyond_the_limit_are_refused_until_others_close(node):
+    resource = pytest.importorskip("resource")
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+    with ExitStack() as flood:
+        for _ in range(1_400):
+            flood.enter_context(socket.create_connection((HOST, node.server.port)))
+        node.server.wait_for_log("1365 connections are open, and more do not fit into memory; set --memory-limit above")
+        assert node.client.fetch("backlog").values == [VALUE]
+    wait_for(lambda: node.web.scrape().sum("chronik_connections_open") < 10, 30, "the connections to close")
+    assert node.connect().fetch("backlog").values == [VALUE]
+
+
+def test_memory_that_no_share_counts_limits_connections_and_stops_no_client(tmp_path):
+    """The stacks and tables of many shards are in no share."""
+    with single_server(tmp_path / "data", "--shards=48", "--memory-limit=32MiB") as server, ExitStack() as flood:
+        server.wait_for_log("of its 32 MiB of memory, so it slows clients down")
+        client = flood.enter_context(Connection(server.address, timeout=20))
+        for _ in range(200):
+            flood.enter_context(socket.create_connection((HOST, server.port)))
+        server.wait_for_log("128 connections are open, and more do not fit into memory")
+        client.create_topic("orders", 1)
+        assert client.produce("orders", [VALUE]).error_code == 0
+        assert client.fetch("orders").values == [VALUE]
+
+
+def with_large_window(count: int, prefix: bytes = b"") -> bytes:
+    """Returns a batch of `count` values whose zstd frame declares a window of 128 MiB."""
+    plain = encode_records([(0, None, VALUE, [])] * count, (-1, -1, -1), None)
+    compressor = zstd.ZstdCompressor(options={zstd.CompressionParameter.window_log: 27})
+    payload = prefix + compressor.compress(plain[61:]) + compressor.flush()
+    body = (4).to_bytes(2) + plain[23:61] + payload
+    return plain[:8] + (len(body) + 9).to_bytes(4) + plain[12:17] + crc32c(body).to_bytes(4) + body
+
+
+@pytest.mark.parametrize("prefix", [b"", zstd.compress(b"")], ids=["one frame", "after an empty frame"])
+def test_no_stored_batch_fills_a_large_window(node, prefix):
+    node.client.create_topic("windows", 1)
+    small, medium, large = (with_large_window(count, prefix) for count in (2, 20, 60))
+    assert [node.client.produce("windows", batch=batch).error_code for batch in (small, medium)] == [0, 0]
+    stored = node.client.fetch("windows")
+    assert stored.values == [VALUE] * 22
+    assert [batch[61:] in stored.data for batch in (small, medium)] == [True, False]
+    assert node.client.produce("windows", batch=large).error_code == MESSAGE_TOO_LARGE
+    assert node.process_memory("VmHWM") < LIMIT
+
+
+@slow("writes 120,000 batches")
+def test_segments_close_when_their_indexes_fill_their_share(node):
+    node.client.create_topic("dense", 1, config={"index.interval.bytes": "0"})
+    batch = encode_batch([b"x"])
+    for _ in range(120):
+        for request in [node.client.start_produce("dense", batch, acks=1) for _ in range(1_000)]:
+            node.client.finish_produce(request)
+
+    def has_two_segments() -> bool:
+        node.client.produce("dense", [b"x"])
+        return any(len(list(replica.glob("*.log"))) > 1 for replica in node.server.data.glob("*-0"))
+
+    wait_for(has_two_segments, 30, "a second segment")
+    assert node.used("indexes") < LIMIT / 50

@@ -3,11 +3,12 @@
 import os
 import shutil
 import signal
+import time
 
 import pytest
 
 import chronik
-from chronik.testing import wait_for
+from chronik.testing import Connection, wait_for
 from tests.support.backups import TIMEOUT, command, corrupt_record, serve, tree, values
 from tests.support.ports import free_ports
 from tests.support.tiers import slow
@@ -142,3 +143,22 @@ def test_killed_recovery_requires_its_other_disks(disks, tmp_path):
     command(tmp_path / "new", "restore", stale, "--accept-loss")
     command(stale, "recover", "--from", recent)
     assert orders(stale) == RECORDS
+
+
+@slow("waits for a retention twice")
+@pytest.mark.parametrize("source", ["backup", "old"])
+def test_records_do_not_age_before_the_restore(tmp_path, source):
+    retention_ms = 4_000
+    with serve(tmp_path / "old") as server, Connection(server.address) as connection:
+        connection.create_topic("orders", 1, config={"retention.ms": str(retention_ms)})
+        connection.create_topic("expiring", 1, config={"retention.ms": "1"})
+        assert connection.produce("orders", RECORDS).error_code == 0
+        expiry = time.time() + retention_ms / 1_000
+        command(tmp_path / "old", "backup", tmp_path / "backup")
+    wait_for(lambda: time.time() > expiry, TIMEOUT, "the records to pass their retention")
+    command(tmp_path / "new", "restore", tmp_path / source)
+    with serve(tmp_path / "new") as server, Connection(server.address) as connection:
+        assert connection.produce("expiring", RECORDS).error_code == 0
+        wait_for(lambda: connection.list_offsets("expiring", -2).offset, TIMEOUT, "a check of the retention")
+        assert connection.fetch("orders").values == RECORDS
+        wait_for(lambda: connection.list_offsets("orders", -2).offset, TIMEOUT, "the records to expire")

@@ -37,6 +37,7 @@ def step(*patterns: str) -> Callable[[Callable[..., Any]], Callable[..., Any]]:
 
 @step(
     "fix the cause",
+    "correct the files",
     "add space",
     "free (some )?space",
     r"free 1\.5 times the size of a segment in addition to the disk reserve of \d+ bytes",
@@ -215,7 +216,7 @@ def add_source(site: Site, sources: list[Path], other: Path) -> str:
     return site.run("restore", *sources, other)
 
 
-@step(r"pass (?P<flag>--[a-z-]+) to continue without them")
+@step(r"pass (?P<flag>--[a-z-]+) to (continue without them|restore it anyway)")
 def add_flag(site: Site, sources: list[Path], flag: str) -> str:
     return site.run("restore", *sources, flag)
 

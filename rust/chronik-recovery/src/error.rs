@@ -63,7 +63,9 @@ pub enum RecoveryError {
         "none of {BACKUP_ATTEMPTS_MAX} attempts gave a consistent backup; in the last one, {0}; try again"
     )]
     NoValidCut(String),
-    #[error("the backup is incomplete or not current; use another backup, or pass --accept-loss\n{0}")]
+    #[error(
+        "the backup is incomplete or not current; use another backup, or pass --accept-loss to restore it anyway\n{0}"
+    )]
     BackupLoss(String),
     #[error("the file is not a chronik backup; use a file that `chronik-server backup` wrote")]
     NotABackup,

@@ -12,6 +12,7 @@ import pytest
 
 from chronik.testing import wait_for
 from tests.support.advice import RECORDS, TIMEOUT, TOPIC, corrupt_bytes
+from tests.support.certificates import CertificateAuthority
 from tests.support.disks import NO_DISK_FAULTS, SYNC, Disk, can_delay_disks
 from tests.support.levels import HOLD_FLAG, LATEST_LEVEL, NO_DELAY_FLAG, OLDEST_LEVEL, RISE_DELAY, cluster_level
 from tests.support.listeners import HOST
@@ -398,4 +399,31 @@ def test_the_log_of_a_running_node_that_its_peers_reject_has_the_remedy(prepare)
     remedy = site.remedy("node_down")
     line = follow(site, remedy, "see the node's log", node=3, text="handshake failed")
     follow(site, line, "set chronik.raft.secret to the same value on all nodes", node=3)
+    site.verify()
+
+
+@pytest.mark.covers("unusable_certificate")
+def test_a_renewed_certificate_that_cannot_be_loaded_is_corrected(prepare, tmp_path):
+    store, ports = CertificateAuthority(tmp_path / "ca").issue("node"), free_ports(2)
+    valid = store.read_bytes()
+    listeners = f"PLAINTEXT://{HOST}:{ports[0]},SSL://{HOST}:{ports[1]}"
+    site = prepare(1, {"listeners": listeners, "ssl.keystore.location": store}, kafka_port=ports[0])
+    site[1].ports = {"kafka": ports[0]}
+    site.seed()
+    store.write_bytes(valid[: len(valid) // 2])
+    follow(site, site.remedy("unusable_certificate"), "correct the files", fix=lambda: store.write_bytes(valid))
+    site.verify()
+
+
+@pytest.mark.covers("no_backup_endpoint")
+def test_a_node_without_its_backup_endpoint_is_restarted(prepare):
+    site = prepare(1).seed()
+    site.stop()
+    (obstacle := site[1].data / "backup.endpoint").unlink(missing_ok=True)
+    obstacle.mkdir()
+    site[1].start()
+    remedy = site.remedy("no_backup_endpoint")
+    follow(site, remedy, "fix the cause", fix=obstacle.rmdir)
+    follow(site, remedy, "restart the node", node=1)
+    site.run("backup", site.folder / "backup")
     site.verify()

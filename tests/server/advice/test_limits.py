@@ -46,6 +46,41 @@ def test_a_full_disk_accepts_writes_again(volume, prepare, adds_space):
 
 @needs_volume
 @pytest.mark.covers("limit_reached")
+def test_a_repair_that_lacks_space_stops_no_producer_and_continues_without_the_old_copy(volume, prepare):
+    site = prepare(3)
+    site[3].command = [*volume.enter, *site[3].command, f"--data-dir={volume.data}"]
+    site.seed(single=[3]).create_topic("large", [1, 2, 3], {})
+    for _ in range(70):
+        assert site.try_produce("large", os.urandom(MIB - 1_000)) == 0
+    wait_for(lambda: len(site.read("large", 3) or ()) == 70, TIMEOUT, "the records on node 3")
+    site.stop(3)
+    largest = f'"$(du -s {volume.data}/*-0 | sort -n | tail -1 | cut -f2)"'
+    assert volume.run("sh", "-c", f"rm {largest}/state") == 0
+    site[3].start()
+    remedy = site.wait_for_problems("limit_reached", among_others=True)["limit_reached"]["remedy"]
+    site.produce("single", b"during the pause")
+    site.run_quoted(remedy, on=3)
+    site.verify()
+
+
+@needs_volume
+@pytest.mark.covers("full_disk")
+def test_a_disk_without_free_inodes_fails_the_checks(volume, prepare):
+    site = seed_on(volume, prepare(1))
+    assert volume.run("mount", "-o", "remount,nr_inodes=300", volume.data.parent) == 0
+    volume.run("sh", "-c", f"cd {volume.data.parent} && touch $(seq 300) 2> /dev/null")
+    with Connection(site[1].address, timeout=TIMEOUT) as connection:
+        # This needs a new segment.
+        assert connection.produce(TOPIC, [bytes(5_000)], timeout_ms=500).error_code != 0
+    remedy = site.remedy("full_disk")
+    assert [site.try_run(line).returncode for line in ("cluster describe --check", "health")] == [1, 1]
+    follow(site, remedy, "add space", fix=lambda: volume.run("sh", "-c", f"cd {volume.data.parent} && rm [0-9]*"))
+    site.records[TOPIC].append(bytes(5_000))
+    site.verify()
+
+
+@needs_volume
+@pytest.mark.covers("limit_reached")
 def test_compaction_continues_when_it_has_space(volume, prepare):
     site = seed_on(volume, prepare(1, {"log.cleaner.backoff.ms": 100}))
     site.create_topic("prices", [1], {"segment.bytes": str(40 * MIB)})

@@ -111,8 +111,8 @@ fn set_aside_remedy(node: &NodeState) -> String {
     match SetAsideReason::ALL.iter().map(|reason| node.set_aside.totals(*reason).1).sum::<u64>() {
         0 => String::new(),
         bytes => format!(
-            ", and {} MiB are set aside; add space, or review them with `chronik-server set-aside` on node {}, and \
-             delete them with `--remove all --force`",
+            ", and {} MiB are set aside; add space, or delete them on node {} with `chronik-server set-aside \
+             --remove all --force`",
             bytes.div_ceil(1 << 20),
             node.config.node
         ),
