@@ -20,7 +20,8 @@ use crate::error::AppendError;
 use crate::ids::epoch_of;
 use crate::limits;
 use crate::producers::{
-    BatchRejection, MarkerDecision, OriginalBatch, ProducerBatch, TransactionMarker, capacity,
+    AppliedProducers, BatchRejection, MarkerDecision, OriginalBatch, ProducerBatch, TransactionMarker,
+    capacity,
 };
 use crate::replica::raft_member::RaftMember;
 use crate::shared::Environment;
@@ -251,8 +252,11 @@ impl Appends {
         context: &ProposalContext<'_>,
     ) -> AppendDecision {
         let applied = &context.state.producers;
-        if let Err(failure) = self.pending_producers.check_batch(applied, batch) {
-            return decision_for_failed_check(failure, batch);
+        match self.pending_producers.check_batch(applied, batch) {
+            Err(BatchRejection::OutOfOrder(-1)) if self.may_have_lost_sequence(batch, condition, applied) => {
+            }
+            Err(failure) => return decision_for_failed_check(failure, batch),
+            Ok(()) => {}
         }
         let (env, key) = (context.env, context.member.key());
         if self.is_unknown_producer(batch.producer, applied) {
@@ -287,6 +291,20 @@ impl Appends {
         }
         self.pending_producers.push_batch(applied, batch, base_offset, index);
         AppendDecision::Append
+    }
+
+    /// Whether a producer of which the partition knows only a marker may have expired before that marker. It then continues
+    /// its sequence, like any producer that has expired.
+    fn may_have_lost_sequence(
+        &self,
+        batch: &ProducerBatch,
+        condition: AppendCondition,
+        applied: &AppliedProducers,
+    ) -> bool {
+        let status = self.pending_producers.projected_status(applied, batch.producer);
+        applied.has_removed_producers()
+            && status.is_some_and(|status| status.epoch == batch.epoch && status.transaction_start.is_none())
+            && !matches!(condition, AppendCondition::Verified { requires_sequence_zero: true, .. })
     }
 
     /// Checks that the partition has fewer than `max` producers. A coordinator's partition admits all, because a failed append
