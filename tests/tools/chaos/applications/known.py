@@ -7,13 +7,13 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from pathlib import Path
 
-from .checks import Finding, Violation
-from .plan import Address, Role
+from .checks import SHORT_EXPIRY, Finding, Violation
+from .plan import Address, Kind, Role
 
 
 @dataclass(frozen=True)
 class KnownFault:
-    """A finding is expected if it matches every field that is not empty, and has one of the `faults`."""
+    """A finding is expected if it matches every field that is not empty, and has all of the `faults`."""
 
     name: str
     violations: Collection[Violation]
@@ -33,7 +33,7 @@ class KnownFault:
             and self.text in finding.details
             and self.logged in log
             and all(not allowed or value in allowed for allowed, value in fields)
-            and (not self.faults or not finding.faults.isdisjoint(self.faults))
+            and finding.faults.issuperset(self.faults)
         )
 
 
@@ -57,6 +57,13 @@ KNOWN_FAULTS = (
         libraries=["aiokafka"],
         roles=[Role.TRANSACTIONAL],
         logged="aiokafka.producer.sender FindCoordinator Request failed: KafkaConnectionError",
+    ),
+    KnownFault(
+        "a batch that arrives after its producer id has expired is stored again, and resets the sequence (P6)",
+        [Violation.DIED],
+        roles=[Role.IDEMPOTENT],
+        faults=[Kind.LATE_REQUESTS, SHORT_EXPIRY],
+        text="OUT_OF_ORDER_SEQUENCE_NUMBER",
     ),
 )
 
