@@ -63,7 +63,7 @@ fn a_producer_that_has_expired_continues_its_sequence_after_a_repeated_marker() 
     let mut world = start(1 << 20);
     world.produce(1, transactional_batch(7, 0, 0, "a")).unwrap();
     world.end_transaction(1, end_marker(7, 0, true)).unwrap();
-    [1, 2 * 24 * 60].into_iter().for_each(|minutes| check_at(&mut world, minutes));
+    [1, 2 * 24 * 60, 4 * 24 * 60].into_iter().for_each(|minutes| check_at(&mut world, minutes));
     assert_eq!(producer_counts(&mut world), [0; 3]);
     world.end_transaction(1, end_marker(7, 0, true)).unwrap();
     world.produce(1, transactional_batch(7, 0, 1, "b")).unwrap();

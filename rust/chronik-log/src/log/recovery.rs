@@ -304,6 +304,8 @@ struct Recovery {
     /// The first entry that a failed fsync may have left in the page cache only.
     rewrite_from: Index,
     accepts_corrupt_entries: bool,
+    /// The entries that were accepted although they are corrupt.
+    corrupt_entries: Vec<Index>,
     report: RecoveryReport,
 }
 
@@ -346,6 +348,7 @@ impl Recovery {
             known_synced: state.synced_through,
             rewrite_from: state.synced_through.next(),
             accepts_corrupt_entries: false,
+            corrupt_entries: Vec::new(),
             report: RecoveryReport::default(),
         })
     }
@@ -568,6 +571,7 @@ impl Recovery {
                 }
                 Ok(Some((header, is_intact))) => {
                     segment.unverified |= !is_intact;
+                    self.corrupt_entries.extend((!is_intact).then_some(header.index));
                     segment.record_entry(&header, self.config.index_interval_bytes);
                     self.terms.record_entry(header.term, header.index, header.base_offset);
                     self.next_index = segment.next_index;
@@ -817,7 +821,7 @@ impl Recovery {
             log.write_state(log.state.get())?;
         }
         if log.config.fsync && !is_new {
-            log.sync_recovered_entries(self.rewrite_from)?;
+            log.sync_recovered_entries(self.rewrite_from, &self.corrupt_entries)?;
         }
         log.debug_assert_invariants();
         Ok(log)

@@ -18,17 +18,22 @@ use super::walk::EntryFiles;
 use crate::Index;
 use crate::entry::ENTRY_HEADER_BYTES;
 use crate::error::LogError;
+use crate::reader::ReadFault;
 use crate::segment_header::SegmentHeader;
 use crate::state::LogState;
 use crate::terms::TermTable;
 
 impl PartitionLog {
     /// Syncs the recovered entries and records that in the state file. Entries from `rewrite_from` on are
-    /// rewritten first, because their last sync may have failed.
+    /// rewritten first, because their last sync may have failed. `corrupt` lists those that the recovery has left to a repair.
     ///
     /// Segments are synced from the state's `synced_through` on. The value in entry headers is not used for
     /// this, because without fsync it covers entries that were only written.
-    pub(super) fn sync_recovered_entries(&mut self, rewrite_from: Index) -> Result<(), LogError> {
+    pub(super) fn sync_recovered_entries(
+        &mut self,
+        rewrite_from: Index,
+        corrupt: &[Index],
+    ) -> Result<(), LogError> {
         let last = self.last_index();
         let state = self.state.get();
         let is_synced = last > Index::ZERO && last == state.synced_through && rewrite_from > last;
@@ -47,7 +52,7 @@ impl PartitionLog {
         for ordinal in self.segments.ordinal_of_index(state.synced_through.next())..self.segments.all().len()
         {
             if self.segments.all()[ordinal].next_index > rewrite_from {
-                rewrite_entries(&self.segments, &self.terms, &self.dir, ordinal, rewrite_from)?;
+                rewrite_entries(&self.segments, &self.terms, &self.dir, ordinal, (rewrite_from, corrupt))?;
             }
             self.segments.open(ordinal, &self.dir)?.sync()?;
         }
@@ -63,7 +68,7 @@ fn rewrite_entries(
     terms: &TermTable,
     dir: &LogDir,
     ordinal: usize,
-    from: Index,
+    (from, corrupt): (Index, &[Index]),
 ) -> Result<(), LogError> {
     let file = segments.open(ordinal, dir)?;
     let id = segments.id(ordinal);
@@ -79,19 +84,29 @@ fn rewrite_entries(
     }
     let mut encoded = BytesMut::with_capacity(ENTRY_HEADER_BYTES);
     let position = segment.position_before_index(from);
-    segments.walk(ordinal, position, usize::MAX, dir, |entry| {
+    let walked = segments.walk(ordinal, position, usize::MAX, dir, |entry| {
         if entry.header.index >= segment.next_index {
             return Ok(ControlFlow::Break(()));
         }
         if entry.header.index < from {
             return Ok(ControlFlow::Continue(()));
         }
-        let data = entry.read_data()?;
+        let data = match entry.read_data() {
+            // The repair overwrites and syncs this entry.
+            Err(ReadFault::Corrupt(_)) if corrupt.contains(&entry.header.index) => {
+                return Ok(ControlFlow::Continue(()));
+            }
+            data => data?,
+        };
         encoded.clear();
         entry.header.encode(id.location(entry.position), &mut encoded);
         file.write_at(entry.position, &encoded)?;
         file.write_at(entry.position + ENTRY_HEADER_BYTES as u64, &data)?;
         Ok(ControlFlow::Continue(()))
-    })?;
-    Ok(())
+    });
+    match walked {
+        // The walk cannot pass a header that only the recovery has corrected.
+        Err(error) if error.corrupt_file().is_some() && !corrupt.is_empty() => Ok(()),
+        walked => walked.map(|_: Option<()>| ()),
+    }
 }

@@ -341,6 +341,21 @@ fn flipped_bit_in_synced_data_is_an_error_and_never_truncated() {
 }
 
 #[test]
+fn a_replica_opens_with_a_flipped_bit_in_the_entries_of_its_last_sync() {
+    for byte_from_end in [1, 100] {
+        let disk = MemDisk::new();
+        let mut log = PartitionLog::open(Arc::new(disk.clone()), DIR, Arc::default()).unwrap();
+        log.append(&build_entries(1..=5, 1)).unwrap();
+        log.sync_now().unwrap();
+        drop(log);
+        let name = &crate::Disk::list(&disk, DIR).unwrap()[0];
+        assert!(disk.flip_bit(DIR, name, disk.file_length(DIR, name).unwrap() - byte_from_end, 0));
+        let log = PartitionLog::open_for_replica(Arc::new(disk), DIR, Arc::default()).unwrap();
+        assert_eq!(log.last_index(), Index(5));
+    }
+}
+
+#[test]
 fn read_detects_a_bit_flipped_while_the_log_is_open() {
     let disk = MemDisk::new();
     let log = filled_log(&disk, 30);
