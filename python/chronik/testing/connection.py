@@ -234,7 +234,14 @@ class Connection(SocketConnection):
             **({"rack_id": rack} if version >= _FETCH_RACK_VERSION_MIN else {}),
         )
         raise_for_error(response["error_code"], f"Fetch at {self.address}")
-        return to_fetch_results(response)
+        results = to_fetch_results(response)
+        order = [(partition.topic, partition.partition) for partition in partitions]
+        listed = {(result.topic, result.partition) for result in results}
+        # A response that continues a backlog can leave the other partitions out.
+        if results and (left_out := [part for part in partitions if (part.topic, part.partition) not in listed]):
+            results += self.fetch_many(left_out, isolation=isolation, rack=rack)
+            results.sort(key=lambda result: order.index((result.topic, result.partition)))
+        return results
 
     def list_offsets(
         self, topic: str, timestamp: int = LATEST, *, partition: int = 0, isolation: int = 0

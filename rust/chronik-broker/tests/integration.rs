@@ -9,6 +9,7 @@ mod administration;
 mod apis;
 mod authentication;
 mod authorization;
+mod backlogs;
 mod backups;
 mod balancing;
 mod batch_order;

@@ -26,3 +26,7 @@ pub const TIMELINE_CHANGES_MAX: usize = 10_000;
 /// When a timeline is sampled, operations within this time of an event that an anomaly cites get a separate
 /// share of [`TIMELINE_OPERATIONS_MAX`].
 pub const TIMELINE_AROUND_ANOMALY_NS: u64 = 50_000_000;
+
+/// How much older than two round trips the watermarks of a continuing fetch may be (P3). A node's clock counts whole
+/// milliseconds, which can add one.
+pub const CONTINUATION_SLACK_NS: u64 = 251_000_000;

@@ -109,6 +109,16 @@ mutants! {
     StatusChangeUnmarked = "status-change-unmarked",
     /// A fetch session omits its unchanged partitions without requesting fresh statuses. Caught by: `false-empty`.
     QuietPartitionsUnconfirmed = "quiet-partitions-unconfirmed",
+    /// A continuing read reaches the end of the log without the gate. Caught by: a missing acknowledged record.
+    EndServedUnconfirmed = "end-served-unconfirmed",
+    /// A `read_committed` read continues up to the last stable offset. Caught by: a missing committed transaction.
+    ContinuationIgnoresStableOffset = "continuation-ignores-stable-offset",
+    /// A fetch of another offset continues a read. Caught by: a stale high watermark after a seek.
+    SeekContinues = "seek-continues",
+    /// A read continues however old its confirmation is. Caught by: a cut-off replica that serves a backlog.
+    ContinuationNeverExpires = "continuation-never-expires",
+    /// A response that leaves partitions out forgets their changes. Caught by: a record that a session never gets.
+    LeftOutChangeForgotten = "left-out-change-forgotten",
     /// A fetch session does not revisit its unchanged partitions after a change of metadata or client. Caught by: a
     /// revoked ACL that has no effect.
     SessionIgnoresMetadata = "session-ignores-metadata",
@@ -492,6 +502,11 @@ impl Mutant {
                 | Mutant::StatusVersionOutlivesRestart
                 | Mutant::StatusResponseOutlivesRestart
                 | Mutant::SessionIgnoresMetadata
+                | Mutant::EndServedUnconfirmed
+                | Mutant::ContinuationIgnoresStableOffset
+                | Mutant::SeekContinues
+                | Mutant::ContinuationNeverExpires
+                | Mutant::LeftOutChangeForgotten
                 | Mutant::FailedReadsIgnored
                 | Mutant::JournalNotRevoked
                 | Mutant::VoteNotReplayed

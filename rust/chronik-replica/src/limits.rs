@@ -140,6 +140,11 @@ pub const COMMIT_WRITES_PER_TICK_MAX: usize = 4;
 
 /// How long a failed write is reported, in milliseconds. It exceeds the pause between its retries.
 pub const FAILED_WRITE_REPORT_MS: u64 = 3_000;
+/// How much older than two round trips the confirmation of a continuing read may be.
+pub const CONTINUATION_SLACK_MS: u64 = 250;
+/// The age from which that confirmation is renewed. Between close nodes, every fetch would otherwise renew it.
+pub const CONTINUATION_RENEWAL_MS: u64 = 25;
+
 /// The free space that the copy of a replica leaves, as a multiple of the disk reserve.
 pub const COPY_RESERVE_FACTOR: u64 = 2;
 /// Maximum number of members in one group, including those without a vote.

@@ -7,7 +7,7 @@ from tests.support.paths import DOCS, ROOT
 
 from . import chart, line_chart
 from .page import PAGE, Table, read_tables
-from .tables import CHRONIK, KAFKA, KFAKE, LINEARIZABLE, MOCK, RELATIVE, TAIL, Cells, from_markdown, to_markdown
+from .tables import CHRONIK, KAFKA, KFAKE, LINEARIZABLE, LOCAL, MOCK, RELATIVE, Cells, from_markdown, to_markdown
 
 README = ROOT / "README.md"
 CHART = DOCS / "images" / "benchmarks.svg"
@@ -66,6 +66,8 @@ def derived_files(page: str) -> dict[Path, str]:
         for title, (name, row) in BARS.items()
     ]
     readme = _with_headlines(_with_alternatives(README.read_text(), tables["startup"]), tables)
+    distant = tables["backlog"].median("Read throughput at an RTT of 30 ms", LINEARIZABLE)
+    readme = re.sub(r"(?<=from its leader, confluent-kafka reads a backlog at ).*?B/s", distant, readme)
     comparison = chart.render("Shorter is better. Each pair of bars has its own scale.", (CHRONIK, KAFKA), bars)
     latency = line_chart.render(
         "End-to-end p99 latency by offered load, on a logarithmic scale. Lower is better.",
@@ -77,11 +79,11 @@ def derived_files(page: str) -> dict[Path, str]:
 
 def _backlog_chart(table: Table) -> str:
     pairs = [
-        chart.Pair(row, "" if index else table.origin, table.median(row, LINEARIZABLE), table.median(row, TAIL))
+        chart.Pair(row, "" if index else table.origin, table.median(row, LINEARIZABLE), table.median(row, LOCAL))
         for index, row in enumerate(table.cells)
     ]
     heading = "Reading a backlog at a follower, by round-trip time between nodes. Longer is better."
-    return chart.render(heading, (LINEARIZABLE, TAIL), pairs, shared_scale=True)
+    return chart.render(heading, (LINEARIZABLE, LOCAL), pairs, shared_scale=True)
 
 
 def _with_alternatives(readme: str, startup: Table) -> str:

@@ -8,7 +8,7 @@ from typing import NamedTuple
 # Column headings that several tables share.
 CHRONIK, KAFKA, KFAKE, MOCK = "chronik", "Apache Kafka", "kfake", "librdkafka mock"
 RELATIVE = "chronik relative to Kafka"
-LINEARIZABLE, TAIL, LOCAL = "linearizable", "tail", "local"
+LINEARIZABLE, LOCAL = "linearizable", "local"
 SECONDS_PER_UNIT = {"s": 1.0, "ms": 1e-3, "µs": 1e-6, "ns": 1e-9}
 
 

@@ -169,8 +169,9 @@ class TopicReader(Fetcher):
                 # `min_bytes=0`, it still does not wait for records. A first read may fetch twice before it fails.
                 request["max_wait_ms"] = min(limits.GATE_WAIT_MS, round(self._brokers.settings.timeout * 1000 / 2))
             results = self._results(node, self._brokers.request(node, "Fetch", **request))
-            if len(results) < len(unread):
-                # A broker omits the partitions when the client is over its quota.
+            if not results:
+                # A broker omits all partitions when the client is over its quota. One that is left out beside a
+                # backlog stays unread, and is fetched again.
                 raise ClusterTimeoutError(f"node {node} throttled a fetch of topic {self._topic!r}")
             is_exhausted = not any(result["records"] or result["error_code"] for result in results)
             for result in results:

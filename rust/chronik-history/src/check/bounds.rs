@@ -267,7 +267,7 @@ impl Proofs {
             if !fetch.is_redirect() && fetch.args.consistency == Consistency::Linearizable {
                 let number =
                     result.log_start.filter(|start| *start >= 0).unwrap_or(i64::MAX).min(fetch.args.offset);
-                self.readable.push(Proof { at_ns: fetch.event.invoked_ns, number, event: fetch.id });
+                self.readable.push(Proof { at_ns: fetch.current_at_ns, number, event: fetch.id });
             }
         }
     }

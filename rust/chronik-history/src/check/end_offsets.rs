@@ -14,6 +14,8 @@
 //! latest offset. A response with records may have a lower high watermark, because it does not wait indefinitely for the
 //! commit.
 //!
+//! The watermarks of a fetch that continues a read are compared with the bounds of an earlier time (see `continuations`).
+//!
 //! The weaker read consistency modes are checked only for what they guarantee. In both, the watermarks of a
 //! fetch and the earliest offset may be stale. A `tail` fetch must not be falsely empty, and a `local` fetch
 //! may be empty only at the end that it reports itself. The offsets that these reads return still count as
@@ -76,7 +78,7 @@ fn check_fetch(mut checker: ResponseChecker<'_, '_, '_>, fetch: &SuccessfulFetch
     if let Some(hw) = hw {
         checker.check_end_excludes_unsent_records(hw, fetch.returned_ns);
     }
-    let invoked_ns = fetch.event.invoked_ns;
+    let invoked_ns = fetch.current_at_ns;
     if fetch.args.consistency == Consistency::Linearizable {
         if let Some(hw) = hw {
             checker.check_end_offset(Isolation::ReadUncommitted, hw, invoked_ns, None);

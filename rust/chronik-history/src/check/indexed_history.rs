@@ -54,6 +54,8 @@ pub(super) struct IndexedHistory<'a> {
     /// The time at which the final phase began, if the history has one. In that phase all faults have been
     /// removed and every partition is read from start to end.
     pub(super) final_phase_ns: Option<u64>,
+    /// The `current_at_ns` of the fetches that continue a read (see `continuations`).
+    pub(super) continuing: FastMap<EventId, u64>,
 }
 
 impl<'a> IndexedHistory<'a> {
@@ -69,6 +71,7 @@ impl<'a> IndexedHistory<'a> {
             compacted: SortedMap::new(),
             deleted: SortedMap::new(),
             final_phase_ns: None,
+            continuing: FastMap::default(),
         };
         let mut partition_indexes: FastMap<&str, usize> = FastMap::default();
         for &id in &in_order {
@@ -140,7 +143,15 @@ impl<'a> IndexedHistory<'a> {
         let event = self.event(id);
         match &event.operation {
             Operation::Fetch(Call { args, result: Some(result) }) if event.is_ok() => {
-                Some(SuccessfulFetch { id, event, args, result, returned_ns: event.returned_ns? })
+                let current_at_ns = self.continuing.get(&id).copied().unwrap_or(event.invoked_ns);
+                Some(SuccessfulFetch {
+                    id,
+                    event,
+                    args,
+                    result,
+                    returned_ns: event.returned_ns?,
+                    current_at_ns,
+                })
             }
             _ => None,
         }
@@ -160,6 +171,8 @@ pub(super) struct SuccessfulFetch<'a> {
     pub(super) args: &'a FetchArgs,
     pub(super) result: &'a FetchResult,
     pub(super) returned_ns: u64,
+    /// The time whose state the watermarks must reflect. It is the invocation, unless the fetch continues a read.
+    pub(super) current_at_ns: u64,
 }
 
 impl SuccessfulFetch<'_> {

@@ -7,6 +7,7 @@
 
 mod bounds;
 mod codes;
+mod continuations;
 mod cycles;
 mod describe;
 mod end_offsets;
@@ -28,7 +29,7 @@ pub use describe::describe;
 pub(crate) use describe::{describe_request, describe_response};
 
 use crate::event::History;
-use crate::limits::ANOMALIES_KEPT_PER_RULE;
+use crate::limits::{ANOMALIES_KEPT_PER_RULE, CONTINUATION_SLACK_NS};
 use crate::operation::Operation;
 use crate::report::{CheckReport, Statistics};
 use bounds::OffsetBounds;
@@ -44,11 +45,16 @@ use values::{SendOutcome, Values, send_outcome};
 pub struct CheckOptions {
     /// Maximum number of anomalies of each rule that the report stores.
     pub anomalies_kept_per_rule: usize,
+    /// How much older than two round trips the watermarks of a continuing fetch may be, on the history's clock.
+    pub continuation_slack_ns: u64,
 }
 
 impl Default for CheckOptions {
     fn default() -> Self {
-        Self { anomalies_kept_per_rule: ANOMALIES_KEPT_PER_RULE }
+        Self {
+            anomalies_kept_per_rule: ANOMALIES_KEPT_PER_RULE,
+            continuation_slack_ns: CONTINUATION_SLACK_NS,
+        }
     }
 }
 
@@ -59,7 +65,11 @@ pub fn check(history: &History) -> CheckReport {
 
 /// Checks a history against all rules.
 pub fn check_with(history: &History, options: CheckOptions) -> CheckReport {
-    let indexed = IndexedHistory::new(history);
+    let mut indexed = IndexedHistory::new(history);
+    let date = |partition| {
+        continuations::date_continuing_fetches(&indexed, partition, options.continuation_slack_ns)
+    };
+    indexed.continuing = indexed.partitions.iter().flat_map(date).collect();
     let mut findings = Findings::new(&indexed, options.anomalies_kept_per_rule);
     let mut transactions = Transactions::new(&indexed);
     let mut dependencies = Dependencies::new(&indexed, &transactions);

@@ -80,6 +80,7 @@
 //! `tests/statuses.rs`.
 
 mod board;
+mod continuation;
 mod node_statuses;
 mod own_statuses;
 mod peer_statuses;
@@ -93,6 +94,7 @@ use chronik_wire::types::NodeId;
 
 pub(crate) use board::UpdateSignal;
 pub use board::{StatusBoard, Watch};
+pub use continuation::{Continuation, ReadExtent};
 pub use node_statuses::{Confirmation, Decision, NodeStatuses, Witnesses};
 pub(crate) use read_index_queue::{ReadIndexOrigin, ReadIndexQueue, ReadIndexRequest};
 pub use status::{

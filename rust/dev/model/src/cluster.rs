@@ -8,7 +8,7 @@ use crate::configurations::{Bounds, Configuration, LastRead, Reads};
 use crate::hashed::Hashed;
 use crate::network::{Message, Network};
 use crate::raft::{self, Entry, NODE_COUNT, Node, Nodes, Replica, Step};
-use crate::reader::{Pass, Read, Session, new_gate, node_id};
+use crate::reader::{Backlog, Pass, Read, Session, new_gate, node_id};
 
 pub(crate) const PARTITION: PartitionKey = PartitionKey::new(TopicId::ZERO, PartitionIndex(1));
 /// A partition without reads, whose changes advance the version of its node's statuses.
@@ -27,6 +27,7 @@ pub(crate) struct State {
     pub(crate) reader: Node,
     pub(crate) gate: Hashed<ReadGate<Read>>,
     pub(crate) session: Option<Session>,
+    pub(crate) backlog: Option<Backlog>,
     /// The peers that the reader considers down, whether or not they are.
     pub(crate) down: Nodes,
     /// What is left of the configuration's bounds.
@@ -93,6 +94,7 @@ impl State {
             reader,
             gate: Hashed::new(new_gate()),
             session: (configuration.reads == Reads::Session).then(Session::default),
+            backlog: (configuration.reads == Reads::Backlog).then(Backlog::default),
             down: Nodes::default(),
             left: configuration.bounds,
             committed: 1,
@@ -159,8 +161,8 @@ impl State {
                 offer(true, Action::DeliverCopy(message.clone()));
             }
         }
-        // A session has one fetch at a time.
-        let is_possible = self.session.is_none() || !is_waiting;
+        // A session and the reader of a backlog have one fetch at a time.
+        let is_possible = (self.session.is_none() && self.backlog.is_none()) || !is_waiting;
         offer(is_possible && (self.left.reads > 1 || self.allows(configuration.last_read)), Action::Read);
         offer(self.is_awaiting_statuses(), Action::Turn);
         offer(self.is_awaiting_statuses(), Action::RetryStatusRequests);
@@ -272,6 +274,7 @@ impl State {
         if node == self.reader {
             (self.gate, self.down) = (Hashed::new(new_gate()), Nodes::default());
             self.session.iter_mut().for_each(|session| *session = Session::default());
+            self.backlog = self.backlog.map(|_| Backlog::default());
         }
     }
 

@@ -43,6 +43,8 @@ pub(crate) enum Reads {
     Statuses,
     /// One fetch after another, which skip the gate if the session's witnesses are fresh and nothing has changed.
     Session,
+    /// One fetch after another, each of one entry, which skip the gate while they continue a read.
+    Backlog,
     /// Without tickets, so that every read takes the gate's fallback.
     RoundsOnly,
 }
@@ -264,6 +266,25 @@ pub static CONFIGURATIONS: &[Configuration] = &[
         bounds: Bounds { reads: 3, campaigns: 1, ..NONE },
         last_read: LastRead::Anytime,
         examples: &[BY_SHORTCUT, AFTER_ELECTION],
+        ..BASE
+    },
+    Configuration {
+        name: "backlog",
+        reads: Reads::Backlog,
+        readers: &[0, 1],
+        bounds: Bounds { reads: 2, writes: 3, early_acks: 1, ..NONE },
+        last_read: LastRead::Anytime,
+        examples: &[CONTINUES_BEHIND, AFTER_APPLY],
+        mutants: &[Mutant::EndServedUnconfirmed],
+        ..BASE
+    },
+    Configuration {
+        name: "backlog-election",
+        reads: Reads::Backlog,
+        readers: &[0, 1],
+        bounds: Bounds { reads: 2, writes: 2, campaigns: 1, ..NONE },
+        examples: &[CONTINUES_BEHIND],
+        mutants: &[Mutant::EndServedUnconfirmed],
         ..BASE
     },
     Configuration {

@@ -3,7 +3,8 @@
 //!
 //! The model runs the production `NodeStatuses` and `ReadGate` around an abstract Raft group of three voters and up
 //! to two learners. It checks that a read passes only if its replica has applied every entry that was committed when
-//! the read arrived, and every entry that was acknowledged by then and can still be committed. Each [`Configuration`]
+//! the read arrived, and every entry that was acknowledged by then and can still be committed. A read that continues a
+//! backlog need only observe what its first fetch did, until it reaches the end. Each [`Configuration`]
 //! bounds the faults so that all their interleavings can be explored.
 //!
 //! The model leaves out the following, which the simulator and the directed tests cover:

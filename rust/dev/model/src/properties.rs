@@ -99,3 +99,6 @@ pub(crate) const BY_LATE_ROUND: Example =
 pub(crate) const BY_SHORTCUT: Example = example("by the shortcut", |_, s| {
     s.passes.iter().any(|pass| pass.cause == Cause::Shortcut && pass.required > 1)
 });
+pub(crate) const CONTINUES_BEHIND: Example = example("by continuing at a replica that is behind", |_, s| {
+    passed_by(s, Cause::Continuation) && s.local().applied < s.committed
+});

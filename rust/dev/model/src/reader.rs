@@ -4,10 +4,10 @@
 //! The clock is always 0. A timeout is modeled by a call with the time `u64::MAX` or with a retry interval of 0.
 
 use chronik_replica::gate::{
-    Decision, GateDeadline, GateResults, LeaderContact, LogPosition, NodeStatuses, ReadGate, ReadIndex,
-    RoundTarget, Ticket, Witnesses,
+    Continuation, Decision, GateDeadline, GateResults, LeaderContact, LogPosition, NodeStatuses, ReadExtent,
+    ReadGate, ReadIndex, RoundTarget, Ticket, Witnesses,
 };
-use chronik_wire::types::{NodeId, PartitionKey};
+use chronik_wire::types::{NodeId, Offset, PartitionKey};
 
 use crate::cluster::{PARTITION, State};
 use crate::configurations::{Configuration, Reads};
@@ -34,6 +34,8 @@ pub(crate) enum Cause {
     Apply,
     Shortcut,
     SoleVoter,
+    /// The read continues an earlier one, without the gate.
+    Continuation,
 }
 
 /// A read that has passed.
@@ -55,6 +57,24 @@ pub(crate) struct Session {
     is_changed: bool,
     /// The read that waits for the witnesses, outside the gate.
     waiting: Option<Read>,
+}
+
+/// A consumer that reads the log from its start, one entry per fetch.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
+pub(crate) struct Backlog {
+    position: u8,
+    continuation: Option<Continuation>,
+    /// What the read had to observe when it began.
+    required: u8,
+}
+
+impl Backlog {
+    /// Reads the next entry, if there is one.
+    fn read(&mut self, applied: u8) -> ReadExtent {
+        self.position = applied.min(self.position + 1);
+        let [next, high_watermark] = [self.position, applied].map(|index| Offset(index.into()));
+        ReadExtent { next, high_watermark, last_stable_offset: None }
+    }
 }
 
 pub(crate) fn new_gate() -> ReadGate<Read> {
@@ -96,12 +116,29 @@ impl State {
     pub(crate) fn on_read(&mut self, configuration: &Configuration) {
         let ticket = self.statuses[usize::from(self.reader)].ticket();
         let read = Read { required: self.committed, acknowledged: self.acknowledged, ticket };
+        if self.try_continue(read) {
+            return;
+        }
         match &mut self.session {
             Some(session) => session.waiting = Some(read),
             None => self.enter_gate(read, configuration.reads != Reads::RoundsOnly),
         }
         // A later first turn is covered by a read that arrives later, which has to observe at least as much.
         self.turn();
+    }
+
+    /// Serves a read of a backlog without the gate, if the production rule allows it. A result that reaches the end must
+    /// observe everything that preceded its own arrival.
+    fn try_continue(&mut self, read: Read) -> bool {
+        let (Some(mut backlog), applied) = (self.backlog, self.local().applied) else { return false };
+        let admitted = backlog.continuation.filter(|known| known.admits(Offset(backlog.position.into()), 0));
+        let Some(next) = admitted.and_then(|known| known.advance(backlog.read(applied))) else {
+            return false;
+        };
+        self.backlog = Some(Backlog { continuation: Some(next), ..backlog });
+        let earlier = Read { required: backlog.required, acknowledged: None, ..read };
+        self.record_pass(if backlog.position < applied { earlier } else { read }, Cause::Continuation);
+        true
     }
 
     /// Decides on the waiting reads and sends the status requests that are due. A turn is an action of its own,
@@ -229,6 +266,11 @@ impl State {
 
     fn pass(&mut self, read: Read, cause: Cause) {
         self.record_pass(read, cause);
+        let applied = self.local().applied;
+        if let Some(backlog) = &mut self.backlog {
+            (backlog.continuation, backlog.required) =
+                (Continuation::begin(backlog.read(applied), 0, 0), read.required);
+        }
         if let Some(session) = self.session.as_mut().filter(|_| cause != Cause::Shortcut) {
             session.witnesses = self.statuses[usize::from(self.reader)].witnesses(PARTITION);
         }

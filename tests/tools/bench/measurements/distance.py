@@ -6,8 +6,8 @@ rows, one consumer of each client has a follower's rack. A record is missed if i
 write. Clients retry most errors silently, so errors and timeouts are counted at the servers, for all consumers
 together.
 
-confluent-kafka reads a cached backlog of 200 MB from one partition, at a follower's pinned address and with each
-consistency. A batch has 1 MB, so each fetch returns one. The time runs from the first batch to the last, or to the
+confluent-kafka reads a cached backlog of 200 MB from one partition, at a follower's pinned address and with the default
+consistency and with `local`. A batch has 1 MB, so each fetch returns one. The time runs from the first batch to the last, or to the
 first after 2 s. Throughput counts as 0 if no batch arrives for 3 s.
 """
 
@@ -25,7 +25,7 @@ from ..clients import TIMEOUT_SECONDS, connected_producer, new_producer, time_fe
 from ..consumers import consumer_programs, running_consumer
 from ..observed import Increase, ObservedCluster, observed_cluster, rack_of
 from ..run import Run
-from ..tables import CHRONIK, LINEARIZABLE, TAIL, Sample, Samples
+from ..tables import CHRONIK, LINEARIZABLE, LOCAL, Sample, Samples
 
 TOPIC = "distant"
 # Long enough that the processing of a fetch adds little to its round trips.
@@ -99,7 +99,7 @@ def backlog(run: Run) -> Samples:
         servers = cluster.servers
         create_topic(servers, TOPIC)
         write(new_producer(servers.bootstrap_servers), TOPIC, BACKLOG_VALUE, count)
-        for consistency in (LINEARIZABLE, TAIL) * run.rounds:
+        for consistency in (LINEARIZABLE, LOCAL) * run.rounds:
             cluster.set_rtt(0)
             set_consistency(servers, TOPIC, consistency)
             for rtt_ms in BACKLOG_RTTS_MS:

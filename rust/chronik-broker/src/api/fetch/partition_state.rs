@@ -19,17 +19,22 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll};
 
+use chronik_replica::gate::ReadExtent;
 use chronik_replica::{Charge, GateError, GateErrorKind, GatePass, LogPosition, Role};
 use chronik_wire::batch::{BatchView, split_batches};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::TopicNameOrId;
 use chronik_wire::messages::fetch::{FetchPartition, PartitionData};
-use chronik_wire::types::{NodeId, PartitionKey};
+use chronik_wire::types::{NodeId, Offset, PartitionKey};
 use tokio::sync::oneshot;
 
 use crate::api::fetch::replica_steps::{
-    Admission, FetchTarget, PartitionReadResult, ReadLimit, ReadPermit, error_data,
+    Admission, FetchTarget, PartitionReadResult, ReadLimit, ReadOptions, ReadPermit, end_offset_of,
+    error_data,
 };
+
+/// A partition as a request names it.
+pub(crate) type PartitionId = (Rc<TopicNameOrId>, i32);
 
 /// The progress of one partition within a Fetch request.
 pub(crate) enum FetchState {
@@ -104,6 +109,21 @@ impl PartitionFetch {
             state: FetchState::Unresolved,
             diagnostics: FetchDiagnostics::default(),
         }
+    }
+
+    pub(crate) fn id(&self) -> PartitionId {
+        (Rc::clone(&self.topic), self.request.partition)
+    }
+
+    /// Returns where the result ends, if the local replica has served it.
+    pub(crate) fn extent(&self, options: &ReadOptions) -> Option<(ReadPermit, ReadExtent)> {
+        let FetchState::Served(permit) = self.state else { return None };
+        let extent = ReadExtent {
+            next: end_offset_of(self.result.records.chunks()).unwrap_or(Offset(self.request.fetch_offset)),
+            high_watermark: Offset(self.result.high_watermark),
+            last_stable_offset: options.committed_only.then_some(Offset(self.result.last_stable_offset)),
+        };
+        Some((permit, extent))
     }
 
     pub(crate) fn state(&self) -> &FetchState {
@@ -209,7 +229,7 @@ impl PartitionFetch {
         self.state = FetchState::Received(Box::new(data));
     }
 
-    /// Moves a quiet partition, which has been confirmed together with the others, to `Readable`.
+    /// Moves a partition to `Readable` that continues a read, or is quiet and has been confirmed together with the others.
     pub(crate) fn resume(&mut self, permit: ReadPermit) {
         self.target = Some(permit.target);
         self.diagnostics.role = Some(permit.role);

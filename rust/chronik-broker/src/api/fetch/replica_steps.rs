@@ -563,7 +563,7 @@ fn aborted_transactions_in(
     Ok(aborted.into_iter().map(to_wire).collect())
 }
 
-fn end_offset_of(batches: &[Bytes]) -> Option<Offset> {
+pub(crate) fn end_offset_of(batches: &[Bytes]) -> Option<Offset> {
     batches.last().and_then(|last| BatchHeader::parse(last).ok()).map(|last| last.next_offset())
 }
 

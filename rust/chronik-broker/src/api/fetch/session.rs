@@ -2,7 +2,8 @@
 //! requests and responses only list the partitions that have changed.
 //!
 //! Omitting a partition from a response means that the partition is unchanged, which is a statement about the end
-//! of its log. The handler therefore confirms every partition of the session for every request.
+//! of its log. The handler therefore confirms every partition of the session for every request, unless the response
+//! continues the read of a backlog.
 //!
 //! Clients without sessions, such as librdkafka, list all their partitions in every request. The cache keeps the
 //! [`Subscription`] of such a connection too, so that its unchanged partitions cost only their decoding and
@@ -20,13 +21,13 @@ use crate::limits;
 use crate::state::config::BrokerConfig;
 use crate::state::connection::Connection;
 
-const SESSIONS_FROM: i16 = 7;
+pub(crate) const SESSIONS_FROM: i16 = 7;
 const BY_ID_FROM: i16 = 13;
 const NO_SESSION: i32 = 0;
 /// The session epoch of a full fetch that closes its session, if any, and does not create a new one.
 const EPOCH_FULL: i32 = -1;
 /// The session epoch of a full fetch that closes its session, if any, and creates a new one.
-const EPOCH_NEW: i32 = 0;
+pub(crate) const EPOCH_NEW: i32 = 0;
 
 /// How a Fetch request uses a session. The variants hold the session id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

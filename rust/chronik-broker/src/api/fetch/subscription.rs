@@ -18,17 +18,15 @@ use chronik_sorted::SortedMap;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::TopicNameOrId;
 use chronik_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, PartitionData};
-use chronik_wire::types::{NodeId, PartitionKey};
+use chronik_wire::types::{NodeId, Offset, PartitionKey};
 
+use super::backlogs::Backlogs;
 use super::ignored_redirects::IgnoredRedirects;
-use super::partition_state::PartitionFetch;
+use super::partition_state::{PartitionFetch, PartitionId};
 use super::replica_steps::{ReadOptions, ReadPermit, Watermarks};
 use crate::limits;
 use crate::state::authentication::state::AuthenticationState;
 use crate::state::runtime::LocalFuture;
-
-/// A partition as a request names it.
-type PartitionId = (Rc<TopicNameOrId>, i32);
 
 /// What the admission of a partition depends on, apart from its replica and its fetch parameters.
 pub(crate) struct Basis {
@@ -105,6 +103,7 @@ pub(crate) struct Subscription {
     has_consumed: bool,
     basis: Option<Basis>,
     watch: Watch,
+    pub(crate) backlogs: Backlogs,
     /// A poll cannot be cancelled, so the next request continues it. Otherwise a busy local partition would leave one
     /// behind with every request.
     pub(crate) forwarded_polls: SortedMap<NodeId, ForwardedPoll>,
@@ -123,6 +122,7 @@ impl Subscription {
             has_consumed: false,
             basis: None,
             watch: Watch::new(board),
+            backlogs: Backlogs::default(),
             forwarded_polls: SortedMap::new(),
         }
     }
@@ -136,6 +136,7 @@ impl Subscription {
     pub(crate) fn memory_bytes(&self) -> usize {
         self.len().max(self.entries.capacity() / 2)
             * (limits::FETCH_SESSION_PARTITION_BYTES + self.name_bytes_max)
+            + self.backlogs.memory_bytes()
     }
 
     /// Whether the client has advanced a fetch offset, which shows that it reads its responses.
@@ -213,9 +214,42 @@ impl Subscription {
     /// Makes all partitions pending unless the basis is that of the previous request.
     pub(crate) fn set_basis(&mut self, basis: Basis) {
         if self.basis.as_ref() != Some(&basis) && !is_injected(Mutant::SessionIgnoresMetadata) {
-            self.end_quiet_where(|_| true);
+            self.revisit_all();
         }
         self.basis = Some(basis);
+    }
+
+    /// Has every partition admitted again.
+    pub(crate) fn revisit_all(&mut self) {
+        self.end_quiet_where(|_| true);
+        self.backlogs.clear();
+    }
+
+    /// Hands the partitions whose reads continue to the current request, ready to be read. Returns none if the other
+    /// partitions have been left out for long enough.
+    pub(crate) fn take_continuing(&mut self, max_wait_ms: u64, now_ms: u64) -> Vec<PartitionFetch> {
+        let Subscription { backlogs, entries, pending, .. } = self;
+        let offset_of = |id: &PartitionId| {
+            entries.get(id).filter(|_| pending.contains(id)).map(|entry| Offset(entry.request.fetch_offset))
+        };
+        let admitted = backlogs.admitted(offset_of, now_ms);
+        if admitted.is_empty()
+            || (admitted.len() < entries.len() && !backlogs.may_leave_out(max_wait_ms, now_ms))
+        {
+            return Vec::new();
+        }
+        let take = |(id, permit)| {
+            self.pending.remove(&id);
+            let mut part = self.start_fetch(id)?;
+            part.resume(permit);
+            Some(part)
+        };
+        admitted.into_iter().filter_map(take).collect()
+    }
+
+    /// Discards the results of continuing partitions, and makes them pending again.
+    pub(crate) fn put_back(&mut self, partitions: Vec<PartitionFetch>) {
+        self.pending.extend(partitions.iter().map(PartitionFetch::id));
     }
 
     /// Makes the quiet partitions pending whose witnesses, or `None` if they need none, match `selects`.
@@ -246,7 +280,7 @@ impl Subscription {
 
     /// Watches a partition for changes. This must precede its admission, so that no change is missed.
     pub(crate) fn watch(&mut self, part: &PartitionFetch, key: PartitionKey) {
-        let Some(entry) = self.entries.get_mut(&(Rc::clone(&part.topic), part.request.partition)) else {
+        let Some(entry) = self.entries.get_mut(&part.id()) else {
             return;
         };
         if let Some(previous) = entry.key.replace(key).filter(|previous| *previous != key) {
@@ -257,7 +291,7 @@ impl Subscription {
 
     /// Whether the consumer has ignored so many redirects of this partition that the leader should serve it.
     pub(crate) fn ignores_redirects(&self, part: &PartitionFetch, now_ms: u64) -> bool {
-        let entry = self.entries.get(&(Rc::clone(&part.topic), part.request.partition));
+        let entry = self.entries.get(&part.id());
         entry.is_some_and(|entry| entry.redirects.should_serve(now_ms))
     }
 
@@ -312,7 +346,7 @@ impl Subscription {
     /// the response was not full: a batch that exceeds the remaining space is only returned once its partition comes
     /// first.
     pub(crate) fn finish(&mut self, part: &PartitionFetch, board: &StatusBoard, now_ms: u64) -> bool {
-        let id = (Rc::clone(&part.topic), part.request.partition);
+        let id = part.id();
         let Some(entry) = self.entries.get_mut(&id) else { return true };
         let PartitionData { error_code, preferred_read_replica, diverging_epoch, records, .. } = &part.result;
         let is_served = *error_code == ErrorCode::NONE && *preferred_read_replica < 0;

@@ -22,6 +22,9 @@
 //!    again whenever a partition changes. This long poll does not pass the gate again.
 //! 5. The handler omits the partitions that are unchanged within the session, and responds.
 //!
+//! If a size limit cuts the result short, the next fetch continues the read without steps 1 to 4, until a result would
+//! reach the end of the log (see `fetch/request/continuing`).
+//!
 //! `fetch/request` implements these steps, and one loop in `fetch/request/waiting` drives steps 2 to 4. The header of
 //! `fetch` lists the other modules.
 //!
@@ -69,7 +72,7 @@ use chronik_wire::messages::fetch::{FetchRequest, FetchResponse, FetchableTopicR
 
 use super::{Context, HandlerResult};
 use crate::api::fetch::request::ActiveFetch;
-use crate::api::fetch::session::SessionKind;
+use crate::api::fetch::session::{EPOCH_NEW, SESSIONS_FROM, SessionKind};
 use crate::api::fetch::subscription::Subscription;
 use crate::api::interception::{finish_interception, intercept};
 use crate::api::revocation::is_revocable;
@@ -96,13 +99,19 @@ pub(crate) async fn handle(mut context: Context, mut request: FetchRequest) -> H
         intercept(&mut context, ApiKey::Fetch, &|image| interception_subject(image, &subscription)).await;
     let mut fetch = ActiveFetch::new(context, &request, subscription);
 
-    // 1. Enter the read gates of the partitions that are known to have changed.
     fetch.check_basis(&faults);
-    fetch.admit_changed_partitions(&faults).await;
-    fetch.update_timeline();
+    // The Java client and kafka-python reject an incomplete response to a request for a new session.
+    if !fetch
+        .continue_reads(request.session_epoch == EPOCH_NEW && fetch.context.version >= SESSIONS_FROM)
+        .await
+    {
+        // 1. Enter the read gates of the partitions that are known to have changed.
+        fetch.admit_changed_partitions(&faults).await;
+        fetch.update_timeline();
 
-    // 2-4. Confirm the other partitions, pass the gates, read, and wait for `min_bytes` of records.
-    fetch.wait_for_results(&faults).await;
+        // 2-4. Confirm the other partitions, pass the gates, read, and wait for `min_bytes` of records.
+        fetch.wait_for_results(&faults).await;
+    }
 
     // 5. Respond.
     fetch.inject_errors(&faults, true);

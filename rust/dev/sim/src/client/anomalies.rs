@@ -5,9 +5,6 @@ use chronik_history::{Anomaly, CheckOptions, Event, History, Operation, Rule, ch
 use super::observations::Observations;
 use crate::finding::Finding;
 
-/// All anomalies are kept, so that excused ones cannot displace any other.
-const OPTIONS: CheckOptions = CheckOptions { anomalies_kept_per_rule: usize::MAX };
-
 impl Observations {
     /// Checks a history whose events are numbered by their position.
     pub(crate) fn check_history(&self, history: &History) -> Vec<Finding> {
@@ -19,8 +16,13 @@ impl Observations {
             }
             Some(Finding::new(anomaly.rule.name(), anomaly.explanation))
         };
+        let options = CheckOptions {
+            // All anomalies are kept, so that excused ones cannot displace any other.
+            anomalies_kept_per_rule: usize::MAX,
+            continuation_slack_ns: self.on_slowest_clock(CheckOptions::default().continuation_slack_ns),
+        };
         let mut findings: Vec<_> =
-            check_with(history, OPTIONS).anomalies.into_iter().filter_map(to_finding).collect();
+            check_with(history, options).anomalies.into_iter().filter_map(to_finding).collect();
         findings.extend(self.deliveries.borrow().check(history, self.share_delivery_limit));
         findings
     }

@@ -6,6 +6,7 @@
 
 mod admin;
 mod anomalies;
+mod backlogs;
 mod batches;
 mod committers;
 mod connection;

@@ -229,7 +229,8 @@ impl Client {
         node: NodeId,
         offset: i64,
     ) {
-        let mut request = build_fetch_request(topic_partition, offset, 0, "");
+        // The rack keeps a recorded fetch from continuing this read.
+        let mut request = build_fetch_request(topic_partition, offset, 0, "nowhere");
         for partition in request.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
             partition.current_leader_epoch = self.random.below(12) as i32;
             partition.last_fetched_epoch = self.random.below(12) as i32;

@@ -1,13 +1,14 @@
 //! A reader that uses one fetch session (KIP-227) for all partitions. By omitting a partition from a
 //! response, the broker claims that the partition is unchanged. The reader records that claim as a response
-//! with the previous watermarks.
+//! with the previous watermarks, unless the response continues a backlog.
 
 use std::rc::Rc;
 
-use chronik_history::{Call, FetchArgs, FetchResult, Operation, Status, Text};
+use chronik_history::{Call, FetchArgs, FetchResult, Isolation, Operation, Status, Text};
 use chronik_sorted::SortedMap;
 use chronik_wire::messages::fetch::{FetchRequest, PartitionData};
 
+use super::backlogs::Backlogs;
 use super::observations::PendingOperation;
 use super::requests::{self, build_fetch_topic, decode_visible_records};
 use super::{Client, TopicPartition};
@@ -94,7 +95,7 @@ impl SessionPartition {
 pub(super) async fn poll_with_fetch_session(client: Client, partitions: Rc<[TopicPartition]>) {
     let Some(home) = client.home else { return };
     let (mut session, mut epoch) = (0, 0);
-    let mut states = initial_states(&partitions);
+    let (mut states, mut backlogs) = (initial_states(&partitions), Backlogs::default());
     while !client.is_closing() {
         for state in &mut states {
             // The position advances like a consumer's, and sometimes jumps to the highest end offset that any
@@ -142,10 +143,18 @@ pub(super) async fn poll_with_fetch_session(client: Client, partitions: Rc<[Topi
             FETCH_BYTES as usize,
             requests::FETCH_BYTES as usize,
         );
+        let mut is_continuing = false;
+        for SessionPartition { partition, position, .. } in &states {
+            if let Some(data) = returned.get(&(partition.topic_id.0, partition.index)) {
+                is_continuing |=
+                    backlogs.record((home, partition), *position, Isolation::ReadUncommitted, data);
+            }
+        }
         for (state, pending) in states.iter_mut().zip(&pending) {
             state.sent_position = Some(state.position);
             match returned.remove(&(state.partition.topic_id.0, state.partition.index)) {
                 Some(data) => state.record_response(&client, pending, &data, is_full),
+                None if is_continuing => client.record_completion(pending, 0, Status::Info, |_| ()),
                 None => state.record_omitted_from_response(&client, pending, is_full),
             }
         }

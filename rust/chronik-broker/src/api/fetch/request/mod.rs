@@ -1,7 +1,8 @@
 //! A Fetch request in progress: which partitions it visits, and their admission. Its wait loop is in `waiting`, its
 //! confirmation in `gates`, its log reads in `reads`, its reads at other nodes in `forwarding`, and its response in
-//! `response`.
+//! `response`. A request that needs no gate ends in `continuing`.
 
+mod continuing;
 mod forwarding;
 mod gates;
 mod reads;
@@ -61,6 +62,10 @@ pub(crate) struct ActiveFetch {
     watermark_calls: Vec<LocalFuture<Option<FetchResponse>>>,
     gate_deadline: GateDeadline,
     long_poll_deadline_ms: u64,
+    /// Whether the response has only the partitions whose reads continue.
+    is_continuing: bool,
+    /// How long the request has waited for its confirmation.
+    gate_wait_ms: u64,
 }
 
 impl ActiveFetch {
@@ -98,11 +103,13 @@ impl ActiveFetch {
             watermark_calls: Vec::new(),
             gate_deadline: context.fetch_gate_deadline(wait_ms),
             long_poll_deadline_ms: context.arrived_ms + wait_ms,
+            is_continuing: false,
+            gate_wait_ms: 0,
             context,
         }
     }
 
-    /// Ends the quiet state of all partitions if the metadata, the client or the options differ from those of the
+    /// Has all partitions admitted again if the metadata, the client or the options differ from those of the
     /// previous request, or if a test injects errors.
     pub(crate) fn check_basis(&mut self, faults: &Faults) {
         let Context { broker, connection, permissions, .. } = &self.context;
@@ -113,7 +120,7 @@ impl ActiveFetch {
             options: self.options.clone(),
         });
         if faults.has_errors() {
-            self.subscription.end_quiet_where(|_| true);
+            self.subscription.revisit_all();
         }
     }
 
@@ -291,8 +298,8 @@ impl ActiveFetch {
 
     pub(crate) fn update_timeline(&self) {
         let Some(trace) = &self.context.trace else { return };
-        let quiet: Vec<_> =
-            self.subscription.quiet_results(&self.options).take(limits::TIMELINE_PARTITIONS_MAX).collect();
+        let quiet_max = if self.is_continuing { 0 } else { limits::TIMELINE_PARTITIONS_MAX };
+        let quiet: Vec<_> = self.subscription.quiet_results(&self.options).take(quiet_max).collect();
         let partitions =
             self.partitions.iter().chain(&quiet).map(|PartitionFetch { topic, request, result, .. }| {
                 (&**topic, request.partition, request.fetch_offset, result)

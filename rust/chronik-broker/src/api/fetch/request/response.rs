@@ -29,10 +29,23 @@ impl ActiveFetch {
             self.quota.as_ref().map_or(0, |quota| charge_and_throttle(context, quota, self.record_bytes()));
         let mut response =
             FetchResponse { throttle_time_ms, session_id: session.id(), ..FetchResponse::default() };
-        self.count_quiet_partitions();
+        if !self.is_continuing {
+            self.count_quiet_partitions();
+            // A lagging replica waits for longer than a round trip, and a leader for a nearer peer than the most distant.
+            let round_trip_ms = || match self.gate_wait_ms {
+                0 => 0,
+                waited_ms => waited_ms.min(broker.node.statuses.longest_round_trip_ms()),
+            };
+            self.subscription.backlogs.begin(
+                &self.partitions,
+                &self.options,
+                context.arrived_ms,
+                round_trip_ms,
+            );
+        }
         let is_full = !matches!(session, SessionKind::Incremental(_));
         let mut listed = Vec::new();
-        if is_full || tracing::enabled!(target: LOG_TARGET, tracing::Level::DEBUG) {
+        if !self.is_continuing && (is_full || tracing::enabled!(target: LOG_TARGET, tracing::Level::DEBUG)) {
             let quiet =
                 self.subscription.quiet_results(&self.options).inspect(|part| log_fetch(context, part));
             listed.extend(quiet.filter(|_| is_full).map(|part| (part.rank, part.topic, part.result)));

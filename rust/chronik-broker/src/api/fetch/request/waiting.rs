@@ -35,7 +35,9 @@ impl ActiveFetch {
             self.confirm_quiet_partitions(faults).await;
             self.check_stragglers().await;
             if let Some(entered_us) = gate_entered_us.take_if(|_| !self.needs_confirmation()) {
-                counters.gate_timings.add(runtime.now_us().saturating_sub(entered_us));
+                let waited_us = runtime.now_us().saturating_sub(entered_us);
+                counters.gate_timings.add(waited_us);
+                self.gate_wait_ms = waited_us / 1_000;
             }
             if self.may_read() {
                 self.visit_changed_partitions(&self.subscription.changes().take_changes());

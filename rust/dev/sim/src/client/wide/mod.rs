@@ -7,7 +7,8 @@
 //!
 //! By omitting a partition from an incremental response, the broker claims that the partition is unchanged.
 //! The reader records that claim as an empty success with the watermarks last sent, so the checker detects a
-//! session that misses a change. The rules that concern a response as a whole are in [`response`].
+//! session that misses a change. A response that continues a backlog makes no such claim.
+//! The rules that concern a response as a whole are in [`response`].
 
 mod partition;
 mod request;
@@ -20,6 +21,7 @@ use chronik_wire::level::Level;
 use chronik_wire::messages::fetch::{FetchRequest, FetchResponse};
 use chronik_wire::types::NodeId;
 
+use super::backlogs::Backlogs;
 use super::observations::PendingOperation;
 use super::reads::fetch_bound_ms;
 use super::{Client, TopicPartition};
@@ -40,8 +42,10 @@ const UNGATED_BOUND_MS: u64 = 2 * GATE_STRAGGLER_MS;
 pub(super) async fn poll_many_partitions(client: Client, partitions: Rc<[TopicPartition]>) {
     let Some(mut node) = client.home else { return };
     let probe = Client::new(&client.workload, &format!("{}-probe", client.name), None, client.random.fork(1));
+    // The readers share their connections, which keep the reads that have begun.
+    let mut backlogs = Backlogs::default();
     while !client.is_closing() {
-        let mut reader = WideReader::new(&client, &probe, node, &partitions);
+        let mut reader = WideReader::new(&client, &probe, node, &partitions, &mut backlogs);
         while !client.is_closing() && !client.random.chance(8) {
             reader.change_assignment().await;
             reader.fetch().await;
@@ -56,6 +60,7 @@ struct WideReader<'a> {
     /// A client with a connection of its own, which shows what the node returns outside of the session.
     probe: &'a Client,
     node: NodeId,
+    backlogs: &'a mut Backlogs,
     options: FetchOptions,
     session: Session,
     /// The partitions that the reader fetches, in the order of a full request.
@@ -68,12 +73,19 @@ struct WideReader<'a> {
 }
 
 impl<'a> WideReader<'a> {
-    fn new(client: &'a Client, probe: &'a Client, node: NodeId, partitions: &[TopicPartition]) -> Self {
+    fn new(
+        client: &'a Client,
+        probe: &'a Client,
+        node: NodeId,
+        partitions: &[TopicPartition],
+        backlogs: &'a mut Backlogs,
+    ) -> Self {
         let options = FetchOptions::draw(&client.random);
         WideReader {
             client,
             probe,
             node,
+            backlogs,
             session: Session::new(options.uses_session),
             options,
             assigned: partitions.iter().map(|partition| AssignedPartition::new(client, partition)).collect(),
@@ -150,8 +162,14 @@ impl<'a> WideReader<'a> {
         sent_us: u64,
     ) {
         let (client, node, options) = (self.client, self.node, &self.options);
-        let response =
+        let mut response =
             WideResponse::new(request, response, options, &self.assigned, client.workload.size_limits);
+        for (index, state) in self.assigned.iter().enumerate() {
+            let continues = response.data(index).is_some_and(|data| {
+                self.backlogs.record((node, &state.partition), state.position(), options.isolation, data)
+            });
+            response.may_leave_out |= continues && request.session_epoch != 0 && options.wait_ms > 0;
+        }
         // After a restart, a replica may have applied less than it last reported.
         let is_same_process = !client.workload.env.was_impaired_since(node, self.last_sent_us);
         let backlogs: Vec<bool> = self
@@ -166,9 +184,18 @@ impl<'a> WideReader<'a> {
                     && state.partition.consistency != Consistency::Linearizable
                     && response.has_records(index)
             });
-        let wait_ms = if has_ungated_records { UNGATED_BOUND_MS } else { fetch_bound_ms(options.wait_ms) };
+        let wait_ms = if has_ungated_records || response.has_left_out() {
+            UNGATED_BOUND_MS
+        } else {
+            fetch_bound_ms(options.wait_ms)
+        };
         let partition_count = self.assigned.len() + self.unassigned.len();
         for (index, (state, pending)) in self.assigned.iter_mut().zip(pending).enumerate() {
+            if response.may_leave_out && response.data(index).is_none() {
+                let certain_since_us = response.is_left_out(index).then_some(sent_us);
+                state.record_left_out(client, pending, certain_since_us, options.wait_ms);
+                continue;
+            }
             let result = PartitionResult {
                 data: response.data(index),
                 size_limited: response.is_size_limited(index),

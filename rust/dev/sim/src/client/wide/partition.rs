@@ -64,6 +64,8 @@ pub(super) struct AssignedPartition {
     unchanged_results: usize,
     /// Number of consecutive results without records although the position was below the end.
     deferred_results: usize,
+    /// When the first of the consecutive responses that have left the partition out arrived, in microseconds.
+    left_out_since_us: Option<u64>,
 }
 
 impl AssignedPartition {
@@ -76,6 +78,7 @@ impl AssignedPartition {
             has_failed: false,
             unchanged_results: 0,
             deferred_results: 0,
+            left_out_since_us: None,
         }
     }
 
@@ -112,7 +115,7 @@ impl AssignedPartition {
 
     /// Discards what earlier responses have shown, because their session has ended.
     pub(super) fn forget_responses(&mut self) {
-        (self.sent_position, self.watermarks) = (None, None);
+        (self.sent_position, self.watermarks, self.left_out_since_us) = (None, None, None);
         (self.unchanged_results, self.deferred_results) = (0, 0);
     }
 
@@ -144,6 +147,29 @@ impl AssignedPartition {
         client.record_invocation(node, &self.partition.key, Operation::Fetch(Call::new(args)))
     }
 
+    /// Records no read for a partition that a continuing response omits. `sent_us` is set unless the omission can also
+    /// mean that the partition is unchanged. No partition is left out for longer than the request's `wait_ms`.
+    pub(super) fn record_left_out(
+        &mut self,
+        client: &Client,
+        pending: &PendingOperation,
+        sent_us: Option<u64>,
+        wait_ms: u64,
+    ) {
+        let observations = &client.workload.observations;
+        (self.sent_position, self.unchanged_results) = (Some(self.position), 0);
+        client.record_completion(pending, 0, Status::Info, |_| ());
+        let Some(sent_us) = sent_us else { return };
+        observations.record_rare_path("partitions_left_out");
+        let since_us = *self.left_out_since_us.get_or_insert(client.workload.env.now_us());
+        if sent_us > since_us + observations.on_slowest_clock((wait_ms + 1) * 1_000) {
+            client.report_violation(&format!(
+                "{} is left out for longer than {wait_ms} ms",
+                self.partition.key
+            ));
+        }
+    }
+
     /// Records the partition's result in the history, and advances the position.
     pub(super) fn record_result(
         &mut self,
@@ -153,7 +179,7 @@ impl AssignedPartition {
         isolation: Isolation,
     ) {
         let observations = &client.workload.observations;
-        self.sent_position = Some(self.position);
+        (self.sent_position, self.left_out_since_us) = (Some(self.position), None);
         let (error, fetched) = match (result.data, self.watermarks) {
             (Some(data), _) => {
                 let (records, next) = decode_visible_records(data, self.position);

@@ -36,6 +36,8 @@ pub(super) struct WideResponse {
     /// The partitions that were not requested or are listed twice.
     unexpected: Vec<String>,
     is_incremental: bool,
+    /// Whether the response continues a backlog, so that it says nothing about the partitions that it omits.
+    pub(super) may_leave_out: bool,
     record_bytes: usize,
     max_bytes: usize,
     partition_max_bytes: usize,
@@ -89,6 +91,7 @@ impl WideResponse {
             entries,
             unexpected,
             is_incremental,
+            may_leave_out: false,
             limits,
             max_bytes: options.max_bytes as usize,
             partition_max_bytes: options.partition_max_bytes as usize,
@@ -98,6 +101,15 @@ impl WideResponse {
     /// Returns the result of a partition, or `None` if the response omits it.
     pub(super) fn data(&self, index: usize) -> Option<&PartitionData> {
         self.entries.get(index)?.data.as_ref()
+    }
+
+    /// Whether the response omits a partition that it could not have reported as unchanged.
+    pub(super) fn is_left_out(&self, index: usize) -> bool {
+        self.entries.get(index).is_some_and(|entry| entry.data.is_none() && !entry.can_be_omitted)
+    }
+
+    pub(super) fn has_left_out(&self) -> bool {
+        (0..self.entries.len()).any(|index| self.is_left_out(index))
     }
 
     pub(super) fn has_records(&self, index: usize) -> bool {
@@ -115,8 +127,11 @@ impl WideResponse {
     pub(super) fn find_violations(&self, backlogs: &[bool]) -> Vec<String> {
         let unexpected =
             self.unexpected.iter().map(|name| format!("a response lists {name} unrequested or twice"));
-        let omitted =
-            self.entries.iter().filter(|entry| entry.data.is_none() && !entry.can_be_omitted).map(|entry| {
+        let omitted = self
+            .entries
+            .iter()
+            .filter(|entry| entry.data.is_none() && !entry.can_be_omitted && !self.may_leave_out)
+            .map(|entry| {
                 format!("a response omits {}, although no earlier watermarks apply", entry.partition.key)
             });
         unexpected.chain(omitted).chain(self.find_excess()).chain(self.find_overtaking(backlogs)).collect()
