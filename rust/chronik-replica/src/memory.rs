@@ -182,15 +182,18 @@ impl MemoryBudget {
         self.used[usage as usize].load(Ordering::Relaxed)
     }
 
-    pub fn available(&self, usage: MemoryUse) -> usize {
+    fn squeezed_share(&self, usage: MemoryUse) -> usize {
         let is_state = matches!(usage, MemoryUse::Producers | MemoryUse::Coordinators | MemoryUse::Schemas);
-        let share = if is_state { self.share(usage) } else { self.squeeze(self.share(usage)) };
-        share.saturating_sub(self.used(usage))
+        if is_state { self.share(usage) } else { self.squeeze(self.share(usage)) }
+    }
+
+    pub fn available(&self, usage: MemoryUse) -> usize {
+        self.squeezed_share(usage).saturating_sub(self.used(usage))
     }
 
     /// Whether less than a quarter of the share is left.
     pub fn is_short(&self, usage: MemoryUse) -> bool {
-        self.available(usage) < self.share(usage) / 4
+        self.available(usage) < self.squeezed_share(usage) / 4
     }
 
     /// Returns the most that `usage` has held since [`take_peak`](Self::take_peak).
