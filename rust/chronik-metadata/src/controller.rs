@@ -37,7 +37,7 @@ pub(crate) struct ControllerState {
 /// The replicated state machine that owns the cluster metadata.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Controller {
-    state: ControllerState,
+    pub(crate) state: ControllerState,
     published: Arc<MetaImage>,
     replies: ReplyCache,
 }
@@ -107,20 +107,6 @@ impl Controller {
     /// credentials and tokens beyond `settings_bytes_max`.
     pub fn check_size_limit(&self, action: &Action, settings_bytes_max: usize) -> Result<(), ItemError> {
         size::check_size_limit(&self.state, action, settings_bytes_max)
-    }
-
-    /// Checks that the result of `action` fits into a memory limit. `limit_for_batch` returns the limit that a value of
-    /// `max.message.bytes` needs.
-    ///
-    /// # Errors
-    /// POLICY_VIOLATION, with the limit that the action needs.
-    pub fn check_memory_limit(
-        &self,
-        action: &Action,
-        limit_bytes: usize,
-        limit_for_batch: fn(usize) -> usize,
-    ) -> Result<(), ItemError> {
-        crate::memory::check_limit(&self.state, action, limit_bytes, limit_for_batch)
     }
 
     /// Returns the image as of the last applied command.

@@ -9,11 +9,7 @@ use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::coded::coded_struct;
 use chronik_wire::types::{Offset, PartitionKey};
 
-use crate::image::MetaImage;
 use crate::limits;
-
-/// The topics whose coordinators store positions in other partitions.
-const POSITION_TOPICS: [&str; 2] = ["__consumer_offsets", "__share_group_state"];
 
 /// The offsets at which partitions continue after they have lost records.
 pub type LogEnds = SortedMap<PartitionKey, Offset>;
@@ -27,10 +23,10 @@ pub struct Losses {
 coded_struct!(Losses { count: u64, pending: SortedMap<u64, Loss> });
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Loss {
-    ends: Arc<LogEnds>,
+pub(crate) struct Loss {
+    pub(crate) ends: Arc<LogEnds>,
     /// The coordinator partitions that have not adjusted yet.
-    waiting: SortedSet<PartitionKey>,
+    pub(crate) waiting: SortedSet<PartitionKey>,
 }
 coded_struct!(Loss { ends: Arc<LogEnds>, waiting: SortedSet<PartitionKey> });
 
@@ -61,7 +57,7 @@ impl Losses {
         });
     }
 
-    fn add(&mut self, mut loss: Loss) {
+    pub(crate) fn add(&mut self, mut loss: Loss) {
         // A repair must not fail because a coordinator is offline. Merging can only repeat an adjustment.
         if self.pending.len() >= limits::LOSSES_PENDING_MAX
             && let Some((_, oldest)) = self.pending.pop_first()
@@ -77,25 +73,6 @@ impl Losses {
         if !loss.waiting.is_empty() {
             self.pending.insert(self.count, loss);
         }
-    }
-}
-
-impl MetaImage {
-    /// Records a loss. It concerns all coordinators that store positions, and those whose own log has lost records.
-    pub(crate) fn record_loss(&mut self, ends: &LogEnds) {
-        let mut waiting = SortedSet::new();
-        for topic in self.topics() {
-            let has_positions = POSITION_TOPICS.contains(&&*topic.name);
-            if topic.is_internal() {
-                let keys = topic.keyed_partitions().map(|(key, _)| key);
-                waiting.extend(keys.filter(|key| has_positions || ends.contains_key(key)));
-            }
-        }
-        if waiting.contains(&PartitionKey::SCHEMAS) {
-            // This raises `recovery_count`, from which a context that the registry has lost takes its first id.
-            self.skip_lost_producer_ids();
-        }
-        Arc::make_mut(&mut self.losses).add(Loss { ends: Arc::new(ends.clone()), waiting });
     }
 }
 

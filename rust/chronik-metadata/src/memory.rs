@@ -6,13 +6,28 @@ use chronik_wire::error_code::ErrorCode;
 use crate::apply::reassignments::replica_counts_by_broker;
 use crate::apply::topics::{INTERNAL_TOPICS, SCHEMAS_TOPIC};
 use crate::command::{Action, ConfigUpdate};
-use crate::controller::ControllerState;
+use crate::controller::{Controller, ControllerState};
 use crate::image::MetaImage;
 use crate::reply::ItemError;
 use crate::{apply, limits, size};
 
-/// `limit_for_batch` returns the limit that a value of `max.message.bytes` needs.
-pub(crate) fn check_limit(
+impl Controller {
+    /// Checks that the result of `action` fits into a memory limit. `limit_for_batch` returns the limit that a value of
+    /// `max.message.bytes` needs.
+    ///
+    /// # Errors
+    /// POLICY_VIOLATION, with the limit that the action needs.
+    pub fn check_memory_limit(
+        &self,
+        action: &Action,
+        limit_bytes: usize,
+        limit_for_batch: fn(usize) -> usize,
+    ) -> Result<(), ItemError> {
+        check_limit(&self.state, action, limit_bytes, limit_for_batch)
+    }
+}
+
+fn check_limit(
     state: &ControllerState,
     action: &Action,
     limit_bytes: usize,

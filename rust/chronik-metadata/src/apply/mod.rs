@@ -10,6 +10,7 @@ pub(crate) mod configs;
 pub(crate) mod delegation_tokens;
 mod deletions;
 pub(crate) mod levels;
+mod losses;
 pub mod old_rules;
 pub(crate) mod partitions;
 pub(crate) mod quotas;
@@ -78,13 +79,11 @@ pub(crate) fn apply_action(state: &mut ControllerState, action: &Action) -> Repl
         Action::ElectUnclean(elect) => {
             check_item_count(elect.elections.len()).map(|()| unclean_elections::elect(state, elect))
         }
-        Action::RecordLoss { ends } => check_item_count(ends.len()).map(|()| {
-            state.image.record_loss(ends);
-            ReplyBody::Done
-        }),
+        Action::RecordLoss { ends } => {
+            check_item_count(ends.len()).map(|()| losses::record(&mut state.image, ends))
+        }
         Action::SettleLosses { coordinator, count } => {
-            std::sync::Arc::make_mut(&mut state.image.losses).settle(*coordinator, *count);
-            Ok(ReplyBody::Done)
+            Ok(losses::settle(&mut state.image, *coordinator, *count))
         }
         Action::AllocateProducerIds { broker } => brokers::allocate_producer_ids(state, *broker),
     };
