@@ -60,8 +60,8 @@ def test_the_page_and_the_readme_name_the_release_once_if_all_tables_share_it():
 
 def test_the_bars_of_the_backlog_chart_share_one_scale():
     cells = {
-        "RTT of 0 ms": {"linearizable": "500 MB/s (400 to 600)", "tail": "1,000 MB/s"},
-        "RTT of 30 ms": {"linearizable": "0.00 MB/s", "tail": "100 MB/s"},
+        "RTT of 0 ms": {"linearizable": "500 MB/s (400 to 600)", "local": "1,000 MB/s"},
+        "Read throughput at an RTT of 30 ms": {"linearizable": "0.00 MB/s", "local": "100 MB/s"},
     }
     page = replace_table(PAGE.read_text(), Table("backlog", "release 9.9 on Z80", cells))
     chart = derived_files(page)[BACKLOG_CHART]

@@ -205,7 +205,7 @@ def test_memory_that_no_share_counts_limits_connections_and_stops_no_client(tmp_
 
 def with_large_window(count: int, prefix: bytes = b"") -> bytes:
     """Returns a batch of `count` values whose zstd frame declares a window of 128 MiB."""
-    plain = encode_records([(0, None, VALUE, [])] * count, (-1, -1, -1), None)
+    plain = encode_records([(0, None, VALUE, [])] * count, (-1, -1, -1), "none")
     compressor = zstd.ZstdCompressor(options={zstd.CompressionParameter.window_log: 27})
     payload = prefix + compressor.compress(plain[61:]) + compressor.flush()
     body = (4).to_bytes(2) + plain[23:61] + payload

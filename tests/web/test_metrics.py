@@ -344,11 +344,11 @@ def test_metrics_port_does_not_serve_the_web_ui(tmp_path):
         assert (web.status("/metrics", Host="one.test"), web.status("/metrics", Host="two.test")) == (200, 403)
 
 
-def test_http_or_metrics_port_in_use_is_logged(tmp_path):
+@pytest.mark.parametrize("flag", ["--http", "--metrics-port"])
+def test_a_port_in_use_fails_the_start(tmp_path, flag):
     with socket.create_server(("127.0.0.1", 0)) as other:
         port = other.getsockname()[1]
-        with closing(single_server(tmp_path / "data", f"--http={port}")) as server:
+        with closing(single_server(tmp_path / "data", f"{flag}={port}")) as server:
             server.spawn()
-            wait_for(lambda: re.search(f"port {port} is in use.*--http", server.log()), 30)
-        with single_server(tmp_path / "data", f"--metrics-port={port}") as server:
-            assert f"cannot serve metrics on port {port}" in server.log()
+            assert server.process.wait(30) == 1
+            assert re.search(f"port {port} is in use.*{flag}", server.log())

@@ -404,11 +404,9 @@ def test_the_log_of_a_running_node_that_its_peers_reject_has_the_remedy(prepare)
 
 @pytest.mark.covers("unusable_certificate")
 def test_a_renewed_certificate_that_cannot_be_loaded_is_corrected(prepare, tmp_path):
-    store, ports = CertificateAuthority(tmp_path / "ca").issue("node"), free_ports(2)
-    valid = store.read_bytes()
-    listeners = f"PLAINTEXT://{HOST}:{ports[0]},SSL://{HOST}:{ports[1]}"
-    site = prepare(1, {"listeners": listeners, "ssl.keystore.location": store}, kafka_port=ports[0])
-    site[1].ports = {"kafka": ports[0]}
+    store, (port,) = CertificateAuthority(tmp_path / "ca").issue("node"), free_ports(1)
+    valid, site = store.read_bytes(), prepare(1, {"ssl.keystore.location": store})
+    site[1].command.append(f"--set=listeners=PLAINTEXT://{site[1].address},SSL://{HOST}:{port}")
     site.seed()
     store.write_bytes(valid[: len(valid) // 2])
     follow(site, site.remedy("unusable_certificate"), "correct the files", fix=lambda: store.write_bytes(valid))

@@ -236,7 +236,7 @@ def test_the_report_names_the_groups_that_keep_their_offsets(prepare):
 def test_a_backup_that_may_be_outdated_needs_consent_in_the_dry_run_and_in_the_restore(prepare):
     site = prepare(3).seed()
     site.stop()
-    site.run("backup", site.folder / "backup", on=1)
+    site.run("backup --allow-incomplete", site.folder / "backup", on=1)
     site.take_disks()
     error = site.run("restore", site.folder / "backup", code=1)
     assert site.run("restore --dry-run", site.folder / "backup", code=1) == error

@@ -101,8 +101,8 @@ pub(crate) fn write_failure(broker: &BrokerParts) -> Option<String> {
     }
     let error = node.disk.failed_write(broker.runtime.now_ms())?;
     Some(format!(
-        "node {id} cannot write to its disk: {error}; check the free space, the free inodes (`df -i`), the quota and the \
-         limit on open files"
+        "node {id} cannot write to its disk: {error}; check the free space, the free inodes (`df -i`), the quota \
+         and the limit on open files"
     ))
 }
 

@@ -137,7 +137,7 @@ impl Cluster {
         if let Err(error) =
             unclean_stop::forget(&*disk).and_then(|()| unclean_stop::set_metadata_cut(&*disk, false))
         {
-            tracing::warn!(node, %error, "cannot remove the marker of the recovery; the next start will repeat the recovery");
+            tracing::warn!(node, %error, "cannot remove the marker of the recovery; the next start will repeat it");
         }
         self.is_recovery_running.set(false);
     }

@@ -40,8 +40,8 @@ impl From<BatchError> for BatchRejection {
 
 fn reject_window(window_bytes: usize) -> BatchRejection {
     let message = format!(
-        "Decompressing the batch takes up to {} MiB, which needs --memory-limit {}MiB. Send smaller batches, or lower the \
-         compression level.",
+        "Decompressing the batch takes up to {} MiB, which needs --memory-limit {}MiB. Send smaller batches, or \
+         lower the compression level.",
         window_bytes.div_ceil(1 << 20),
         chronik_replica::MemoryBudget::limit_for_entry(window_bytes).div_ceil(1 << 20)
     );
