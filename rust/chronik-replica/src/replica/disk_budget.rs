@@ -28,7 +28,7 @@ pub(super) struct DiskBudget {
     has_state_machine: bool,
     is_metadata: bool,
     /// Whether the disk was full when this replica last tried to write.
-    was_disk_full: bool,
+    pub(super) was_disk_full: bool,
     /// The disk space that this replica last reported to a leader.
     reported: DiskSpace,
 }

@@ -136,6 +136,11 @@ impl Replica {
         })
     }
 
+    /// Whether the last write has failed for lack of disk space.
+    pub fn lacks_disk_space(&self) -> bool {
+        self.member.disk_budget.was_disk_full
+    }
+
     /// Overwrites a corrupt part of a file, and returns whether it did. Refilling a lost segment counts as a copy.
     pub(crate) fn overwrite(
         &mut self,

@@ -1,8 +1,8 @@
 //! Sends and handles the node heartbeats and leadership announcements that keep the cluster view up to date.
 //! `view` describes the protocol.
 
-use chronik_replica::LeaderChange;
-use chronik_wire::types::NodeId;
+use chronik_replica::{LeaderChange, Replica};
+use chronik_wire::types::{NodeId, PartitionKey};
 
 use super::Cluster;
 use crate::state::internal_rpc::message::{NodeCondition, NodeMessage};
@@ -148,7 +148,15 @@ impl Cluster {
         let (leadership_version, needs_detour, is_isolated) =
             self.view.with(|view| (view.own_announcement_version(), view.has_detours(), view.is_isolated()));
         let (incarnation, levels) = (self.config.incarnation, self.membership.level_report());
-        let condition = NodeCondition { disk_latency_ms: self.disk.latency().ms, needs_detour, is_isolated };
+        let is_full = {
+            let host = self.hosts.own_host().borrow();
+            host.is_disk_full() && host.replica(PartitionKey::META).is_some_and(Replica::lacks_disk_space)
+        };
+        let condition = NodeCondition {
+            disk_latency_ms: self.disk.latency().ms,
+            needs_detour,
+            is_isolated: is_isolated || is_full,
+        };
         let (time, holds_level) = (self.fences.now(), Some(self.membership.holds_level()));
         self.rpc.send(
             to,

@@ -355,7 +355,7 @@ pub struct NodeCondition {
     pub disk_latency_ms: u64,
     /// Whether the node reaches some peer only through another one.
     pub needs_detour: bool,
-    /// Whether the node receives messages from no peer.
+    /// Whether the node receives messages from no peer, or its disk is too full to store new metadata.
     pub is_isolated: bool,
 }
 

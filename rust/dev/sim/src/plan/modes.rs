@@ -43,8 +43,8 @@ impl Mode {
 impl Plan {
     pub(super) fn draw_mixed(seed: u64, duration_ms: u64) -> Plan {
         let mode = match Random::new(seed ^ 0x006d_6978_6564).below(100) {
-            0..51 => Mode::Swarm,
-            51..55 => Mode::Moves,
+            0..53 => Mode::Swarm,
+            53..55 => Mode::Moves,
             55..70 => Mode::Clients,
             70..85 => Mode::Standard,
             85..90 => Mode::Liveness,
