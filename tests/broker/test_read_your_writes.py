@@ -12,7 +12,7 @@ import pytest
 
 import chronik
 from chronik.errors import HistoryError
-from chronik.testing import Connection, FetchResult, History, fetch_at
+from chronik.testing import Connection, FetchPartition, FetchResult, History, fetch_at
 from tests.support.replicas import RETRIABLE, CounterDeltas, Replicas, checked_history
 from tests.support.tiers import slow
 
@@ -352,3 +352,19 @@ def test_read_gate_times_out_after_the_configured_maximum_wait(chronik_cluster_f
         deltas = CounterDeltas([follower])
         assert replicas.at(follower).fetch("capped", max_wait_ms=60_000).error_code in RETRIABLE
         assert deltas.of(follower, "read_gate_timeouts") > 0
+
+
+def test_a_backlog_at_a_distant_follower_hides_no_other_partition_from_a_test():
+    with chronik.Cluster(3, topics={"orders": 2}) as cluster:
+        leader, follower = cluster.leader("orders"), cluster.followers("orders")[0]
+        for _ in range(4):
+            cluster.produce("orders", b"x" * 600_000, partition=0)
+        cluster.delay(leader, follower, ms=20)
+        with Connection(follower.pinned_bootstrap_servers) as connection:
+            for offset in range(4):
+                if offset == 3:
+                    cluster.produce("orders", "live", partition=1)
+                wanted = [FetchPartition("orders", 1), FetchPartition("orders", 0, offset)]
+                live, backlog = connection.fetch_many(wanted, max_wait_ms=500)
+                assert (live.values, len(backlog.values)) == ([b"live"] * (offset == 3), 1)
+        assert len(cluster.records("orders", node=follower)) == 5

@@ -4,7 +4,8 @@
 //! it. A response that depends on the end of the log, such as a high watermark or an empty fetch, could then
 //! miss records that were already acknowledged. Every such request therefore waits at the read gate for a *read
 //! index*, which covers everything that was committed or acknowledged before the request arrived, and then until
-//! the replica has applied it. There are no leases, so safety does not depend on clocks.
+//! the replica has applied it. There are no leases, so safety does not depend on clocks. A fetch in the middle of a
+//! backlog claims nothing about the end, and does not wait (see [`Continuation`]).
 //!
 //! # Confirmation by statuses
 //!
