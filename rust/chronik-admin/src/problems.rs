@@ -170,6 +170,7 @@ fn explain_finding(survey: &Survey, Finding { kind, node, cause }: &Finding) -> 
         Finding::BELOW_MIN_ISR if survey.nodes.values().any(|state| *state == NodeState::Down) => {
             return None;
         }
+        Finding::BELOW_MIN_ISR if survey.partitions.values().any(|group| group.has_vacancy) => return None,
         Finding::UNCLEAN_STOP | Finding::DISK_ROLLBACK
             if survey.majority(&survey.quorum) == Majority::Lost =>
         {
