@@ -26,7 +26,8 @@ from tests.tools.soak.client import TIMEOUT_MS, TIMEOUT_SECONDS, TRANSACTION, Fi
 from tests.tools.soak.servers import MIB, web
 
 TOPIC, QUEUE = "records", "dlq.records"
-ANY_SIZE = {"max.message.bytes": str(128 * MIB)}
+# The largest value that the memory limit of these nodes admits.
+ANY_SIZE = {"max.message.bytes": str(64 * MIB)}
 COMPACTED = {"cleanup.policy": "compact", "segment.ms": "100", "min.cleanable.dirty.ratio": "0"}
 TOPIC_RESOURCE, GROUP_RESOURCE = 2, 32
 NOT_LEADER_OR_FOLLOWER, REQUEST_TIMED_OUT, MESSAGE_TOO_LARGE = 6, 7, 10

@@ -105,16 +105,20 @@ impl MetadataState {
     }
 
     /// Checks that `action` would not make the metadata exceed its size limit, or a node its memory limit.
+    /// The error comes with the name of the limit.
     pub(crate) fn check_limits(
         &self,
         action: &Action,
         memory: &chronik_replica::MemoryBudget,
-    ) -> Result<(), ItemError> {
+    ) -> Result<(), (&'static str, ItemError)> {
         let controller = self.controller.lock();
-        controller.check_size_limit(action, chronik_metadata::limits::SETTINGS_BYTES_MAX)?;
-        controller.check_memory_limit(action, memory.limit_bytes(), |bytes| {
+        let size_check = controller.check_size_limit(action, chronik_metadata::limits::SETTINGS_BYTES_MAX);
+        size_check.map_err(|error| ("metadata_size", error))?;
+        let limit_for_batch = |bytes: usize| {
             chronik_replica::MemoryBudget::limit_for_entry(bytes.min(crate::limits::BATCH_BYTES_MAX))
-        })
+        };
+        let memory_check = controller.check_memory_limit(action, memory.limit_bytes(), limit_for_batch);
+        memory_check.map_err(|error| ("memory_limit", error))
     }
 }
 

@@ -63,7 +63,9 @@ pub(crate) enum ConnectionLimitError {
     #[error("this process has reached its limit of {max} connections")]
     Process { max: usize },
     #[error(
-        "{open} connections are open, and more do not fit into memory; set --memory-limit above {limit_mib}MiB"
+        "{open} connections are open, and more do not fit into memory; set --memory-limit above {limit_mib}MiB, \
+         with at least {} KiB for each connection",
+        limits::CONNECTION_LIMIT_BYTES >> 10
     )]
     Memory { open: usize, limit_mib: usize },
     /// The client's IP address has reached its limit on this node.

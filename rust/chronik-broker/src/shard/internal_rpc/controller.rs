@@ -189,7 +189,7 @@ impl ControllerClient {
         if self.pass_metadata_gate(gate_ms).await.is_err() {
             return Err(ControllerError::TimedOut { waited_ms: self.runtime.now_ms() - started_ms });
         }
-        if let Err(error) = self.metadata.check_limits(&action, &self.config.memory) {
+        if let Err((_, error)) = self.metadata.check_limits(&action, &self.config.memory) {
             return Ok(CommandReply {
                 offset: chronik_wire::types::Offset::UNKNOWN,
                 body: ReplyBody::Rejected(error),
@@ -241,10 +241,10 @@ impl ControllerClient {
 
     /// Returns a rejection if the command would make the metadata exceed its size limit, or a node its memory limit.
     fn reject_if_metadata_full(&self, action: &Action) -> Option<CommandReply> {
-        let error = self.metadata.check_limits(action, &self.config.memory).err()?;
+        let (limit, error) = self.metadata.check_limits(action, &self.config.memory).err()?;
         increment(&self.counters.state_limit_rejections);
         let message = format!("rejecting a metadata change: {}", error.message);
-        self.config.reached_limits.record("metadata_size", message);
+        self.config.reached_limits.record(limit, message);
         Some(CommandReply { offset: self.metadata.image().offset, body: ReplyBody::Rejected(error) })
     }
 
