@@ -139,7 +139,7 @@ def test_keyed_records_use_murmur2_and_keyless_records_round_robin(cluster):
 
 def test_many_records_are_split_into_batches_that_the_topic_accepts(chronik_cluster, monkeypatch):
     monkeypatch.setattr(limits, "BATCH_BYTES", 8000)
-    monkeypatch.setattr(limits, "FETCH_PARTITION_BYTES", 5000)
+    monkeypatch.setattr(limits, "FETCH_BYTES", 5000)
     chronik_cluster.create_topic("orders", partitions=2, config={"max.message.bytes": 3000})
     given = [b"%100d" % number for number in range(500)]
 

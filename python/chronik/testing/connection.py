@@ -221,7 +221,11 @@ class Connection(SocketConnection):
         isolation: int = 0,
         rack: str = "",
     ) -> list[FetchResult]:
-        """Like :meth:`fetch`, for several partitions in one request. Returns one result per partition."""
+        """Like :meth:`fetch`, for several partitions in one request. Returns one result per partition.
+
+        A node can leave the other partitions out of a response that continues a backlog. They are then fetched with
+        a second request, which waits for its own confirmation.
+        """
         version = self._version_up_to("Fetch", 11)
         response = self.ask(
             "Fetch",

@@ -163,7 +163,7 @@ class TopicReader(Fetcher):
             unread = [id for id in partition_ids if self.cursors[id].offset < self.cursors[id].end]
             if not unread:
                 continue
-            request = self._request(unread, limits.FETCH_PARTITION_BYTES)
+            request = self._request(unread, limits.FETCH_BYTES)
             if self._node is not None:
                 # No other node may serve the read, so it waits at the read gate even while the leader is silent. With
                 # `min_bytes=0`, it still does not wait for records. A first read may fetch twice before it fails.
