@@ -14,6 +14,8 @@ TIMEOUT_MS = TIMEOUT_SECONDS * 1000
 PIPELINE_DEPTH = 100
 # Most requests of one connection to a coordinator run in sequence, so they would not share their syncs.
 WIDTH = 20
+# A node closes a connection on which 10,000 failed batches await their retry, and this client never retries.
+FAILURES_PER_CONNECTION = 5_000
 GROUP, TRANSACTION = 0, 1
 BROKER_RESOURCE = 4
 SET, DELETE = 0, 1
@@ -33,7 +35,9 @@ class Client(ExitStack):
         return self.enter_context(Connection(self.nodes[id].address, timeout=TIMEOUT_SECONDS))
 
     def reconnect(self, id: int) -> None:
-        """Replaces the connections to a node that has restarted."""
+        """Replaces the connections to a node."""
+        for connection in self._pools[id]:
+            connection.close()
         self.connections[id] = self.connect(id)
         self._pools[id] = [self.connections[id]]
         self.admin = self.connections[NODES[0]]
@@ -73,8 +77,16 @@ class Client(ExitStack):
         led = defaultdict(list)
         for index, leader in self.leaders(topic).items():
             led[leader].append(index)
-        requests = ((id, produce_request(topic, batch, led[id])) for batch in batches for id in led)
-        return produce_errors(self.send("Produce", 7, requests))
+        codes: list[int] = []
+        batches_per_round = max(1, FAILURES_PER_CONNECTION // max(map(len, led.values())))
+        for some in itertools.batched(batches, batches_per_round, strict=False):
+            requests = ((id, produce_request(topic, batch, led[id])) for batch in some for id in led)
+            new_codes = produce_errors(self.send("Produce", 7, requests))
+            codes += new_codes
+            if any(new_codes):
+                for id in led:
+                    self.reconnect(id)
+        return codes
 
     def coordinators(self, key_type: int, keys: Sequence[str]) -> dict[str, int]:
         """Returns the node of each group or transactional id. The first call creates the internal topic."""
