@@ -7,8 +7,8 @@ write. Clients retry most errors silently, so errors and timeouts are counted at
 together.
 
 confluent-kafka reads a cached backlog of 200 MB from one partition, at a follower's pinned address and with the default
-consistency and with `local`. A batch has 1 MB, so each fetch returns one. The time runs from the first batch to the last, or to the
-first after 2 s. Throughput counts as 0 if no batch arrives for 3 s.
+consistency and with `local`. A batch has 1 MB, so each fetch returns one. The time runs from the first batch to the
+last, or to the first after 2 s. Throughput counts as 0 if no batch arrives for 3 s.
 """
 
 import time
