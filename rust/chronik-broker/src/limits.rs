@@ -376,9 +376,9 @@ pub const THROTTLE_SHARE_INTERVAL_MS: u64 = 100;
 pub const FAILED_STREAMS_MAX: usize = REQUEST_PARTITIONS_MAX;
 /// The number of such pairs for which a connection without any keeps its memory.
 pub const IDLE_CONNECTION_STREAMS: usize = 16;
-/// The most bytes that a client is assumed to have sent and the node has not handled yet, in the queue of its connection and
-/// in the socket buffers of both ends.
-pub const CONNECTION_BACKLOG_BYTES_MAX: u64 = 32 << 20;
+/// How long a connection's backlog may hide where the retries of a producer without sequence numbers begin. After that, the
+/// next Produce request closes the connection.
+pub const RETRY_DOUBT_MS_MAX: u64 = 1_000;
 /// Number of forwarded batches whose result a leader remembers at least, and half of the most. A batch whose predecessor is
 /// older than all of these gets a retriable error, unless its producer is idempotent.
 pub const FORWARDED_BATCHES_MAX: usize = PENDING_CALLS_MAX;

@@ -94,6 +94,22 @@ fn a_producer_continues_on_its_old_connection_after_a_retry_at_another_leader() 
 }
 
 #[test]
+fn a_backlog_that_hides_the_retries_closes_the_connection() {
+    let (mut cluster, producer) = (start(), Producer::at(ONE, false));
+    producer.connection.set_backlog(true);
+    lead(&mut cluster, "t", THREE);
+    assert_eq!(producer.pipeline(&mut cluster, [0]), [NOT_LEADER]);
+    lead(&mut cluster, "t", ONE);
+    assert_eq!(producer.pipeline(&mut cluster, [1]), [NOT_LEADER]);
+    cluster.advance_ms(chronik_broker::limits::RETRY_DOUBT_MS_MAX);
+    assert_eq!(producer.pipeline(&mut cluster, [0]), [NOT_LEADER]);
+    let pending = producer.send(&cluster, 1);
+    assert!(matches!(cluster.run_all(vec![pending])[0], Err(CloseReason::CannotRespond(_))));
+    assert_eq!(Producer::at(ONE, false).pipeline(&mut cluster, [0, 1]), [OK; 2]);
+    assert_eq!(stored(&mut cluster), ["0", "1"]);
+}
+
+#[test]
 fn a_real_gap_is_reported_when_its_batch_is_the_first_in_flight() {
     let (mut cluster, producer) = (start(), Producer::at(ONE, true));
     assert_eq!(producer.pipeline(&mut cluster, [0]), [OK]);

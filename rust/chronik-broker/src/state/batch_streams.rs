@@ -7,7 +7,8 @@
 //!
 //! - An idempotent producer begins them with a batch whose sequence number is not above the previous one.
 //! - Any other producer may have begun them with the first request that this node receives after it has sent the first error.
-//!   If the connection has a backlog at that time, its requests were sent earlier too.
+//!   If the connection has a backlog at that time, its requests were sent earlier too. The retries themselves can keep a
+//!   backlog from ending, so the connection closes if it lasts.
 //!
 //! A stream exists only while it has a batch in flight or a failure that the client has not retried. It ends with the
 //! connection, because a client sends its earliest unacknowledged batch first on a new connection.
@@ -35,7 +36,8 @@ struct State {
     /// The number of streams that remain only for their failure.
     idle_count: usize,
     batch_count: u64,
-    batch_bytes: u64,
+    /// Whether a backlog has hidden the beginning of a producer's retries for too long.
+    is_stuck: bool,
     /// The number of Produce requests whose responses have been sent.
     answered: u64,
     /// Whether each later request has finished. Its response then waits for the earlier ones.
@@ -60,8 +62,8 @@ struct Stream {
 struct Failure {
     code: ErrorCode,
     request: u64,
-    /// The value of `batch_bytes` from which a batch is newer than the error, even if the backlog has never ended.
-    backlog_end: u64,
+    /// When the first batch arrived that may be a retry, but is part of a backlog.
+    in_doubt_since_ms: Option<u64>,
 }
 
 /// A batch, as the next one refers to it.
@@ -77,6 +79,7 @@ pub(crate) struct StreamRequest<'a> {
     number: u64,
     /// The client cannot have read the responses from this request on when it sent this one.
     first_unanswered: u64,
+    arrived_ms: u64,
 }
 
 /// The position of a batch in its stream.
@@ -93,7 +96,7 @@ pub(crate) struct StreamPosition {
 
 impl BatchStreams {
     /// Must be called in the order of the connection's requests.
-    pub(crate) fn begin_request(&self) -> StreamRequest<'_> {
+    pub(crate) fn begin_request(&self, arrived_ms: u64) -> StreamRequest<'_> {
         let mut state = self.0.lock();
         let number = state.answered + state.finished.len() as u64;
         state.finished.push_back(false);
@@ -101,6 +104,7 @@ impl BatchStreams {
             streams: self,
             number,
             first_unanswered: state.answered_before_backlog.unwrap_or(state.answered),
+            arrived_ms,
         }
     }
 
@@ -115,9 +119,10 @@ impl BatchStreams {
         self.0.lock().answered_before_backlog.is_some()
     }
 
-    /// Whether so many failed batches await their retry that the connection must close.
-    pub(crate) fn is_full(&self) -> bool {
-        self.0.lock().idle_count > limits::FAILED_STREAMS_MAX
+    /// Whether failed batches await their retry in such numbers, or for so long, that the connection must close.
+    pub(crate) fn must_close(&self) -> bool {
+        let state = self.0.lock();
+        state.is_stuck || state.idle_count > limits::FAILED_STREAMS_MAX
     }
 }
 
@@ -132,7 +137,6 @@ impl StreamRequest<'_> {
 
         let state = &mut *self.streams.0.lock();
         state.batch_count += 1;
-        state.batch_bytes += batch.map_or(0, <[u8]>::len) as u64;
         let own = Link { number: state.batch_count, status: BatchStatus::default() };
         let stream = match state.streams.entry(key) {
             Entry::Occupied(entry) => {
@@ -149,12 +153,15 @@ impl StreamRequest<'_> {
         };
         let is_retry = match stream.position.zip(position) {
             Some((last, next)) => !is_later(next, last),
-            None => stream.failure.is_some_and(|failure| {
-                failure.request < self.first_unanswered || failure.backlog_end < state.batch_bytes
-            }),
+            None => stream.failure.is_some_and(|failure| failure.request < self.first_unanswered),
         };
         if is_retry {
             (stream.last, stream.first_number, stream.failure) = (None, own.number, None);
+        } else if position.is_none()
+            && let Some(failure) = stream.failure.as_mut().filter(|failure| failure.request < state.answered)
+        {
+            let since_ms = *failure.in_doubt_since_ms.get_or_insert(self.arrived_ms);
+            state.is_stuck |= self.arrived_ms >= since_ms + limits::RETRY_DOUBT_MS_MAX;
         }
         (stream.position, stream.in_flight) = (position, stream.in_flight + 1);
         let (previous_number, previous) =
@@ -207,8 +214,7 @@ impl StreamRequest<'_> {
         if let Some(code) = retried_error.filter(|_| batch.number >= stream.first_number)
             && stream.failure.is_none_or(|failure| self.number < failure.request)
         {
-            let backlog_end = state.batch_bytes + limits::CONNECTION_BACKLOG_BYTES_MAX;
-            stream.failure = Some(Failure { code, request: self.number, backlog_end });
+            stream.failure = Some(Failure { code, request: self.number, in_doubt_since_ms: None });
         }
         stream.in_flight -= 1;
         if stream.in_flight > 0 {
@@ -276,7 +282,7 @@ mod tests {
 
     /// Sends a request whose batch fails, and returns whether that batch was linked to an earlier one.
     fn fail(streams: &BatchStreams, partition: i32, sequence: Option<i32>) -> bool {
-        let request = streams.begin_request();
+        let request = streams.begin_request(0);
         let batch = push(&request, partition, sequence);
         request.finish(&batch, ERROR);
         batch.order.previous.is_some()
@@ -293,7 +299,7 @@ mod tests {
     #[test]
     fn other_batches_follow_a_failed_one_until_its_response_is_sent() {
         let streams = BatchStreams::default();
-        let slow = streams.begin_request();
+        let slow = streams.begin_request(0);
         assert_eq!([(); 2].map(|()| fail(&streams, 0, None)), [false, true]);
         drop(slow);
         assert!(!fail(&streams, 0, None));
@@ -309,27 +315,18 @@ mod tests {
     }
 
     #[test]
-    fn a_backlog_that_never_ends_admits_the_retries() {
-        let streams = BatchStreams::default();
-        streams.set_backlog(true);
-        fail(&streams, 0, None);
-        streams.0.lock().batch_bytes += limits::CONNECTION_BACKLOG_BYTES_MAX;
-        assert!(!fail(&streams, 0, None));
-    }
-
-    #[test]
     fn only_failed_streams_remain_and_their_number_is_bounded() {
         let streams = BatchStreams::default();
         for partition in 0..=limits::FAILED_STREAMS_MAX as i32 {
-            assert!(!streams.is_full());
+            assert!(!streams.must_close());
             fail(&streams, partition, Some(0));
         }
-        assert!(streams.is_full());
-        let request = streams.begin_request();
+        assert!(streams.must_close());
+        let request = streams.begin_request(0);
         let retry = push(&request, 0, Some(0));
         retry.order.own.set(BatchState::Stored);
         request.finish(&retry, None);
-        assert!(!streams.is_full());
+        assert!(!streams.must_close());
         assert_eq!(streams.0.lock().streams.len(), limits::FAILED_STREAMS_MAX);
     }
 }

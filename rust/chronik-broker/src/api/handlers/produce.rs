@@ -114,10 +114,12 @@ struct DeferredBatch {
 
 pub(crate) async fn handle(mut context: Context, request: ProduceRequest) -> HandlerResult<ProduceResponse> {
     let (version, streams) = (context.version, Arc::clone(&context.connection.streams));
-    if streams.is_full() {
-        return Err(CloseReason::CannotRespond("too many failed batches await their retry; connect again"));
+    if streams.must_close() {
+        return Err(CloseReason::CannotRespond(
+            "failed batches cannot be retried on this connection; connect again",
+        ));
     }
-    let streams = streams.begin_request();
+    let streams = streams.begin_request(context.arrived_ms);
     let oldest_schema_read = context.broker.schema_validator.next_read();
     // The requests of one connection hold this lock one at a time until they have submitted their batches. A request
     // that is delayed by a test, or waits for metadata, the Schema Registry or the transaction coordinator, is
