@@ -230,7 +230,7 @@ def test_a_measurement_runs_at_a_small_size(name, tmp_path):
         ("hot-partition", ["librdkafka", "kafka-python"]),
         ("read-latency", [CHRONIK, "relative to the baseline"]),
         ("distance", [CHRONIK]),
-        ("backlog", ["linearizable", "tail"]),
+        ("backlog", ["linearizable", "local"]),
     ],
 )
 def test_a_measurement_of_reads_runs_at_a_small_size(name, columns, tmp_path):

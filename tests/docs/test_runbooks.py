@@ -282,7 +282,8 @@ def test_recover_from_several_disks(operator):
 def test_rehearsal_with_copies_does_not_affect_the_cluster(operator):
     operator.run("kill -STOP $node1 $node2 $node3; cp -a data copies; kill -CONT $node1 $node2 $node3")
     operator.follow("Rehearse with copies")
-    operator.run("export CHRONIK_BOOTSTRAP_SERVER=localhost:9095; echo rehearsed | chronik produce orders")
+    operator.run("export CHRONIK_BOOTSTRAP_SERVER=localhost:9095")
+    operator.run("chronik configs set --topic orders min.insync.replicas=1; echo rehearsed | chronik produce orders")
     operator.run(f"test $(chronik consume orders | wc -l) = {PARTITIONS + 1}")
     operator.check_cluster(1, 2, 3)
 

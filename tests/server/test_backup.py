@@ -124,7 +124,7 @@ def test_backup_that_lacks_partitions_fails_unless_that_is_allowed(tmp_path):
     assert "pass --allow-incomplete" in command(node, "backup", tmp_path / "first", code=1)
     assert "no complete replica of 2 of 3" in command(node, "backup", tmp_path / "second", "--allow-incomplete")
     error = command(tmp_path / "new", "restore", tmp_path / "first", code=1)
-    assert re.search(r"orders-\d, orders-\d would be empty .* use another backup, or pass --accept-loss", error)
+    assert re.search(r"use another backup, or pass --accept-loss.* empty or incomplete: orders: \d, \d", error)
     assert not (tmp_path / "new").exists()
     assert command(tmp_path / "new", "restore", tmp_path / "first", "--accept-loss").count("LOST") == 2
     # Release 0.6 wrote the stored file from such a node, and recorded nothing about its quality.

@@ -67,7 +67,15 @@ def test_control_without_read_gate_a_scan_ends_too_early(tmp_path: Path, monkeyp
     assert (tmp_path / "run" / "timeline.html").exists()
 
 
-@pytest.mark.parametrize("fault", KNOWN_FAULTS, ids=lambda fault: fault.name)
+def test_a_late_batch_explains_a_death_only_after_a_short_expiry(tmp_path: Path):
+    (fault,) = (fault for fault in KNOWN_FAULTS if not fault.libraries)
+    finding = Finding(Violation.DIED, fault.text, "java", Role.IDEMPOTENT)
+    assert known_fault_of(replace(finding, faults=frozenset(fault.faults)), tmp_path) == fault.name
+    for alone in fault.faults:
+        assert known_fault_of(replace(finding, faults=frozenset([alone])), tmp_path) is None
+
+
+@pytest.mark.parametrize("fault", [fault for fault in KNOWN_FAULTS if fault.libraries], ids=lambda fault: fault.name)
 def test_a_known_fault_explains_a_finding_only_with_its_library_and_its_line_in_the_log(fault, tmp_path: Path):
     (library,) = fault.libraries
     finding = Finding(next(iter(fault.violations)), "", library, Role.TRANSACTIONAL)

@@ -220,7 +220,7 @@ def test_default_replication_factor_follows_the_size_of_a_growing_cluster(tmp_pa
                 with Connection(server.address) as connection:
                     [created] = connection.ask("CreateTopics", 5, topics=[topic], timeout_ms=30_000)["topics"]
                 assert created["replication_factor"] == id, created
-        wait_for(lambda: len(servers[1].metadata(["1-1"]).topics[0].partitions[0].isr) == 3, 60, "further replicas")
+        wait_for(lambda: len(servers[1].metadata(["1-1"]).topics[0].partitions[0].in_sync) == 3, 60, "more replicas")
 
 
 def assert_every_process_holds(processes: ExampleServers, expected: list[bytes]) -> None:

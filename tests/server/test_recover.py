@@ -69,6 +69,7 @@ def test_survivor_becomes_a_new_cluster_that_fences_old_members_and_grows_again(
     wait_for(lambda: all(f"node {id} belongs to another cluster" in processes[3].log() for id in (1, 2)), TIMEOUT)
     assert "not yet a member" not in processes[3].log()
     for name in ("orders", "elsewhere"):
+        run(address, f"configs set --topic {name} min.insync.replicas=1")
         produce(address, name, b"after")
     assert [committed_offset(address, name) for name in ("orders", "elsewhere")] == [1, 0]
 

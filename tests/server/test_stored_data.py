@@ -223,7 +223,7 @@ def test_stored_backup_of_a_running_cluster_is_restored(release, tmp_path):
 def test_stored_directory_is_backed_up_and_restored(folder, tmp_path):
     expected = unpack(folder / "cluster-stopped.tar.xz", tmp_path)["contents"]
     command(tmp_path / "data" / "node-2", "backup", tmp_path / "backup", "--allow-incomplete")
-    assert "Start it with node id 2" in command(tmp_path / "new", "restore", tmp_path / "backup")
+    assert "Start it with node id 2" in command(tmp_path / "new", "restore", tmp_path / "backup", "--accept-loss")
     verify_restored(tmp_path / "new", expected, "--node-id=2")
 
 

@@ -39,6 +39,7 @@ def step(*patterns: str) -> Callable[[Callable[..., Any]], Callable[..., Any]]:
     "fix the cause",
     "correct the files",
     "add space",
+    r"the free inodes \(`df -i`\)",
     "free (some )?space",
     r"free 1\.5 times the size of a segment in addition to the disk reserve of \d+ bytes",
     "check the volume and the kernel log",

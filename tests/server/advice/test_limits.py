@@ -56,7 +56,8 @@ def test_a_repair_that_lacks_space_stops_no_producer_and_continues_without_the_o
     site.stop(3)
     largest = f'"$(du -s {volume.data}/*-0 | sort -n | tail -1 | cut -f2)"'
     assert volume.run("sh", "-c", f"rm {largest}/state") == 0
-    site[3].start()
+    site[3].spawn()
+    site[3].wait_for_log("the copy of a replica is paused")
     remedy = site.wait_for_problems("limit_reached", among_others=True)["limit_reached"]["remedy"]
     site.produce("single", b"during the pause")
     site.run_quoted(remedy, on=3)
@@ -74,7 +75,8 @@ def test_a_disk_without_free_inodes_fails_the_checks(volume, prepare):
         assert connection.produce(TOPIC, [bytes(5_000)], timeout_ms=500).error_code != 0
     remedy = site.remedy("full_disk")
     assert [site.try_run(line).returncode for line in ("cluster describe --check", "health")] == [1, 1]
-    follow(site, remedy, "add space", fix=lambda: volume.run("sh", "-c", f"cd {volume.data.parent} && rm [0-9]*"))
+    delete_files = f"cd {volume.data.parent} && rm [0-9]*"
+    follow(site, remedy, "the free inodes (`df -i`)", fix=lambda: volume.run("sh", "-c", delete_files))
     site.records[TOPIC].append(bytes(5_000))
     site.verify()
 
@@ -101,7 +103,7 @@ def test_compaction_continues_when_it_has_space(volume, prepare):
 @waits_for_expiry
 @pytest.mark.covers("limit_reached")
 def test_rejected_producers_are_admitted_when_others_expire(prepare):
-    site = prepare(1, {"producer.id.expiration.check.interval.ms": 100}, memory_limit="32MiB", durability="os").seed()
+    site = prepare(1, {"producer.id.expiration.check.interval.ms": 100}, memory_limit="96MiB", durability="os").seed()
     site.create_topic("events", [1], {})
     producers = itertools.count(1)
     with Connection(site[1].address, timeout=TIMEOUT) as connection:

@@ -76,15 +76,32 @@ def test_votes_stay_suspended_until_the_loss_is_accepted_if_no_node_has_an_intac
     site.verify()
 
 
-@slow(RESTARTS_NODES)
-@pytest.mark.parametrize("names", [["first", "second", "third"], ["first"] * 3], ids=["different", "same"])
-def test_topics_that_every_log_has_lost_are_restored_instead_of_given_up(prepare, names):
+def start_with_corrupt_topics(prepare, names):
+    """Corrupts the creation of one topic in the metadata log of each node."""
     site = seed(prepare, 3, "segment", first=[1, 2, 3], second=[1, 2, 3], third=[1, 2, 3], last=[1, 2, 3])
     site.stop()
     for server, name in zip(site.nodes.values(), names, strict=True):
         corrupt_bytes(server.data / METADATA_DIRECTORY, name.encode(), "*.log")
         server.spawn()
+    return site
+
+
+@slow(RESTARTS_NODES)
+def test_logs_that_are_corrupt_in_different_entries_repair_each_other(prepare):
+    site = start_with_corrupt_topics(prepare, ["first", "second", "third"])
     for server in site.nodes.values():
+        server.wait_for_log("no data was lost")
+    site.verify()
+
+
+@slow(RESTARTS_NODES)
+def test_topics_that_every_log_has_lost_are_restored_instead_of_given_up(prepare):
+    site = start_with_corrupt_topics(prepare, ["first"] * 3)
+    for server in site.nodes.values():
+        server.process.wait(TIMEOUT)
+        assert "restart the node" in server.log()
+    for server in site.nodes.values():
+        server.spawn()
         server.wait_for_log("is listening")
     site.wait_for_problems("no_controller", among_others=True)
     plan = site.run("repair --accept-loss", code=1)
@@ -92,10 +109,8 @@ def test_topics_that_every_log_has_lost_are_restored_instead_of_given_up(prepare
     remedy = next(line for line in plan.splitlines() if line.startswith("blocked"))
     assert "last, " in remedy or "last." in remedy
     follow(site, remedy, "stop all nodes")
-    # The starts have cut the logs, but the files that they have set aside complete each other.
-    is_lossless = len(set(names)) > 1
-    site.may_lack_acl = not is_lossless
-    start_restored(site, site.run_quoted(remedy, *site.take_disks(), *([] if is_lossless else ["--accept-loss"])))
+    site.may_lack_acl = True
+    start_restored(site, site.run_quoted(remedy, *site.take_disks(), "--accept-loss"))
     site.verify()
 
 
