@@ -1,9 +1,9 @@
 //! Derives from the history which fetches continue a read, and how old their watermarks may therefore be (P3).
 //!
-//! A result is *cut short* if it ends below the end that it reports. A fetch *continues* if its result is cut short, and
-//! it starts where a recent such result of the same client, node and isolation level has ended. It must then reflect
-//! what was known when the read began, and what was known two round trips and a slack before its own invocation. No round
-//! trip is longer than the slowest fetch of the read, which has waited for one.
+//! A result is *cut short* if it is not empty and ends below the end that it reports. A fetch *continues* if its result
+//! is cut short, and it starts where a recent such result of the same client, node and isolation level has ended. It must
+//! then reflect what was known when the read began, and what was known two round trips and a slack before its own
+//! invocation. No round trip is longer than the slowest fetch of the read, which has waited for one.
 
 use super::hash::FastMap;
 use super::indexed_history::{EventId, IndexedHistory, PartitionEvents};
@@ -27,7 +27,7 @@ pub(super) fn date_continuing_fetches(
     let age_ns_max = |read: &Read| read.slowest_fetch_ns.saturating_mul(2).saturating_add(slack_ns);
     for fetch in history.successful_fetches(partition) {
         let (event, next) = (fetch.event, fetch.next_offset());
-        if fetch.is_redirect() || fetch.reported_end().is_none_or(|end| next >= end) {
+        if next <= fetch.args.offset || fetch.reported_end().is_none_or(|end| next >= end) {
             continue;
         }
         let is_committed = fetch.args.isolation == Isolation::ReadCommitted;
