@@ -241,15 +241,18 @@ fn explain_start_error(error: NodeError, settings: &Settings) -> ServeError {
 /// The remedy that `chronik-log` appends to a corruption error. This binary has a better one.
 const CORRUPTION_SUFFIX: &str = "; check the disk";
 
-/// Returns the node's listeners except the metrics port, each with the flag that changes its port.
+/// Returns the node's listeners, each with the flag that changes its port.
 fn listeners_with_flags(settings: &Settings) -> Vec<(&'static str, HostPort)> {
     let kafka = listen_address(&settings.kafka.value);
     let pinned = settings.pinned_port.as_ref().map(|port| HostPort { port: port.value, ..kafka.clone() });
     let raft = settings.raft.as_ref().map(|raft| listen_address(&raft.value));
     let http = settings.http.address.as_ref().map(|http| listen_address(&http.value));
     let registry = settings.http.schema_registry.as_ref().map(|registry| listen_address(&registry.value));
+    let metrics =
+        settings.http.metrics_port.as_ref().map(|port| HostPort { port: port.value, ..kafka.clone() });
     let all = [
         ("--http", http),
+        ("--metrics-port", metrics),
         ("--schema-registry", registry),
         ("--kafka-port", Some(kafka)),
         ("--pinned-port", pinned),
