@@ -406,6 +406,8 @@ def test_the_log_of_a_running_node_that_its_peers_reject_has_the_remedy(prepare)
 def test_a_renewed_certificate_that_cannot_be_loaded_is_corrected(prepare, tmp_path):
     store, (port,) = CertificateAuthority(tmp_path / "ca").issue("node"), free_ports(1)
     valid, site = store.read_bytes(), prepare(1, {"ssl.keystore.location": store})
+    file = site.folder / "node1.toml"
+    file.write_text(re.sub(r".*kafka_port.*\n", "", file.read_text("utf-8")), "utf-8")
     site[1].command.append(f"--set=listeners=PLAINTEXT://{site[1].address},SSL://{HOST}:{port}")
     site.seed()
     store.write_bytes(valid[: len(valid) // 2])

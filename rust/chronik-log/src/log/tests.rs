@@ -345,6 +345,8 @@ fn a_replica_opens_with_a_flipped_bit_in_the_entries_of_its_last_sync() {
     for byte_from_end in [1, 100] {
         let disk = MemDisk::new();
         let mut log = PartitionLog::open(Arc::new(disk.clone()), DIR, Arc::default()).unwrap();
+        log.set_hard_state(HardState { term: Term(1), vote: 1, commit: Index::ZERO }, true).unwrap();
+        log.sync_now().unwrap();
         log.append(&build_entries(1..=5, 1)).unwrap();
         log.sync_now().unwrap();
         drop(log);
