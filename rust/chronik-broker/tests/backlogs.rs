@@ -8,7 +8,7 @@ use chronik_wire::types::NodeId;
 use crate::harness::client::{
     FETCH_VERSION, PRODUCE_VERSION, fetch_request, produce_request, record_values, single_record,
 };
-use crate::harness::{Options, TestCluster, new_connection};
+use crate::harness::{Options, TestCluster};
 
 const RECORDS: i64 = 40;
 const ROUND_TRIP_MS: u64 = 40;
@@ -34,7 +34,9 @@ impl Reader {
         cluster.slow_link_gradually([leader, node], ROUND_TRIP_MS);
         let mut request = FetchRequest { session_epoch: -1, ..fetch_request("t", 0, 500) };
         request.topics[0].partitions[0].partition_max_bytes = 1;
-        Reader { cluster, node, connection: new_connection(false), request }
+        // The harness's own requests use connection 1.
+        let connection = Connection::new(2, ([127, 0, 0, 1], 2).into(), false);
+        Reader { cluster, node, connection, request }
     }
 
     fn add_empty_partition(&mut self) {
@@ -130,6 +132,13 @@ fn another_partition_is_left_out_for_four_round_trips_and_misses_no_record() {
             leader,
             PRODUCE_VERSION,
             &produce_request("t", 1, single_record("live"), -1, 1_000),
+        );
+        // Another consumer makes the node ask for the new status, which would otherwise arrive as a second change.
+        let mut other = fetch_request("t", 0, 0);
+        other.topics[0].partitions[0].partition = 1;
+        assert_eq!(
+            record_values(&reader.cluster.fetch_with_version(reader.node, FETCH_VERSION, other)),
+            ["live"]
         );
         let started_ms = reader.cluster.now_ms();
         let (offset, results) = (1..RECORDS - 1)
