@@ -451,5 +451,6 @@ pub const LOSS_SETTLE_WAIT_MS: u64 = 1_000;
 pub const ABANDONED_TRANSACTIONS_CHECK_MS: u64 = 2_000;
 /// Maximum number of open transactions about which one request asks a coordinator.
 pub const TRANSACTIONS_PER_QUERY_MAX: usize = 1_000;
-/// For how many round trips the responses that continue a backlog may leave the consumer's other partitions out.
-pub const LEFT_OUT_ROUND_TRIPS_MAX: u64 = 4;
+/// For how many round trips the responses that continue a backlog may leave the consumer's other partitions out. Their
+/// gates then take one more.
+pub const LEFT_OUT_ROUND_TRIPS_MAX: u64 = 3;

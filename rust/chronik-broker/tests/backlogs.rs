@@ -120,7 +120,7 @@ fn a_replica_that_is_cut_off_stops_serving_a_backlog() {
 }
 
 #[test]
-fn another_partition_is_left_out_for_four_round_trips_and_misses_no_record() {
+fn another_partition_is_left_out_for_three_round_trips_and_misses_no_record() {
     for session_epoch in [-1, 0] {
         let mut reader = Reader::start();
         reader.add_empty_partition();
@@ -151,7 +151,7 @@ fn another_partition_is_left_out_for_four_round_trips_and_misses_no_record() {
         let live = results.iter().find(|data| data.partition_index == 1).unwrap();
         assert_eq!(record_values(live), ["live"]);
         assert!(
-            offset > 5 && reader.cluster.now_ms() - started_ms <= 6 * ROUND_TRIP_MS,
+            offset > 5 && reader.cluster.now_ms() - started_ms <= 5 * ROUND_TRIP_MS,
             "at offset {offset}"
         );
     }
@@ -181,6 +181,6 @@ fn scenarios_kill_their_mutants() {
     assert_mutant_killed(Mutant::ContinuationNeverExpires, a_replica_that_is_cut_off_stops_serving_a_backlog);
     assert_mutant_killed(
         Mutant::LeftOutChangeForgotten,
-        another_partition_is_left_out_for_four_round_trips_and_misses_no_record,
+        another_partition_is_left_out_for_three_round_trips_and_misses_no_record,
     );
 }
