@@ -87,6 +87,20 @@ fn a_leader_with_a_stalled_disk_transfers_leadership_and_is_not_given_it_back() 
 }
 
 #[test]
+fn a_read_leaves_a_follower_as_soon_as_its_disk_has_stalled() {
+    let (mut world, _) = world_with_deferred_syncs();
+    hold_syncs(&mut world, &[3], true);
+    world.produce(1, batch(&["b"])).unwrap();
+    let deadline = gate::GateDeadline { at_ms: u64::MAX, if_silent_ms: 0 };
+    let ticket = world.host(3).status_board().ticket();
+    let mut read = world.host(3).enter_gate_with_ticket(KEY, ticket, deadline);
+    world.run_ticks(STALL_TICKS - 10);
+    assert!(read.try_recv().is_err(), "a slow disk may still catch up");
+    world.run_ticks(20);
+    assert_eq!(read.try_recv(), Ok(Err(GateError { kind: GateErrorKind::Behind, leader: Some(NodeId(1)) })));
+}
+
+#[test]
 fn a_leader_with_a_stalled_disk_stays_unless_a_majority_is_faster() {
     let (mut world, monitors) = world_with_deferred_syncs();
     hold_syncs(&mut world, &[1], true);

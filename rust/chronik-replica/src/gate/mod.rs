@@ -108,8 +108,8 @@ pub use waiters::{GateResults, LeaderContact, ReadGate, RoundTarget};
 pub struct GateDeadline {
     /// The time at which the request fails in any case.
     pub at_ms: u64,
-    /// The time from which it fails if the replica is not in contact with its leader. A distant replica thus
-    /// responds late, and one that is cut off fails early.
+    /// The time from which it fails if the replica is not in contact with its leader, or has a stalled disk. A
+    /// distant replica thus responds late, and one that cannot catch up fails early.
     pub if_silent_ms: u64,
 }
 

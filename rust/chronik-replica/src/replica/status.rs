@@ -107,7 +107,13 @@ impl Replica {
         if self.read_index.is_gate_idle() {
             return false;
         }
-        let contact = self.leader_contact(&shared.env);
+        // A stalled disk applies no entries, so its readers leave as early as those of a replica that is cut off.
+        let is_outpaced = |leader| shared.env.disk_stalls.is_outpaced_by(leader);
+        let contact = if self.member.remote_leader().is_some_and(is_outpaced) {
+            LeaderContact::Silent
+        } else {
+            self.leader_contact(&shared.env)
+        };
         self.read_index.tick_gate(contact, &mut self.member, &shared.env, &mut shared.queues);
         self.decide_reads(Ticket::default(), shared);
         // If the entries do not arrive, the leader may be serving other lagging followers first. A ReadIndex request
