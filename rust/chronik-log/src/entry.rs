@@ -85,6 +85,13 @@ impl Entry {
         data_crc(self.kind, &self.data)
     }
 
+    /// Whether a batch matches its own CRC, which covers the bytes that [`payload_crc`](Self::payload_crc) omits.
+    pub fn has_intact_records(&self) -> bool {
+        self.kind != EntryKind::Batch
+            || BatchHeader::parse(&self.data)
+                .is_ok_and(|batch| batch.crc == crc32c(&self.data[BATCH_CRC_START..]))
+    }
+
     /// Returns the log end offset after this entry. For kinds other than a batch, it equals the base offset.
     pub fn next_offset(&self) -> Offset {
         match self.kind {

@@ -117,6 +117,8 @@ mutants! {
     SeekContinues = "seek-continues",
     /// A read continues however old its confirmation is. Caught by: a cut-off replica that serves a backlog.
     ContinuationNeverExpires = "continuation-never-expires",
+    /// A node accepts a peer's message whose checksum does not match. Caught by: a flipped bit that is delivered.
+    PeerChecksumIgnored = "peer-checksum-ignored",
     /// A response that leaves partitions out forgets their changes. Caught by: a record that a session never gets.
     LeftOutChangeForgotten = "left-out-change-forgotten",
     /// A fetch session does not revisit its unchanged partitions after a change of metadata or client. Caught by: a

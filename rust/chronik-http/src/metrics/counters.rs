@@ -42,6 +42,7 @@ const STATS_METRICS: &[(&str, &str, &str)] = &[
     ("ticks_skipped", "chronik_raft_ticks_skipped_total", "Raft ticks skipped for lack of CPU time."),
     ("peer_bytes_in", "chronik_peer_received_bytes_total", "Bytes received from other nodes over TCP."),
     ("peer_bytes_out", "chronik_peer_sent_bytes_total", "Bytes sent to other nodes over TCP."),
+    ("peer_messages_corrupt", "chronik_peer_messages_corrupt_total", "Messages from other nodes that arrived corrupt."),
     ("peer_messages_dropped", "chronik_peer_messages_dropped_total", "Messages to other nodes that were dropped."),
     ("sync_failures", "chronik_disk_sync_failures_total", "Disk syncs that failed."),
     ("disk_full_refusals", "chronik_disk_full_refusals_total", "Writes rejected for lack of disk space."),

@@ -62,6 +62,8 @@ io_counters! {
     peer_messages_received,
     /// Messages to other nodes lost to a fault, a full queue or a lost connection.
     peer_messages_dropped,
+    /// Messages from other nodes that were corrupt. Each has closed its connection.
+    peer_messages_corrupt,
     /// Bytes sent to other nodes; zero with the in-process transport.
     peer_bytes_out,
     /// Bytes received from other nodes; zero with the in-process transport.

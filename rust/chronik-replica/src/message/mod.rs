@@ -16,7 +16,7 @@ pub(crate) use split::{is_oversized, split_append};
 
 use bytes::Bytes;
 use chronik_log::compaction::PrefixPosition;
-use chronik_log::{Index, Term};
+use chronik_log::{Entry, Index, Term};
 use chronik_wire::types::{NodeId, Offset};
 use raft::eraftpb::{Message, MessageType};
 
@@ -184,6 +184,15 @@ impl ReplicaMessage {
     /// follower's log.
     pub fn is_empty_append(&self) -> bool {
         matches!(self, ReplicaMessage::Raft(message) if self.is_append() && message.entries.is_empty())
+    }
+
+    /// Returns the entries of an append. Their payloads are the last bytes of the encoded message.
+    pub fn entries(&self) -> impl Iterator<Item = Entry> {
+        let entries = match self {
+            ReplicaMessage::Raft(message) if self.is_append() => message.get_entries(),
+            _ => &[],
+        };
+        entries.iter().map(crate::entry::to_log_entry)
     }
 
     /// Moves the entries of `next` into this message if the two are consecutive appends. Otherwise returns

@@ -78,6 +78,15 @@ impl FrameReader {
         self.large.as_ref().map_or(0, |large| large.length)
     }
 
+    /// Returns the declared length of the frame that is being received, and its bytes so far.
+    pub fn partial_frame(&self) -> Option<(usize, &[u8])> {
+        if let Some(large) = &self.large {
+            return Some((large.length, &large.buffer));
+        }
+        let (prefix, received) = self.shared.split_first_chunk::<PREFIX_BYTES>()?;
+        Some((u32::from_be_bytes(*prefix) as usize, received))
+    }
+
     /// Reads from `stream` once. Returns the number of bytes read, which is 0 at the end of the stream.
     pub fn poll_read(
         &mut self,

@@ -1,8 +1,10 @@
 //! The messages that wait for another node: in the queue of a connection, or on a link with a bandwidth limit.
 
+mod framing;
 mod limited;
 mod queue;
 
+pub use framing::{CHECKSUMS_BYTES, Framing, PeerFrameError};
 pub use limited::{Bandwidth, LimitedLinks};
 pub use queue::SendQueue;
 

@@ -19,7 +19,7 @@ use chronik_sorted::SortedMap;
 use chronik_sorted::map::Entry;
 use chronik_wire::types::{NodeId, PartitionKey};
 
-use super::SendMode;
+use super::{Framing, SendMode};
 use crate::frames::FrameWriter;
 use crate::limits;
 
@@ -198,10 +198,10 @@ impl SendQueue {
 
     /// Moves messages to `output`, urgent ones first, until it holds enough for one write. An urgent message
     /// that arrives later waits for at most that amount plus the rest of the last message.
-    pub fn dequeue_into(&mut self, output: &mut FrameWriter) {
+    pub fn dequeue_into(&mut self, output: &mut FrameWriter, framing: Framing) {
         while output.pending_bytes() < limits::PEER_WRITE_BYTES {
             let Some(message) = self.urgent.pop_front().or_else(|| Some(self.pop_data()?.0)) else { return };
-            output.push(message.encode());
+            output.push(framing.encode(&message));
         }
     }
 
@@ -340,11 +340,11 @@ mod tests {
         let mut queue = SendQueue::default();
         (0..9).for_each(|_| assert!(queue.push(large_message(), Immediate)));
         let mut output = FrameWriter::default();
-        queue.dequeue_into(&mut output);
+        queue.dequeue_into(&mut output, Framing::Checked);
         let (pending, write_bytes) = (output.pending_bytes(), limits::PEER_WRITE_BYTES);
         assert!(pending >= write_bytes && pending < 2 * write_bytes, "{pending} bytes");
         assert!(queue.push(heartbeat(), Immediate));
-        queue.dequeue_into(&mut FrameWriter::default());
+        queue.dequeue_into(&mut FrameWriter::default(), Framing::Checked);
         assert_eq!(
             (queue.urgent.len(), queue.data_messages),
             (0, 5),

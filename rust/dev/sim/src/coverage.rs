@@ -145,6 +145,7 @@ observed_paths! {
     levels_raised: "the cluster level rises after a rolling upgrade",
     rollbacks_rejected: "the previous release rejects a disk of a higher level",
     session_partitions_omitted: "an incremental response omits a partition",
+    bits_flipped_in_transit: "a peer message arrives with a flipped bit",
     partitions_left_out: "a response continues a backlog, and leaves a partition out",
     session_partitions_added: "a partition is added to a fetch session",
     session_partitions_forgotten: "a partition is removed from a fetch session",

@@ -38,6 +38,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use chronik_broker::PeerMessage;
 use chronik_sorted::SortedMap;
+use chronik_transport::peers::Framing;
 use chronik_wire::types::NodeId;
 
 use crate::auditor::memory;
@@ -345,7 +346,7 @@ impl Simulation {
             return;
         }
         self.env.trace_event(4, (from.0 as u64) << 32 | to.0 as u64, Trace::digest(&frame));
-        let message = PeerMessage::decode(frame).expect("a peer message can be decoded");
+        let message = Framing::Checked.decode(frame).expect("a peer message can be decoded");
         if self.plan.cluster.previous_release && !faults::check_release_compatibility(&mut self.servers, link)
         {
             return;

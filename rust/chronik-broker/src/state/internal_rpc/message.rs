@@ -487,6 +487,12 @@ impl PeerMessage {
         }
     }
 
+    /// Returns the entries of a Raft append.
+    pub fn entries(&self) -> impl Iterator<Item = chronik_log::Entry> {
+        let message = if let PeerMessage::Replica(_, message) = self { Some(message) } else { None };
+        message.into_iter().flat_map(ReplicaMessage::entries)
+    }
+
     /// Whether this is a Raft append from a leader.
     pub fn is_append(&self) -> bool {
         matches!(self, PeerMessage::Replica(_, message) if message.is_append())

@@ -164,10 +164,11 @@ async fn run_connection(
     dial::limit_unsent_bytes(stream.socket());
     outbound.incarnation.send_replace(theirs.incarnation);
     let (_lanes, expiry) = (peers.start_lanes(outbound, theirs), stream.expiry());
+    let timeout = peers.config.inactivity_timeout;
     tokio::select! {
         biased;
         error = poll_only_when_woken(wait_until_unusable(outbound, peers, theirs, expiry)) => error,
-        error = outbound.sender.write_until_error(stream, peers.config.inactivity_timeout, &peers.counters) => error,
+        error = outbound.sender.write_until_error(stream, theirs.framing(), timeout, &peers.counters) => error,
     }
 }
 

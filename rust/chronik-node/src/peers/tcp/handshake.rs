@@ -17,6 +17,7 @@
 use std::io;
 
 use chronik_log::StoredLevels;
+use chronik_transport::peers::Framing;
 use chronik_wire::codec::{DecodeError, Reader};
 use chronik_wire::coded::formats::{Short, Trailing};
 use chronik_wire::coded::{Coded, coded_enum, coded_struct};
@@ -295,6 +296,11 @@ impl Handshake {
         // An admin request from an outdated binary is rejected in the response instead, because its command
         // shows that reason to the operator.
         if theirs.to == ANY_NODE { Ok(()) } else { self.check_level_support(theirs) }
+    }
+
+    /// Returns the format of the messages to and from the sender.
+    pub(super) fn framing(&self) -> Framing {
+        Framing::with_peer(self.support)
     }
 
     /// Whether the sender's cluster is known to have been bootstrapped with another disk than `own`.

@@ -10,6 +10,8 @@ use std::rc::{Rc, Weak};
 
 use chronik_broker::PeerMessage;
 use chronik_transport::frames::FrameReader;
+use chronik_transport::limits::PEER_FRAME_BYTES_MAX;
+use chronik_transport::peers::{CHECKSUMS_BYTES, Framing, PeerFrameError};
 use chronik_wire::frame::FrameLimits;
 use chronik_wire::types::NodeId;
 use tokio::net::TcpStream;
@@ -111,10 +113,11 @@ impl Peers {
             }
         });
         let on_bytes = || self.on_bytes_received(&theirs, &outbound);
+        let (framing, link) = (theirs.framing(), (from, self.config.node));
         let result = tokio::select! {
             biased;
             () = stop => Ok(()),
-            result = receive_messages(&mut stream, (from, self.config.node), shard, &self.counters, on_bytes) => result,
+            result = receive_messages(&mut stream, framing, link, shard, &self.counters, on_bytes) => result,
         };
         let still_newest = self
             .known
@@ -143,7 +146,7 @@ impl Peers {
         let Some(mut main) = main else { return };
         tokio::select! {
             _ = main.changed() => {}
-            () = self.serve_lane(stream, theirs.from, lane) => {}
+            () = self.serve_lane(stream, theirs, lane) => {}
         }
     }
 
@@ -221,14 +224,14 @@ impl Peers {
 /// read, and can end the connection.
 pub(super) async fn receive_messages(
     stream: &mut PeerStream,
+    framing: Framing,
     (from, to): (NodeId, NodeId),
     shard: &Weak<Shard>,
     counters: &IoCounters,
     on_bytes: impl Fn() -> Result<(), HandshakeError>,
 ) -> Result<(), HandshakeError> {
-    let mut input = FrameReader::for_peer(FrameLimits {
-        max_frame_bytes: chronik_transport::limits::PEER_FRAME_BYTES_MAX,
-    });
+    let mut input =
+        FrameReader::for_peer(FrameLimits { max_frame_bytes: PEER_FRAME_BYTES_MAX + CHECKSUMS_BYTES });
     let mut bytes_since_yield = 0;
     loop {
         if bytes_since_yield >= limits::PEER_READ_BYTES {
@@ -242,30 +245,29 @@ pub(super) async fn receive_messages(
         on_bytes()?;
         bytes_since_yield += count;
         counters.peer_bytes_in.add(count as u64);
-        if !shard.upgrade().is_some_and(|shard| deliver_frames(&mut input, (from, to), &shard)) {
+        let Some(shard) = shard.upgrade() else { return Ok(()) };
+        if let Err(error) = deliver_frames(&mut input, framing, |message| shard.deliver(from, to, message)) {
+            counters.peer_messages_corrupt.add(1);
+            tracing::warn!(
+                peer = from.0,
+                "closing a peer connection because of a corrupt message: {error}; if this recurs, check the network \
+                 and the memory of both nodes"
+            );
             return Ok(());
         }
     }
 }
 
-/// Decodes and delivers every complete frame. Returns false if a frame is invalid and the connection must be closed.
-fn deliver_frames(input: &mut FrameReader, (from, to): (NodeId, NodeId), shard: &Shard) -> bool {
-    loop {
-        match input.next_frame() {
-            Ok(None) => return true,
-            Ok(Some(frame)) => match PeerMessage::decode(frame) {
-                Ok(message) => shard.deliver(from, to, message),
-                Err(error) => {
-                    tracing::warn!(peer = from.0, %error, "closing peer connection: cannot decode a message");
-                    return false;
-                }
-            },
-            Err(error) => {
-                tracing::warn!(peer = from.0, %error, "closing peer connection: invalid frame");
-                return false;
-            }
-        }
+/// Verifies and delivers every complete frame.
+fn deliver_frames(
+    input: &mut FrameReader,
+    framing: Framing,
+    deliver: impl Fn(PeerMessage),
+) -> Result<(), PeerFrameError> {
+    while let Some(frame) = input.next_frame()? {
+        deliver(framing.decode(frame)?);
     }
+    input.partial_frame().map_or(Ok(()), |(length, received)| framing.verify_length(length, received))
 }
 
 #[cfg(test)]

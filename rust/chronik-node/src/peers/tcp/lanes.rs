@@ -131,13 +131,14 @@ impl Peers {
             {
                 dial::set_dead_peer_timeout(stream.socket(), timeout);
                 dial::limit_unsent_bytes(stream.socket());
-                let expiry = stream.expiry();
+                let (expiry, framing) = (stream.expiry(), theirs.framing());
                 let sending = self.run_on_shard(index, stream, move |_, hosted, mut stream| {
                     let queue = SendQueue::charged_to(&hosted.state.config, peer);
                     let (lane, counters) =
                         (OpenLane::register(&hosted.lanes, peer, queue), Arc::clone(&hosted.counters.io));
                     Box::pin(async move {
-                        let error = lane.sender.write_until_error(&mut stream, timeout, &counters).await;
+                        let error =
+                            lane.sender.write_until_error(&mut stream, framing, timeout, &counters).await;
                         counters.peer_messages_dropped.add(lane.sender.drop_queued_messages() as u64);
                         tracing::debug!(peer = peer.0, shard = index, %error, "lane to peer lost");
                     })
@@ -149,14 +150,16 @@ impl Peers {
         }
     }
 
-    /// Has a shard read the lane that shard `lane` of node `from` has opened, until either side closes it.
-    pub(super) async fn serve_lane(&self, stream: PeerStream, from: NodeId, lane: u16) {
+    /// Has a shard read the lane that shard `lane` of a peer has opened, until either side closes it.
+    pub(super) async fn serve_lane(&self, stream: PeerStream, theirs: &Handshake, lane: u16) {
+        let (from, framing) = (theirs.from, theirs.framing());
         self.run_on_shard(lane.into(), stream, move |shard, hosted, mut stream| {
             let (to, counters) = (hosted.node, Arc::clone(&hosted.counters.io));
             Box::pin(async move {
                 // The peer reopens a lane that has failed.
                 let _ =
-                    inbound::receive_messages(&mut stream, (from, to), &shard, &counters, || Ok(())).await;
+                    inbound::receive_messages(&mut stream, framing, (from, to), &shard, &counters, || Ok(()))
+                        .await;
             })
         })
         .await;

@@ -9,8 +9,7 @@ use std::time::Duration;
 
 use chronik_broker::PeerMessage;
 use chronik_transport::frames::FrameWriter;
-use chronik_transport::peers::SendMode;
-use chronik_transport::peers::SendQueue;
+use chronik_transport::peers::{Framing, SendMode, SendQueue};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep, sleep, timeout};
 
@@ -107,19 +106,20 @@ impl Sender {
     pub(super) async fn write_until_error(
         &self,
         stream: &mut PeerStream,
+        framing: Framing,
         write_timeout: Duration,
         counters: &IoCounters,
     ) -> io::Error {
         let mut output = FrameWriter::default();
         let mut linger_timer = pin!(sleep(limits::PEER_APPEND_LINGER));
         loop {
-            self.queue.borrow_mut().dequeue_into(&mut output);
+            self.queue.borrow_mut().dequeue_into(&mut output, framing);
             while output.pending_bytes() > 0 {
                 let written = poll_fn(|context| poll_write_or_close(context, &mut output, stream));
                 match timeout(write_timeout, written).await {
                     Ok(Ok(written)) => {
                         counters.peer_bytes_out.add(written as u64);
-                        self.queue.borrow_mut().dequeue_into(&mut output);
+                        self.queue.borrow_mut().dequeue_into(&mut output, framing);
                     }
                     Ok(Err(error)) => return error,
                     Err(_) => {

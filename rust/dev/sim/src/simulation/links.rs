@@ -6,8 +6,10 @@ use std::rc::Rc;
 use bytes::Bytes;
 use chronik_broker::PeerMessage;
 use chronik_sorted::SortedMap;
+use chronik_transport::peers::{CHECKSUMS_BYTES, Framing};
 
 use crate::coverage::CoverageCounters;
+use crate::engine::Trace;
 use crate::environment::{Environment, Event, Incarnation};
 use crate::network::{Link, Network};
 use crate::plan::{Noise, Strays};
@@ -44,17 +46,34 @@ impl Links {
     pub(super) fn send(&mut self, link: Link, receiver: Incarnation, message: &PeerMessage) {
         let sent_us = self.env.now_us();
         let mut arrivals = self.network.draw_arrival_times(link, sent_us);
-        if arrivals.is_empty() {
+        if self.network.is_cut(link) {
             return;
         }
-        let frame = Bytes::from(message.encode().concat());
-        if self.network.apply_strays(frame[0], &mut arrivals) {
+        let frame = Framing::Checked.encode(message).concat();
+        if arrivals.is_empty() {
+            return self.corrupt(link, frame);
+        }
+        let frame = Bytes::from(frame);
+        if self.network.apply_strays(frame[CHECKSUMS_BYTES], &mut arrivals) {
             self.coverage.record_rare_path("stray_messages");
             self.last_stray_us = arrivals.iter().copied().fold(self.last_stray_us, u64::max);
         }
         for at_us in arrivals {
             let event = Event::Deliver { link, sent_us, receiver, frame: frame.clone() };
             self.env.event_queue.borrow_mut().schedule(at_us, event);
+        }
+    }
+
+    /// Noise loses a message by flipping one of its bits, which the receiver must detect.
+    fn corrupt(&self, (from, to): Link, mut frame: Vec<u8>) {
+        let bit = (Trace::digest(&frame) % (8 * frame.len() as u64)) as usize;
+        frame[bit / 8] ^= 1 << (bit % 8);
+        self.coverage.record_rare_path("bits_flipped_in_transit");
+        if Framing::Checked.decode(frame.into()).is_ok() {
+            self.env.findings.report(
+                "corruption",
+                format!("node {to} accepts a message of node {from} with a flipped bit"),
+            );
         }
     }
 
