@@ -146,6 +146,8 @@ mutants! {
     /// A produce with `acks=all` is acknowledged when only the leader has persisted the batch. Caught by:
     /// `lost-write`.
     AckBeforeQuorum = "ack-before-quorum",
+    /// One of two voters acknowledges `acks=1` before its sync. Caught by: an acknowledgement while syncs hang.
+    PairAcksBeforeSync = "pair-acks-before-sync",
     /// A proposal is matched to a committed entry by index without comparing terms, so a deposed leader
     /// acknowledges a batch that another entry replaced. Caught by: `lost-write`, `inconsistent-offset`.
     ProposalMatchedByIndex = "fate-by-index",
@@ -507,6 +509,7 @@ impl Mutant {
                 | Mutant::EndServedUnconfirmed
                 | Mutant::ContinuationIgnoresStableOffset
                 | Mutant::SeekContinues
+                | Mutant::PairAcksBeforeSync
                 | Mutant::ContinuationNeverExpires
                 | Mutant::LeftOutChangeForgotten
                 | Mutant::FailedReadsIgnored

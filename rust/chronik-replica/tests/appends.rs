@@ -43,6 +43,38 @@ fn only_acks_all_waits_for_replication() {
     assert_eq!(all.try_recv().unwrap(), appended_at(2));
 }
 
+fn world_with_held_syncs(nodes: i32) -> World {
+    let mut world = World::with_config(nodes, |config| HostConfig { sync: SyncMode::Deferred, ..config });
+    world.create_on_all_nodes(KEY, with_min_isr(1));
+    world.produce(1, batch(&["a"])).unwrap();
+    world.node(1).hold_syncs = true;
+    world
+}
+
+#[test]
+fn acks_1_waits_for_the_sync_only_if_every_majority_includes_the_leader() {
+    for nodes in 1..=4 {
+        let mut world = world_with_held_syncs(nodes);
+        let mut response = append_with_acks(&mut world, Acks::Leader);
+        world.turn(NodeId(1));
+        assert_eq!(response.try_recv().is_ok(), nodes > 2, "{nodes} replicas");
+    }
+}
+
+#[test]
+fn a_leader_counts_itself_toward_a_majority_only_after_its_sync() {
+    let mut world = world_with_held_syncs(3);
+    world.isolate(3);
+    let mut early = append_with_acks(&mut world, Acks::Leader);
+    let mut all = append_with_acks(&mut world, Acks::All);
+    world.run_ticks(3);
+    assert_eq!(early.try_recv().unwrap(), appended_at(1));
+    assert!(is_pending(&mut all));
+    assert_eq!(world.view(2).high_watermark, Offset(1));
+    world.node(1).hold_syncs = false;
+    assert_eq!(world.wait_for_response(&mut all), appended_at(2));
+}
+
 #[test]
 fn no_ack_without_a_quorum_even_with_min_insync_one() {
     let mut world = world_with_settings(with_min_isr(1));
@@ -514,6 +546,10 @@ fn a_disk_that_fills_in_mid_write_stalls_the_replica_and_not_the_group() {
 fn scenarios_kill_their_mutants() {
     use chronik_mutants::Mutant;
 
+    assert_mutant_killed(
+        Mutant::PairAcksBeforeSync,
+        acks_1_waits_for_the_sync_only_if_every_majority_includes_the_leader,
+    );
     assert_mutant_killed(Mutant::AckBeforeQuorum, no_ack_without_a_quorum_even_with_min_insync_one);
     assert_mutant_killed(
         Mutant::ProposalMatchedByIndex,

@@ -16,7 +16,7 @@ use crate::limits;
 use crate::replica::raft_member::RaftMember;
 use crate::shared::Environment;
 
-/// The `acks=1` appends that a leader has persisted but not applied, and has yet to acknowledge.
+/// The `acks=1` appends that a leader has stored but not applied, and has yet to acknowledge.
 #[must_use]
 pub(in crate::replica) struct LeaderAcks {
     /// The last of their entries.
@@ -104,13 +104,18 @@ impl Appends {
         }
     }
 
-    /// Takes the `acks=1` appends that this leader has persisted.
+    /// Takes the `acks=1` appends that this leader has stored.
+    ///
+    /// If the followers are a majority, they can elect a leader that lacks these entries whether or not this one has
+    /// synced them, so they need only be written. Otherwise every majority includes this leader, and its sync protects them.
     pub(in crate::replica) fn take_leader_acks(&mut self, member: &RaftMember) -> Option<LeaderAcks> {
         let (mut waiters, mut last) = (SmallVec::new(), None);
-        let (term, persisted) = (member.term(), member.persisted_index());
+        let is_dispensable = member.members().voters().len() > 2 || is_injected(Mutant::PairAcksBeforeSync);
+        let stored = if is_dispensable { member.log().last_index() } else { member.persisted_index() };
+        let term = member.term();
         let is_due =
             |waiter: &AppendWaiter| waiter.acks == Acks::Leader || is_injected(Mutant::AckBeforeQuorum);
-        for proposal in self.in_flight.iter_mut().take_while(|first| first.index <= persisted) {
+        for proposal in self.in_flight.iter_mut().take_while(|first| first.index <= stored) {
             if proposal.term == term && proposal.waiters.iter().any(is_due) {
                 let appended = Appended::at(proposal.base_offset, member);
                 let (done, remaining) = std::mem::take(&mut proposal.waiters)

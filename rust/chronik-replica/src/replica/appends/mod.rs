@@ -40,8 +40,8 @@ pub enum Acks {
     /// `acks=all`: the batch is committed, applied on this replica and persisted by `min.insync.replicas`
     /// replicas.
     All,
-    /// `acks=1`: the leader has persisted the batch. Reads at the end of the log wait for its commit, but a leader
-    /// change can still remove it and reuse its offset.
+    /// `acks=1`: the leader has written the batch, and with fewer than three voters has synced it. Reads at the end of the
+    /// log wait for its commit, but a leader change can still remove it and reuse its offset.
     Leader,
     /// `acks=0`: the batch has been proposed to Raft.
     None,
