@@ -1,4 +1,4 @@
-"""Three server processes with disks that hang or are slow, and with links that are full or cut.
+"""Three server processes with disks that hang or are slow, and with links that are full, cut or faulty.
 
 These tests check that the cluster keeps working. The benchmarks measure how quickly it reacts.
 """
@@ -332,6 +332,20 @@ def test_clients_and_transactions_work_across_a_cut_link(start, cuts_controller)
             assert round_trip_with_new_clients(cluster.servers[id].address, "orders", len(NODES), TIMEOUT)
         # The coordinator on one end of the link writes markers to a partition and a group on the other end.
         commit_transaction(cluster.servers[a].address, transactional_id, group)
+
+
+@needs_proxy
+def test_a_batch_that_is_corrupted_in_transit_is_counted_and_sent_again(start):
+    cluster = start(settings=LONG_TIMEOUTS)
+    cluster.create_topic("orders", [1])
+    for follower in others(1):
+        cluster.network.corrupt(1, follower, "amount=1000")
+    with Connection(cluster.servers[1].address, timeout=TIMEOUT) as leader:
+        assert leader.produce("orders", [b"amount=1000"]).error_code == 0
+    for node in NODES:
+        with Connection(cluster.pinned_address(node), timeout=TIMEOUT) as replica:
+            wait_for(lambda: replica.fetch("orders", 0).values == [b"amount=1000"], TIMEOUT)
+    assert cluster.scrape().sum("chronik_peer_messages_corrupt_total") == 2
 
 
 def commit_transaction(address, transactional_id, group):

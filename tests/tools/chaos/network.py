@@ -107,6 +107,10 @@ class Network:
         for a, b in self._peer_links:
             self.limit(a, b, bytes_per_second)
 
+    def corrupt(self, a: int, b: int, text: str) -> None:
+        """Flips one bit of the next `text` that a sends to b."""
+        self._send_command({"corrupt": f"{a}>{b}", "text": text})
+
     def reset(self, name: str) -> None:
         """Resets all connections of a link, such as "1>2", "client>1" or "client>1-pinned"."""
         self._send_command({"reset": name})

@@ -80,6 +80,7 @@ class Direction:
         self.overtaken_api: int | None = None
         self.overtaken_seconds = 0.0
         self.replacements: dict[bytes, bytes] = {}
+        self.corruptible = b""
         self._busy_until = 0.0
         self._is_open = asyncio.Event()
         self._is_open.set()
@@ -102,6 +103,9 @@ class Direction:
                     raise OvertakenError(data, self.overtaken_seconds)
                 for old, new in self.replacements.items():
                     data = data.replace(old, new)
+                if self.corruptible and self.corruptible in data:
+                    position, self.corruptible = data.index(self.corruptible), b""
+                    data = data[:position] + bytes([data[position] ^ 1]) + data[position + 1 :]
                 await self._wait_for_capacity(len(data))
                 in_transit.put_nowait((time.monotonic() + self.delay_seconds, data))
                 self.frames += counter.count(data)
@@ -210,6 +214,8 @@ def execute_command(links: dict[str, Link], command: dict[str, Any]) -> dict[str
     elif "overtake" in command:
         forward = links[command["overtake"]].forward
         forward.overtaken_api, forward.overtaken_seconds = command["api"], command["seconds"]
+    elif "corrupt" in command:
+        links[command["corrupt"]].forward.corruptible = command["text"].encode()
     elif "limit" in command:
         links[command["limit"]].forward.bytes_per_second = command["bytes_per_second"]
     else:
