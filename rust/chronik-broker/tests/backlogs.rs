@@ -141,18 +141,17 @@ fn another_partition_is_left_out_for_three_round_trips_and_misses_no_record() {
             ["live"]
         );
         let started_ms = reader.cluster.now_ms();
-        let (offset, results) = (1..RECORDS - 1)
-            .map(|offset| {
+        let (offset, live) = (1..RECORDS - 1)
+            .find_map(|offset| {
                 reader.cluster.advance_ms(10);
-                (offset, reader.fetch_all(offset))
+                Some((offset, reader.fetch_all(offset).into_iter().find(|data| data.partition_index == 1)?))
             })
-            .find(|(_, results)| results.len() == 2)
             .expect("the other partition is listed again");
-        let live = results.iter().find(|data| data.partition_index == 1).unwrap();
-        assert_eq!(record_values(live), ["live"]);
+        assert_eq!(record_values(&live), ["live"]);
+        let elapsed_ms = reader.cluster.now_ms() - started_ms;
         assert!(
-            offset > 5 && reader.cluster.now_ms() - started_ms <= 5 * ROUND_TRIP_MS,
-            "at offset {offset}"
+            offset > 5 && elapsed_ms <= 4 * ROUND_TRIP_MS + 10,
+            "at offset {offset}, after {elapsed_ms} ms"
         );
     }
 }

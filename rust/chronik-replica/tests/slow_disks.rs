@@ -94,9 +94,16 @@ fn a_read_leaves_a_follower_as_soon_as_its_disk_has_stalled() {
     let deadline = gate::GateDeadline { at_ms: u64::MAX, if_silent_ms: 0 };
     let ticket = world.host(3).status_board().ticket();
     let mut read = world.host(3).enter_gate_with_ticket(KEY, ticket, deadline);
-    world.run_ticks(STALL_TICKS - 10);
+    let mut run_in_contact = |ticks| {
+        for _ in 0..ticks {
+            let now_ms = world.now_ms;
+            world.host(3).status_board().record_contact(NodeId(1), now_ms);
+            world.tick();
+        }
+    };
+    run_in_contact(STALL_TICKS - 10);
     assert!(read.try_recv().is_err(), "a slow disk may still catch up");
-    world.run_ticks(20);
+    run_in_contact(20);
     assert_eq!(read.try_recv(), Ok(Err(GateError { kind: GateErrorKind::Behind, leader: Some(NodeId(1)) })));
 }
 

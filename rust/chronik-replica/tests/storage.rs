@@ -46,7 +46,7 @@ fn a_follower_acknowledges_only_after_its_sync() {
 }
 
 #[test]
-fn a_leader_sends_before_its_own_sync_and_acks_after_it() {
+fn a_leader_sends_before_its_own_sync_and_completes_acks_all_after_it() {
     let mut world = world_with_deferred_sync();
     world.node(1).hold_syncs = true;
     let mut leader = world.host(1).append(KEY, batch(&["a"]), Acks::Leader, NO_DEADLINE);
@@ -55,10 +55,10 @@ fn a_leader_sends_before_its_own_sync_and_acks_after_it() {
     assert_eq!(world.view(2).log_start, Offset(0));
     let at_follower = world.host(2).replica(KEY).unwrap().log().log_end();
     assert_eq!(at_follower, Offset(2), "the follower already has both batches");
-    assert!(is_pending(&mut leader) && is_pending(&mut all));
+    assert_eq!(leader.try_recv().unwrap(), appended_at(0));
+    assert!(is_pending(&mut all));
     world.node(1).hold_syncs = false;
     world.settle();
-    assert_eq!(leader.try_recv().unwrap(), appended_at(0));
     assert_eq!(all.try_recv().unwrap(), appended_at(1));
 }
 
@@ -891,7 +891,7 @@ fn scenarios_kill_their_mutants() {
     assert_mutant_killed(Mutant::UncommittedVisible, a_follower_acknowledges_only_after_its_sync);
     assert_mutant_killed(
         Mutant::WrittenCountsAsPersisted,
-        a_leader_sends_before_its_own_sync_and_acks_after_it,
+        a_leader_sends_before_its_own_sync_and_completes_acks_all_after_it,
     );
     assert_mutant_killed(Mutant::VoteBeforeSync, a_vote_is_durable_before_it_is_sent);
     assert_mutant_killed(Mutant::VoteForgotten, a_replica_votes_once_per_term_even_across_a_crash);
