@@ -326,8 +326,6 @@ pub const SALVAGE_ELECTION_TIMEOUT_MS: u64 = 30_000;
 pub const REPAIR_DELAY_PEER_TIMEOUTS: u64 = 20;
 /// Maximum interval between checks of whether a corrupt replica's partition works without it.
 pub const REPAIR_POLL_MS: u64 = 1_000;
-/// The rate at which a suspect or repaired file is verified. It is high, because clients may be waiting for the file.
-pub const REPAIR_BYTES_PER_SECOND: u64 = 1 << 30;
 /// Maximum suspect files that a node verifies concurrently.
 pub const SUSPECTS_VERIFYING_MAX: usize = 16;
 /// The first and the longest pause between two checks of whether set-aside directories can be deleted.

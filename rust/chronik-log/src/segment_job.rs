@@ -28,7 +28,6 @@ pub struct SegmentJob {
     pub(crate) indexes_active_segment: bool,
     /// A snapshot of the replica's state, to be stored after the index file.
     pub(crate) replica_snapshot: Option<Box<PendingSnapshot>>,
-    pub(crate) io_bytes: u64,
 }
 
 #[derive(Debug)]
@@ -103,11 +102,6 @@ impl SegmentJob {
         self.replica_snapshot = Some(Box::new(replica_snapshot));
     }
 
-    /// Returns the number of bytes that the job has read and written so far.
-    pub fn io_bytes(&self) -> u64 {
-        self.io_bytes
-    }
-
     /// Runs one blocking step, and returns the report when the job has finished. A verification step reads
     /// `bytes`, rounded up to a whole entry. An index file is written in a single step.
     pub fn step(&mut self, bytes: u64) -> Option<SegmentJobReport> {
@@ -115,30 +109,19 @@ impl SegmentJob {
         let (id, stepped) = match &mut self.work {
             SegmentWork::Index { summary, points, needs_sync } => {
                 let written = write_index(disk, dir, summary, points, *needs_sync);
-                (
-                    summary.id(),
-                    written.map(|(bytes, file)| {
-                        (bytes, Some(SegmentOutcome::Indexed(file, summary.size_bytes)))
-                    }),
-                )
+                (summary.id(), written.map(|file| Some(SegmentOutcome::Indexed(file, summary.size_bytes))))
             }
-            SegmentWork::Verify { summary, progress } => {
-                (summary.id(), verify_segment(&**disk, dir, summary, progress, bytes))
-            }
+            SegmentWork::Verify { summary, progress } => (
+                summary.id(),
+                verify_segment(&**disk, dir, summary, progress, bytes).map(|(_, outcome)| outcome),
+            ),
             SegmentWork::VerifyPrefix(check) => {
                 let stepped = check.step(&**disk, dir, bytes);
-                (
-                    check.id,
-                    stepped
-                        .map(|(bytes, is_complete)| (bytes, is_complete.then_some(SegmentOutcome::Verified))),
-                )
+                (check.id, stepped.map(|(_, is_complete)| is_complete.then_some(SegmentOutcome::Verified)))
             }
         };
         let (mut result, mut replica_snapshot) = match stepped {
-            Ok((step_bytes, done)) => {
-                self.io_bytes += step_bytes;
-                (Ok(done?), self.replica_snapshot.take().map(|pending| pending.complete()))
-            }
+            Ok(done) => (Ok(done?), self.replica_snapshot.take().map(|pending| pending.complete())),
             Err(error) => (Err(error), None),
         };
         if let Some(stored) = &replica_snapshot
@@ -155,14 +138,14 @@ fn segment_name(summary: &SegmentSummary) -> String {
     segment::file_name(summary.header.generation, summary.header.first_index)
 }
 
-/// Writes an index file under its temporary name. Returns its size and a handle for its final name.
+/// Writes an index file under its temporary name. Returns a handle for its final name.
 fn write_index(
     disk: &Arc<dyn Disk>,
     dir: &str,
     summary: &mut SegmentSummary,
     points: &[IndexPoint],
     needs_sync: bool,
-) -> Result<(u64, IndexFile), LogError> {
+) -> Result<IndexFile, LogError> {
     let segment = disk.open(dir, &segment_name(summary))?;
     if needs_sync {
         segment.sync()?;
@@ -171,7 +154,6 @@ fn write_index(
     summary.last_entry_header.copy_from_slice(&last[..ENTRY_HEADER_BYTES]);
     let encoded = index_file::encode(summary, points);
     let owner = index_file::encode_owner(dir);
-    let bytes = (encoded.len() + owner.len()) as u64;
     let SegmentId { generation, first_index } = summary.id();
     let temporary = temporary_index_file_name(generation, first_index);
     let file = disk.create_or_replace(dir, &temporary)?;
@@ -182,7 +164,7 @@ fn write_index(
         return Err(error.into());
     }
     let name = index_file::file_name(generation, first_index);
-    Ok((bytes, IndexFile::new(Arc::clone(disk), dir, name, summary, points.len())))
+    Ok(IndexFile::new(Arc::clone(disk), dir, name, summary, points.len()))
 }
 
 /// Verifies about `bytes` more of a segment. Returns the number of bytes read, and an outcome once the whole

@@ -287,20 +287,15 @@ pub const SPACE_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// The number of bytes that a log task reads and writes in one step, before it pauses and checks for
 /// cancellation.
 pub const LOG_TASK_STEP_BYTES: u64 = 256 << 10;
-/// The maximum rate of reads plus writes for the compactions of one node on one shard. A compaction reads the
-/// log twice and writes the retained records once.
-pub const LOG_TASK_BYTES_PER_SECOND_MAX: u64 = 320 << 20;
-/// The delay that a compaction makes up for with shorter pauses.
-pub const LOG_TASK_LATENESS_MAX: Duration = Duration::from_millis(20);
+/// How long after a sync or a read for clients the log tasks continue to share the disk.
+pub const DISK_DEMAND_TIME: Duration = Duration::from_millis(100);
 /// The shortest time that a compaction or a large fetch runs between two yields.
 pub const YIELD_INTERVAL_MIN: Duration = Duration::from_micros(20);
 /// A thread stops yielding when it has yielded this much longer than it has run.
 pub const YIELD_DEBT_MAX: Duration = Duration::from_millis(10);
-/// The maximum read rate of the background verification, which detects corruption before a reader encounters
-/// it. The rate is low because verification is not urgent and competes with readers for the disk.
-pub const VERIFY_BYTES_PER_SECOND_MAX: u64 = 32 << 20;
-/// The background verification runs for at most the elapsed time divided by this number.
-pub const VERIFY_TIME_DIVISOR: u32 = 10;
+/// While it shares the disk, the background verification pauses this many times as long as it runs. No other work
+/// depends on it.
+pub const VERIFY_PAUSE_FACTOR: u32 = 9;
 /// The longest pause after a step. The pause depends on the step's duration, which is misleadingly long if
 /// the whole process was suspended.
 pub const LOG_TASK_PAUSE_MAX: Duration = Duration::from_secs(2);

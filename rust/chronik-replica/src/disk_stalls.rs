@@ -92,6 +92,8 @@ pub struct DiskMonitor {
 struct MonitorState {
     /// At most one per shard for each of the sync job and the call to the shard, and one per reading thread.
     waits: Vec<WatchedWait>,
+    /// The number of syncs and reads that have begun.
+    demand: u64,
     sampled_ms: u64,
     /// The highest latencies of the previous window and of the current one. A window is as long as the timeout.
     peaks: (DiskLatency, DiskLatency),
@@ -134,8 +136,16 @@ impl DiskMonitor {
         let steps = Arc::default();
         let mut state = self.state.lock();
         state.waits.retain(|wait| wait.steps.strong_count() > 0);
+        state.demand += u64::from(work != DiskWork::Shard);
         state.waits.push(WatchedWait { work, steps: Arc::downgrade(&steps), seen: None });
         DiskWait(steps)
+    }
+
+    /// Whether clients have waited for a sync or a read since the previous call with this `seen`.
+    pub fn was_in_demand(&self, seen: &mut u64) -> bool {
+        let state = self.state.lock();
+        let is_pending = |wait: &WatchedWait| wait.work != DiskWork::Shard && wait.steps.strong_count() > 0;
+        std::mem::replace(seen, state.demand) != state.demand || state.waits.iter().any(is_pending)
     }
 
     /// Loads bytes into the page cache on the calling thread, as [`ColdBytes::prefetch`] does, and watches that read.

@@ -54,7 +54,6 @@ impl PartitionLog {
             indexes_active_segment: unindexed.is_none() && matches!(work, SegmentWork::Index { .. }),
             work,
             replica_snapshot: None,
-            io_bytes: 0,
         })
     }
 

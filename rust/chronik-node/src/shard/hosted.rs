@@ -299,7 +299,13 @@ impl HostedNode {
             Entry::Vacant(slot) => {
                 let (port, background_tasks) =
                     (Arc::clone(&self.port), Arc::clone(&self.state.background_tasks));
-                slot.insert(LogThread::start(self.node, self.incarnation, port, background_tasks)?)
+                slot.insert(LogThread::start(
+                    self.node,
+                    self.incarnation,
+                    port,
+                    background_tasks,
+                    Arc::clone(&self.state.disk),
+                )?)
             }
         };
         if let Some(task) = self.host.borrow_mut().take_log_task(kind) {

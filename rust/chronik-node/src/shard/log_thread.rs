@@ -1,16 +1,21 @@
 //! A thread that runs background tasks on a node's logs, such as compaction and verification, so that the
 //! shard keeps serving requests. Each kind of task has its own thread, which runs one task at a time in
-//! small, rate-limited steps.
+//! small steps.
+//!
+//! A task runs at full speed unless clients need what it uses. It shares the core by yielding (see `fair_yield`), and the
+//! disk by pausing after each step while clients wait for syncs or reads.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, SyncSender, channel, sync_channel};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use chronik_broker::BackgroundTasks;
-use chronik_replica::LogTask;
+use chronik_replica::{DiskMonitor, LogTask};
 use chronik_wire::types::NodeId;
 
+use super::fair_yield::yield_if_fair;
 use super::port::{ShardEvent, ShardPort};
 use crate::limits;
 
@@ -29,6 +34,7 @@ struct Worker {
     incarnation: u64,
     port: Arc<ShardPort>,
     background_tasks: Arc<BackgroundTasks>,
+    pacer: Pacer,
     /// Never receives a value. It disconnects when the `LogThread` is dropped.
     keep_running: Receiver<()>,
 }
@@ -40,13 +46,15 @@ impl LogThread {
         incarnation: u64,
         port: Arc<ShardPort>,
         background_tasks: Arc<BackgroundTasks>,
+        disk: Arc<DiskMonitor>,
     ) -> std::io::Result<LogThread> {
         let (tasks, queue) = channel::<LogTask>();
         let (keep_running, keep_running_receiver) = sync_channel::<()>(1);
-        let worker =
-            Worker { node, incarnation, port, background_tasks, keep_running: keep_running_receiver };
+        let pacer = Pacer { disk, seen_demand: 0, shared_until: Instant::now() };
+        let mut worker =
+            Worker { node, incarnation, port, background_tasks, pacer, keep_running: keep_running_receiver };
         let work = move || {
-            chronik_log::compaction::set_yield_hook(super::fair_yield::yield_if_fair);
+            chronik_log::compaction::set_yield_hook(yield_if_fair);
             for task in queue {
                 if !worker.run(task) {
                     break;
@@ -71,28 +79,16 @@ impl LogThread {
 
 impl Worker {
     /// Runs a task to completion. Returns false if the `LogThread` was dropped in the meantime.
-    fn run(&self, mut task: LogTask) -> bool {
-        let mut due_at = Instant::now();
+    fn run(&mut self, mut task: LogTask) -> bool {
         loop {
-            let (started_at, moved_bytes) = (Instant::now(), task.processed_bytes());
+            let started_at = Instant::now();
             let progress = task.compaction_progress();
             if progress.is_some() {
                 self.background_tasks.set_compaction_progress(task.key(), progress);
             }
             let report = task.step(limits::LOG_TASK_STEP_BYTES);
-            let duration = step_duration(
-                task.is_verification(),
-                task.processed_bytes() - moved_bytes,
-                started_at.elapsed(),
-            );
-            // On a busy core, steps and pauses end late. A compaction makes up for that, so that it still reaches its rate.
-            let late = if progress.is_some() {
-                (started_at - due_at).min(limits::LOG_TASK_LATENESS_MAX)
-            } else {
-                Duration::ZERO
-            };
-            due_at = started_at - late + duration;
-            let pause = due_at.saturating_duration_since(Instant::now()).min(limits::LOG_TASK_PAUSE_MAX);
+            let pause = self.pacer.pause_after(started_at..Instant::now(), task.is_verification());
+            yield_if_fair();
             let is_finished = report.is_some();
             if let Some(report) = report {
                 if progress.is_some() {
@@ -111,15 +107,24 @@ impl Worker {
     }
 }
 
-/// Returns how long a step and its pause must take, to stay within the byte rate limit. Verification is also limited
-/// to a fraction of the time, which takes effect if the disk or CPU is too slow to reach the rate limit.
-fn step_duration(is_verification: bool, moved_bytes: u64, elapsed: Duration) -> Duration {
-    let duration_at_rate =
-        |bytes_per_second: u64| Duration::from_secs_f64(moved_bytes as f64 / bytes_per_second as f64);
-    if is_verification {
-        duration_at_rate(limits::VERIFY_BYTES_PER_SECOND_MAX).max(elapsed * limits::VERIFY_TIME_DIVISOR)
-    } else {
-        duration_at_rate(limits::LOG_TASK_BYTES_PER_SECOND_MAX)
+/// Decides how long a task leaves the disk to clients.
+struct Pacer {
+    disk: Arc<DiskMonitor>,
+    seen_demand: u64,
+    shared_until: Instant,
+}
+
+impl Pacer {
+    /// The pause grows with the step, so a task gets a fixed share of a disk, however fast that is.
+    fn pause_after(&mut self, step: Range<Instant>, is_verification: bool) -> Duration {
+        if self.disk.was_in_demand(&mut self.seen_demand) {
+            self.shared_until = step.end + limits::DISK_DEMAND_TIME;
+        }
+        if step.end >= self.shared_until {
+            return Duration::ZERO;
+        }
+        let factor = if is_verification { limits::VERIFY_PAUSE_FACTOR } else { 1 };
+        ((step.end - step.start) * factor).min(limits::LOG_TASK_PAUSE_MAX)
     }
 }
 
@@ -136,13 +141,22 @@ impl Drop for LogThread {
 
 #[cfg(test)]
 mod tests {
+    use chronik_replica::DiskWork;
+
     use super::*;
 
     #[test]
-    fn verification_is_throttled_by_byte_rate_and_by_time_share() {
-        let (bytes, ms) = (limits::VERIFY_BYTES_PER_SECOND_MAX / 8, Duration::from_millis);
-        assert_eq!(step_duration(true, bytes, ms(5)), ms(125));
-        assert_eq!(step_duration(true, bytes, ms(100)), ms(1_000));
-        assert!(step_duration(false, bytes, ms(100)) < ms(100));
+    fn a_task_pauses_only_while_clients_use_the_disk() {
+        let (disk, start) = (DiskMonitor::new(NodeId(1), 3_000), Instant::now());
+        let mut pacer = Pacer { disk: Arc::clone(&disk), seen_demand: 0, shared_until: start };
+        let mut pause_ms = |at_ms, is_verification| {
+            let began = start + Duration::from_millis(at_ms);
+            pacer.pause_after(began..began + Duration::from_millis(5), is_verification).as_millis()
+        };
+        assert_eq!(pause_ms(0, true), 0);
+        drop(disk.watch(DiskWork::Sync));
+        assert_eq!([pause_ms(10, false), pause_ms(20, true), pause_ms(1_000, false)], [5, 45, 0]);
+        let _slow_read = disk.watch(DiskWork::Read);
+        assert_eq!([pause_ms(2_000, false), pause_ms(3_000, false)], [5, 5]);
     }
 }

@@ -84,15 +84,6 @@ impl LogTask {
         matches!(&self.job, LogJob::Segment(job) if job.is_verification())
     }
 
-    /// Returns the number of bytes that the task has read, skipped and written so far.
-    pub fn processed_bytes(&self) -> u64 {
-        match &self.job {
-            LogJob::Compaction { job, .. } => job.processed_bytes(),
-            LogJob::Segment(job) => job.io_bytes(),
-            LogJob::Snapshot(_) => 0,
-        }
-    }
-
     /// Returns the bytes read so far and the total bytes to read, if the task is a compaction.
     pub fn compaction_progress(&self) -> Option<(u64, u64)> {
         match &self.job {

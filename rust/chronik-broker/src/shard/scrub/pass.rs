@@ -1,4 +1,5 @@
-//! The tasks that verify a node's files, one at a time and at a limited rate.
+//! The tasks that verify a node's files, one at a time. The periodic passes have a configured rate. A suspect file is
+//! verified at full speed, because clients may be waiting for it.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -33,13 +34,11 @@ pub(crate) fn start_scrubbing(
         bytes_per_second,
         begin_job,
     };
-    runtime.spawn(Box::pin(
-        scrubber(limits::REPAIR_BYTES_PER_SECOND, PartitionLog::begin_recheck).recheck_forever(),
-    ));
+    runtime.spawn(Box::pin(scrubber(None, PartitionLog::begin_recheck).recheck_forever()));
     let settings = node.settings();
     if node.config.has_data_directory() && settings.scrub_bytes_per_second > 0 {
         node.scrub.update(|status| status.last_pass_ms = runtime.wall_ms());
-        let scrubber = scrubber(settings.scrub_bytes_per_second, PartitionLog::begin_scrub);
+        let scrubber = scrubber(Some(settings.scrub_bytes_per_second), PartitionLog::begin_scrub);
         runtime.spawn(Box::pin(scrubber.scrub_forever(settings.scrub_interval_ms)));
     }
 }
@@ -50,7 +49,7 @@ type Verification = Option<Result<(), LogError>>;
 struct Scrubber {
     context: ShardContext,
     findings: Rc<Findings>,
-    bytes_per_second: u64,
+    bytes_per_second: Option<u64>,
     begin_job: fn(&PartitionLog, ScrubFile) -> Option<ScrubJob>,
 }
 

@@ -10,7 +10,7 @@ use crate::shard::context::ShardContext;
 /// the rate falls when the disk is busy. The progress of the pass advances at most to `done_max`.
 pub(super) async fn run_job(
     context: &ShardContext,
-    bytes_per_second: u64,
+    bytes_per_second: Option<u64>,
     mut job: ScrubJob,
     done_max: u64,
 ) -> Option<(ScrubJob, Result<(), LogError>)> {
@@ -19,8 +19,10 @@ pub(super) async fn run_job(
         let step;
         (step, job) = blocking::run(&**runtime, move || (job.step(limits::SCRUB_STEP_BYTES), job)).await?;
         let read_bytes = step.as_ref().map_or(limits::SCRUB_STEP_BYTES, |step| step.read_bytes);
-        let charged_bytes = read_bytes.max(limits::SCRUB_CHARGED_BYTES_MIN);
-        runtime.sleep_until(runtime.now_ms() + (charged_bytes * 1_000).div_ceil(bytes_per_second)).await;
+        if let Some(bytes_per_second) = bytes_per_second {
+            let charged_bytes = read_bytes.max(limits::SCRUB_CHARGED_BYTES_MIN);
+            runtime.sleep_until(runtime.now_ms() + (charged_bytes * 1_000).div_ceil(bytes_per_second)).await;
+        }
         let step = match step {
             Ok(step) => step,
             Err(error) => return Some((job, Err(error))),

@@ -13,7 +13,6 @@ use chronik_wire::types::{NodeId, PartitionKey};
 
 use super::reader::run_job;
 use super::replica::ScrubbedReplica;
-use crate::limits;
 use crate::shard::blocking;
 use crate::shard::context::ShardContext;
 use crate::shard::internal_rpc::replica_queries::ReplicaQueries;
@@ -61,7 +60,7 @@ impl Repairer {
                 move |host: &mut Host, key| host.overwrite(key, &job, &part, &copy).then_some(job);
             job = replica.on_host(hosts, overwrite).await??;
             job.resume();
-            (job, result) = run_job(&self.context, limits::REPAIR_BYTES_PER_SECOND, job, 0).await?;
+            (job, result) = run_job(&self.context, None, job, 0).await?;
             if result.is_ok() {
                 return Some(RepairOutcome::Repaired);
             }
