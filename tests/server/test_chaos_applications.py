@@ -67,12 +67,16 @@ def test_control_without_read_gate_a_scan_ends_too_early(tmp_path: Path, monkeyp
     assert (tmp_path / "run" / "timeline.html").exists()
 
 
-def test_a_late_batch_explains_a_death_only_after_a_short_expiry(tmp_path: Path):
-    (fault,) = (fault for fault in KNOWN_FAULTS if not fault.libraries)
-    finding = Finding(Violation.DIED, fault.text, "java", Role.IDEMPOTENT)
-    assert known_fault_of(replace(finding, faults=frozenset(fault.faults)), tmp_path) == fault.name
-    for alone in fault.faults:
-        assert known_fault_of(replace(finding, faults=frozenset([alone])), tmp_path) is None
+@pytest.mark.parametrize(
+    "fault", [fault for fault in KNOWN_FAULTS if not fault.libraries], ids=lambda fault: fault.name
+)
+def test_a_known_fault_of_any_library_needs_its_role_and_all_its_faults(fault, tmp_path: Path):
+    (violation,), (role,), faults = fault.violations, fault.roles, frozenset(fault.faults)
+    finding = Finding(violation, fault.text, "java", role, faults=faults)
+    assert known_fault_of(finding, tmp_path) == fault.name
+    assert known_fault_of(replace(finding, role=Role.TRANSACTIONAL), tmp_path) is None
+    for absent in faults:
+        assert known_fault_of(replace(finding, faults=faults - {absent}), tmp_path) is None
 
 
 @pytest.mark.parametrize("fault", [fault for fault in KNOWN_FAULTS if fault.libraries], ids=lambda fault: fault.name)

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from .checks import SHORT_EXPIRY, Finding, Violation
 from .plan import Address, Kind, Role
+from .workload import SCRATCH
 
 
 @dataclass(frozen=True)
@@ -64,6 +65,13 @@ KNOWN_FAULTS = (
         roles=[Role.IDEMPOTENT],
         faults=[Kind.LATE_REQUESTS, SHORT_EXPIRY],
         text="OUT_OF_ORDER_SEQUENCE_NUMBER",
+    ),
+    KnownFault(
+        "a plain producer reorders the batches that it retries because a recreated topic has another leader",
+        [Violation.REORDERED],
+        roles=[Role.PLAIN],
+        faults=[Kind.RECREATION],
+        text=f"in ({SCRATCH!r},",
     ),
 )
 
