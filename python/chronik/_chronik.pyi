@@ -45,6 +45,7 @@ __all__ = [
     "listener_protocol",
     "log_lines_dropped",
     "mark_interpreter_exiting",
+    "murmur2",
     "next_log_lines",
     "parse_listeners",
     "read_schema_id",
@@ -608,6 +609,9 @@ def records_from_columns(
     values: list[bytes | None],
 ) -> list[Record]:
     """Returns the records of a batch from ``encode_columns`` that was appended at ``base_offset``."""
+
+def murmur2(key: bytes) -> int:
+    """Returns the hash with which Kafka's Java producer chooses the partition of a key, without its sign bit."""
 
 def end_offset_if_only_markers(data: bytes) -> int | None:
     """Returns the offset after the last complete batch if all batches are transaction markers, and otherwise None."""

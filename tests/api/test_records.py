@@ -16,6 +16,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from kafka.partitioner.default import murmur2
 
 import chronik
+from chronik import _chronik
 from chronik._cluster import record_waits
 from chronik._cluster.timeline import events_of
 from chronik._kafka import limits
@@ -116,6 +117,11 @@ def test_records_of_produce_many_are_ordinary_records(chronik_cluster):
     assert (vars(record), hash(record), pickle.loads(pickle.dumps(record))) == (vars(same), hash(same), same)
     with pytest.raises(dataclasses.FrozenInstanceError):
         record.offset = 1
+
+
+def test_the_hash_of_a_key_is_that_of_kafka_at_every_length():
+    keys = [bytes(range(255, 255 - length, -1)) for length in range(20)]
+    assert [_chronik.murmur2(key) for key in keys] == [murmur2(key) & 0x7FFFFFFF for key in keys]
 
 
 def test_keyed_records_use_murmur2_and_keyless_records_round_robin(cluster):

@@ -21,6 +21,8 @@ _FIELDS = _SIGNATURE_FIELDS | {"topic", "served_by", "key", "key_base64", "value
 # The fields of a record in the web UI's API, which gives each key, value and header as an object with Base64.
 _WEB_UI_FIELDS = {"offset", "timestamp", "key", "value", "headers", "headers_left_out", "truncated", "marker"}
 _KNOWN_FIELDS = _FIELDS | _DERIVED_FIELDS
+# `json.dumps` with options would create an encoder for each record.
+_compact_json = json.JSONEncoder(ensure_ascii=False, separators=(",", ":")).encode
 # The names that other tools give to each field, in lower case and without punctuation.
 _SYNONYMS = {
     "key": "key",
@@ -244,4 +246,4 @@ def as_bytes(value: object) -> bytes | None:
     """Encodes a string as UTF-8 and any other value as compact JSON. None stays None."""
     if value is None:
         return None
-    return (value if isinstance(value, str) else json.dumps(value, ensure_ascii=False, separators=(",", ":"))).encode()
+    return (value if isinstance(value, str) else _compact_json(value)).encode()

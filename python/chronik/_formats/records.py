@@ -79,7 +79,7 @@ class RecordReader:
         options = self._options
         if options.format == "raw":
             _check_options("raw", options)
-            yield _new_record(1, _read_all(self._chunks), options)
+            yield _new_record(1, _read_all(self._chunks), options, options.key)
             return
         is_binary = options.format in ("kcat", "console-consumer")
         lines: Iterator[Line] = read_lines(self._chunks, options.encoding, _ENCODING_REMEDY, is_binary=is_binary)
@@ -244,37 +244,38 @@ def _read_all(chunks: Iterable[bytes]) -> bytes:
     return bytes(data)
 
 
-def _new_record(line_number: int, value: bytes | None, options: InputOptions) -> NewRecord:
-    timestamp_ms = options.now_ms if options.timestamp is None else options.timestamp
+def _new_record(
+    line_number: int, value: bytes | None, options: InputOptions, key: bytes | None, timestamp_ms: int | None = None
+) -> NewRecord:
+    if timestamp_ms is None:
+        timestamp_ms = options.now_ms if options.timestamp is None else options.timestamp
     if timestamp_ms is None:
         timestamp_ms = time.time_ns() // 1_000_000
-    return NewRecord(line_number, timestamp_ms, options.key, value, list(options.headers), options.partition)
+    return NewRecord(line_number, timestamp_ms, key, value, list(options.headers), options.partition)
 
 
 def _record_from_line(line_number: int, text: str, options: InputOptions) -> NewRecord:
     if not options.key_separator:
-        return _new_record(line_number, text.encode(), options)
+        return _new_record(line_number, text.encode(), options, options.key)
     key, separator, value = text.partition(options.key_separator)
     if not separator:
         raise ValueError(f"the key separator {options.key_separator!r} is missing; add it, or change --key-separator")
-    return _new_record(line_number, value.encode(), options)._replace(key=key.encode())
+    return _new_record(line_number, value.encode(), options, key.encode())
 
 
 def _record_from_json_value(line_number: int, text: str, options: InputOptions) -> NewRecord:
-    return _apply_key_and_timestamp(
-        _new_record(line_number, text.strip().encode(), options), _parse_json(text), options
-    )
+    return _record_with_fields(line_number, text.strip().encode(), _parse_json(text), options)
 
 
 def _record_from_row(line_number: int, row: Any, options: InputOptions) -> NewRecord:
-    record = _apply_key_and_timestamp(_new_record(line_number, as_bytes(row), options), row, options)
+    record = _record_with_fields(line_number, as_bytes(row), row, options)
     if options.key_field and not record.key:
         raise ValueError(f"the key {options.key_field!r} is empty; set it, or remove the row")
     return record
 
 
 def _record_from_fields(line_number: int, fields: Any, options: InputOptions) -> NewRecord:
-    defaults = _new_record(line_number, None, options)
+    defaults = _new_record(line_number, None, options, options.key)
     record = from_json(fields, defaults, keep_partition=options.keep_partitions, decoded_parts=options.decoded_parts)
     return record if options.timestamp is None else record._replace(timestamp_ms=options.timestamp)
 
@@ -292,16 +293,18 @@ def _parse_json(text: str) -> Any:
     )
 
 
-def _apply_key_and_timestamp(record: NewRecord, fields: Any, options: InputOptions) -> NewRecord:
-    if options.key_field:
-        record = record._replace(key=as_bytes(_get_field(fields, options.key_field)))
-    if options.timestamp_field:
-        record = record._replace(timestamp_ms=parse_timestamp(str(_get_field(fields, options.timestamp_field))))
-    return record
+def _record_with_fields(line_number: int, value: bytes | None, fields: Any, options: InputOptions) -> NewRecord:
+    """Returns a record whose key and timestamp come from the fields that the options name."""
+    key = as_bytes(_get_field(fields, options.key_field)) if options.key_field else options.key
+    time_field = options.timestamp_field
+    timestamp_ms = parse_timestamp(str(_get_field(fields, time_field))) if time_field else None
+    return _new_record(line_number, value, options, key, timestamp_ms)
 
 
 def _get_field(fields: Any, path: str) -> Any:
-    for name in [path] if isinstance(fields, dict) and path in fields else path.split("."):
+    if isinstance(fields, dict) and path in fields:
+        return fields[path]
+    for name in path.split("."):
         if not isinstance(fields, dict):
             raise ValueError(f"expected an object with the field {path!r}; use one JSON object per line")
         matches = [name] if name in fields else [other for other in fields if other.lower() == name.lower()]

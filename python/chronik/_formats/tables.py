@@ -42,7 +42,7 @@ def read_rows(
                 f"the row has {format_count(len(cells), 'field')}, but the header has {len(names)}; "
                 f"fix it, or {_HEADER_REMEDY}",
             )
-        if len(names) > 1 and [cell.strip() for cell in cells[: len(names)]] == names:
+        if len(names) > 1 and names[0] in cells[0] and [cell.strip() for cell in cells[: len(names)]] == names:
             raise LineError(line_number, "the header row is repeated; remove it, or pass the files separately")
         if delimiter is None and len(names) == 1 and re.search("[;\t|]", cells[0]):
             raise LineError(
@@ -75,7 +75,7 @@ def _parse_rows(
     line_number = first
     try:
         for cells in reader:
-            if any(cell.strip() for cell in cells):
+            if any(map(str.strip, cells)):
                 yield line_number, cells
             line_number = first + reader.line_num
     except csv.Error as error:

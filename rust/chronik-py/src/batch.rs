@@ -15,6 +15,24 @@ use crate::records::{Fields, RecordFactory};
 /// A record to encode: timestamp in milliseconds, key, value and headers.
 type NewRecord = (i64, Option<Bytes>, Option<Bytes>, Vec<(String, Option<Bytes>)>);
 
+/// Returns the hash with which Kafka's Java producer chooses the partition of a key, without its sign bit.
+#[pyfunction]
+pub(crate) fn murmur2(key: &[u8]) -> u32 {
+    const SEED: u32 = 0x9747_B28C;
+    let multiply = |value: u32| value.wrapping_mul(0x5BD1_E995);
+    let (words, rest) = key.as_chunks();
+    let mut state = SEED ^ key.len() as u32;
+    for word in words {
+        let mixed = multiply(u32::from_le_bytes(*word));
+        state = multiply(state) ^ multiply(mixed ^ (mixed >> 24));
+    }
+    if !rest.is_empty() {
+        state = multiply(state ^ rest.iter().rev().fold(0, |word, byte| (word << 8) | u32::from(*byte)));
+    }
+    state = multiply(state ^ (state >> 13));
+    (state ^ (state >> 15)) & 0x7FFF_FFFF
+}
+
 /// Encodes the records as one batch with the named compression codec. `producer` is the producer ID, the
 /// producer epoch and the base sequence.
 #[pyfunction]

@@ -4,7 +4,6 @@ With ``enable.idempotence=false``, a retry may write a batch twice.
 """
 
 import random
-import struct
 from collections import defaultdict, deque
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -65,20 +64,6 @@ class _PartitionQueue:
     last_batch_bytes: int = 0
 
 
-def murmur2(key: bytes) -> int:
-    """Returns the hash with which Kafka's Java producer chooses a partition, without its sign bit."""
-    factor, mask = 0x5BD1E995, 0xFFFFFFFF
-    words, rest = divmod(len(key), 4)
-    state = 0x9747B28C ^ len(key)
-    for word in struct.unpack_from(f"<{words}I", key):
-        mixed = word * factor & mask
-        state = (state * factor ^ (mixed ^ mixed >> 24) * factor) & mask
-    if rest:
-        state = (state ^ int.from_bytes(key[-rest:], "little")) * factor & mask
-    state = (state ^ state >> 13) * factor & mask
-    return int(state ^ state >> 15) & 0x7FFFFFFF
-
-
 class Producer:
     """Buffers records up to ``PENDING_BYTES_MAX``, and writes them with ``acks=all``."""
 
@@ -102,16 +87,16 @@ class Producer:
 
     def send(self, record: NewRecord) -> None:
         """Adds a record to the buffer, and flushes if the buffer is full."""
-        if record.partition is None:
-            partition = (
-                self._choose_keyless_partition() if record.key is None else murmur2(record.key) % self._partition_count
-            )
-        else:
-            partition = record.partition
+        _, _, key, value, headers, partition = record
+        if partition is not None:
             require_partitions(self._topic, [partition], self._partition_count)
-        size = RECORD_OVERHEAD + len(record.key or b"") + len(record.value or b"")
-        for name, value in record.headers:
-            size += RECORD_OVERHEAD + len(name) + len(value or b"")
+        elif key is None:
+            partition = self._choose_keyless_partition()
+        else:
+            partition = _chronik.murmur2(key) % self._partition_count
+        size = RECORD_OVERHEAD + len(key or b"") + len(value or b"")
+        for name, header in headers:
+            size += RECORD_OVERHEAD + len(name) + len(header or b"")
         queue = self._queues[partition]
         batch = queue.batches[-1] if queue.batches else None
         if not isinstance(batch, list) or queue.last_batch_bytes + size > limits.BATCH_BYTES:

@@ -8,7 +8,7 @@ from ...record import Record
 from .. import limits
 from ..protocol.messages import FieldDict
 from .brokers import Brokers, require_partitions
-from .producer import RECORD_OVERHEAD, Batch, ColumnBatch, NewRecord, Producer, murmur2
+from .producer import RECORD_OVERHEAD, Batch, ColumnBatch, NewRecord, Producer
 
 # The fraction of `BATCH_BYTES` that a batch is sized for. The margin makes it rare that a batch has to be cut again.
 _BATCH_FILL = 0.9
@@ -108,10 +108,10 @@ class TopicWriter(Producer):
                 yield (self._keyless_cursor + index) % self._partition_count, columns[index :: self._partition_count]
             self._keyless_cursor = (self._keyless_cursor + len(values)) % self._partition_count
             return
-        partition_by_key = {key: murmur2(key) % self._partition_count for key in set(keys) if key is not None}
         by_partition = defaultdict(list)
         for number, key in enumerate(keys):
-            by_partition[self._choose_keyless_partition() if key is None else partition_by_key[key]].append(number)
+            index = self._choose_keyless_partition() if key is None else _chronik.murmur2(key) % self._partition_count
+            by_partition[index].append(number)
         for partition, numbers in by_partition.items():
             yield (
                 partition,
