@@ -144,7 +144,9 @@ fn join_or_update(
         replace_static_member(ctx, &group, old_id, &id);
     }
     let before = ctx.state.consumer_group(&group).and_then(|consumer| consumer.members.get(&id));
-    let before_assigned = before.map(|member| member.assigned.clone());
+    // A member with an earlier epoch has missed a response, and the assignment in it.
+    let known_assignment =
+        before.filter(|member| member.epoch == request.member_epoch).map(|member| member.assigned.clone());
     let metadata = updated_metadata(before, request, caller);
     update::update_member(ctx, &group, &id, metadata, owned.as_ref(), &caller.topics)
         .map_err(|error| heartbeat_error(error, "The member must abandon all its partitions and rejoin."))?;
@@ -159,7 +161,7 @@ fn join_or_update(
     let is_full_request = request.rebalance_timeout_ms != -1
         && (request.subscribed_topic_names.is_some() || request.subscribed_topic_regex.is_some())
         && request.topic_partitions.is_some();
-    let sends_assignment = joins || is_full_request || before_assigned.as_ref() != Some(&member.assigned);
+    let sends_assignment = joins || is_full_request || known_assignment.as_ref() != Some(&member.assigned);
     Ok(ConsumerGroupHeartbeatResponse {
         member_id: Some(id.to_string()),
         member_epoch: member.epoch,

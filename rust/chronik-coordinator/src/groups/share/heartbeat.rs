@@ -3,7 +3,7 @@
 //! A member joins with epoch 0 and must include its subscription. Later heartbeats carry the member epoch and
 //! only the fields that changed. Epoch -1 leaves the group. The response includes the assignment if it
 //! changed or if the request included the subscription. The member's previous epoch is also accepted, because
-//! the response with the new epoch may have been lost.
+//! the response with the new epoch may have been lost. The member then gets its assignment again.
 //!
 //! A partition can be assigned only after its share state is initialized. The partitions that need
 //! initialization are returned to the broker together with the response (see `states`).
@@ -96,7 +96,9 @@ fn join_or_update_member(
         return Err(heartbeat_error(ErrorCode::GROUP_MAX_SIZE_REACHED, message));
     }
     validate_member_epoch(&group, &id, existing, request.member_epoch)?;
-    let previous_assignment = existing.map(|member| member.assigned.clone());
+    // A member with an earlier epoch has missed a response, and the assignment in it.
+    let known_assignment =
+        existing.filter(|member| member.epoch == request.member_epoch).map(|member| member.assigned.clone());
     let metadata = updated_metadata(existing, request, caller);
     let existing = existing.map(|member| &member.metadata);
     let resubscribed =
@@ -111,7 +113,7 @@ fn join_or_update_member(
     restart_session(ctx, &group, &id);
     let mut response = build_response(ctx, &group, &id)?;
     let updated_member = ctx.state.share_group(&group).and_then(|share| share.members.get(&id));
-    let changed = previous_assignment.as_ref() != updated_member.map(|member| &member.assigned);
+    let changed = known_assignment.as_ref() != updated_member.map(|member| &member.assigned);
     if !(changed || request.member_epoch == JOIN_EPOCH || request.subscribed_topic_names.is_some()) {
         response.assignment = None;
     }

@@ -233,6 +233,8 @@ fn wrong_epoch_is_fenced_but_retry_after_lost_response_succeeds() {
     assert_eq!(broker.consumer_heartbeat(epoch(4)).error_code, ErrorCode::FENCED_MEMBER_EPOCH);
     let retried = broker.consumer_heartbeat(epoch(2));
     assert_eq!((retried.error_code, retried.member_epoch), (ErrorCode::NONE, 3));
+    let partial = ConsumerGroupHeartbeatRequest { subscribed_topic_names: None, ..epoch(2) };
+    assert!(broker.consumer_heartbeat(partial).assignment.is_some(), "it may have missed its assignment");
     let owns_too_much = Consumer { owned: partitions_of_topic_t(0..4), ..a.clone() };
     let request = ConsumerGroupHeartbeatRequest { member_epoch: 2, ..owns_too_much.full_heartbeat_request() };
     assert_eq!(broker.consumer_heartbeat(request).error_code, ErrorCode::FENCED_MEMBER_EPOCH);

@@ -113,6 +113,18 @@ impl TestBroker {
 }
 
 #[test]
+fn a_member_gets_the_assignment_that_its_abandoned_join_has_completed() {
+    let mut broker = TestBroker::new();
+    let join = || heartbeat_request("a", 0, Some(&["t"]));
+    let initialize = broker.share_heartbeat(join()).1.expect("an initialization request");
+    let (retried, _) = broker.share_heartbeat(join());
+    assert_eq!(assigned_partitions(&retried), []);
+    broker.report_initialization("a", &initialize, true);
+    let (response, _) = broker.share_heartbeat(heartbeat_request("a", retried.member_epoch, None));
+    assert_eq!(assigned_partitions(&response), partitions_of_topic_t(0..4));
+}
+
+#[test]
 fn partitions_are_initialized_before_members_get_them() {
     let mut broker = TestBroker::new();
     let (response, initialize) =
