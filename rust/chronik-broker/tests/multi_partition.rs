@@ -244,7 +244,8 @@ fn offset_queries_for_many_partitions_share_one_deadline() {
     let started_ms = cluster.now_ms();
     let response = cluster.call(TWO, 3, &epochs);
     assert_eq!(response.topics[0].partitions.len(), PARTITION_COUNT as usize);
-    assert_ne!(response.topics[0].partitions[0].error_code, ErrorCode::NONE);
+    let code = response.topics[0].partitions[0].error_code;
+    assert_eq!(code, ErrorCode::NOT_LEADER_OR_FOLLOWER, "kafka-python leaves a node only for this code");
     let took_ms = cluster.now_ms() - started_ms;
     assert!(took_ms <= cap_ms + 100, "OffsetForLeaderEpoch took {took_ms} ms");
 

@@ -29,9 +29,7 @@ const LIST_OFFSETS_KNOWS_OFFSET_NOT_AVAILABLE: i16 = 5;
 pub(crate) fn downgrade_for_version(code: ErrorCode, api: ApiKey, version: i16) -> ErrorCode {
     match (code, api, version) {
         (ErrorCode::KAFKA_STORAGE_ERROR, ApiKey::Produce, ..=3)
-        | (ErrorCode::KAFKA_STORAGE_ERROR, ApiKey::Fetch, ..=5)
-        // OFFSET_NOT_AVAILABLE (KIP-207) is newer than version 2.
-        | (ErrorCode::OFFSET_NOT_AVAILABLE, ApiKey::OffsetForLeaderEpoch, ..=2) => ErrorCode::NOT_LEADER_OR_FOLLOWER,
+        | (ErrorCode::KAFKA_STORAGE_ERROR, ApiKey::Fetch, ..=5) => ErrorCode::NOT_LEADER_OR_FOLLOWER,
         // Java producers before 2.0 know this code but do not retry it (KAFKA-7296).
         (ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, ApiKey::TxnOffsetCommit, ..=1) => {
             ErrorCode::COORDINATOR_NOT_AVAILABLE
@@ -69,9 +67,9 @@ pub(crate) fn from_gate_error(kind: GateErrorKind, (api, version): (ApiKey, i16)
         _ if retry == Retry::Elsewhere && !is_injected(Mutant::FormerLeaderKeepsClients) => {
             ErrorCode::NOT_LEADER_OR_FOLLOWER
         }
-        (Removed, ..)
-        | (_, ApiKey::DescribeProducers, _)
-        | (NoLeader, ApiKey::Fetch | ApiKey::ShareFetch, _) => ErrorCode::NOT_LEADER_OR_FOLLOWER,
+        (Removed, ..) | (NoLeader, ApiKey::Fetch | ApiKey::ShareFetch, _) => {
+            ErrorCode::NOT_LEADER_OR_FOLLOWER
+        }
         (Behind | NoLeader, ..) => try_again(api, version),
     }
 }
@@ -79,7 +77,8 @@ pub(crate) fn from_gate_error(kind: GateErrorKind, (api, version): (ApiKey, i16)
 /// Returns the code after which a client repeats its read at the same node, as far as its version has one (KIP-207).
 pub(crate) fn try_again(api: ApiKey, version: i16) -> ErrorCode {
     match (api, version) {
-        (ApiKey::Fetch, ..FETCH_KNOWS_OFFSET_NOT_AVAILABLE) => ErrorCode::NOT_LEADER_OR_FOLLOWER,
+        (ApiKey::Fetch, ..FETCH_KNOWS_OFFSET_NOT_AVAILABLE)
+        | (ApiKey::OffsetForLeaderEpoch | ApiKey::DescribeProducers, _) => ErrorCode::NOT_LEADER_OR_FOLLOWER,
         (ApiKey::ListOffsets, ..LIST_OFFSETS_KNOWS_OFFSET_NOT_AVAILABLE) => ErrorCode::LEADER_NOT_AVAILABLE,
         _ => ErrorCode::OFFSET_NOT_AVAILABLE,
     }
@@ -195,12 +194,6 @@ mod tests {
         for (code, api, first, older) in [
             (ErrorCode::KAFKA_STORAGE_ERROR, ApiKey::Produce, 4, ErrorCode::NOT_LEADER_OR_FOLLOWER),
             (ErrorCode::KAFKA_STORAGE_ERROR, ApiKey::Fetch, 6, ErrorCode::NOT_LEADER_OR_FOLLOWER),
-            (
-                ErrorCode::OFFSET_NOT_AVAILABLE,
-                ApiKey::OffsetForLeaderEpoch,
-                3,
-                ErrorCode::NOT_LEADER_OR_FOLLOWER,
-            ),
             (
                 ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,
                 ApiKey::TxnOffsetCommit,

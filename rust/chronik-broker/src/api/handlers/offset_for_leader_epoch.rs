@@ -60,7 +60,7 @@ async fn serve(context: Context, request: OffsetForLeaderEpochRequest) -> Offset
             let result = match gates.next() {
                 Some(Ok(gate)) => read_after_gate(&context, gate, &requested).await,
                 Some(Err(PartitionLookupError::Unknown(code))) => Err(code),
-                Some(Err(PartitionLookupError::Unconfirmed)) => Err(ErrorCode::OFFSET_NOT_AVAILABLE),
+                Some(Err(PartitionLookupError::Unconfirmed)) => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
                 None => Err(ErrorCode::UNKNOWN_SERVER_ERROR),
             };
             partitions.push(match result {
@@ -74,11 +74,7 @@ async fn serve(context: Context, request: OffsetForLeaderEpochRequest) -> Offset
                     context.broker.node.counters.count_partition_error(code);
                     EpochEndOffset {
                         partition: requested.partition,
-                        error_code: errors::downgrade_for_version(
-                            code,
-                            ApiKey::OffsetForLeaderEpoch,
-                            context.version,
-                        ),
+                        error_code: code,
                         leader_epoch: -1,
                         end_offset: -1,
                     }
