@@ -444,3 +444,15 @@ def test_the_async_cluster_has_the_same_calls():
 def test_waiting_for_no_records_explains_how_to_assert_that_nothing_arrived(chronik_cluster):
     with pytest.raises(chronik.InvalidValueError, match=r"wait_for_group\(\).*records\('dlq'\) == \[\]"):
         chronik_cluster.wait_for_records("dlq", count=0)
+
+
+def test_an_external_cluster_asks_a_cut_off_node_only_once(chronik_cluster):
+    chronik_cluster.produce("orders", "order")
+    external = ExternalCluster(chronik_cluster.bootstrap_servers)
+    with chronik_cluster.isolate(1), chronik_cluster.intercept(api="Metadata") as seen:
+        with Connection(chronik_cluster.node(1).bootstrap_servers, client_id="probe") as probe:
+            chronik_cluster.wait_for(lambda: probe.metadata([]).controller_id < 0, 30)
+        assert len(external.records("orders")) == 1
+        before = len(seen.requests)
+        assert len(external.records("orders")) == 1
+        assert {request.node for request in seen.requests[before:]} in ({2}, {3}, {2, 3})

@@ -32,9 +32,9 @@ def connect_in_process(
     return kind(engine, _settings("localhost", timeout))
 
 
-def connect_over_sockets(bootstrap_servers: str, timeout: float) -> Brokers:
+def connect_over_sockets(bootstrap_servers: str, timeout: float, failed_addresses: dict[str, float]) -> Brokers:
     """Returns an ordinary client, for a cluster in another process."""
-    return Brokers(_settings(bootstrap_servers, timeout))
+    return Brokers(_settings(bootstrap_servers, timeout), failed_addresses)
 
 
 @functools.lru_cache(_SETTINGS_CACHED_MAX)

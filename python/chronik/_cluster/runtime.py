@@ -211,7 +211,7 @@ class Runtime:
         """Returns the internal Kafka client. In the child of a fork, it connects to the nodes over sockets."""
         engine = self.running_engine()
         if not self.is_in_own_process:
-            return internal_client.connect_over_sockets(self.bootstrap_servers(), timeout)
+            return internal_client.connect_over_sockets(self.bootstrap_servers(), timeout, {})
         return internal_client.connect_in_process(engine, timeout)
 
     def registry(self) -> Registry | None:

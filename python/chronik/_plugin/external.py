@@ -67,6 +67,8 @@ class ExternalCluster(Records):
         self.bootstrap_servers = bootstrap_servers
         self._topics_to_delete: set[str] = set()
         self._writers = {}
+        # At most one entry per broker.
+        self._failed_addresses: dict[str, float] = {}
 
     def __getattr__(self, name: str) -> Any:
         _skip_unsupported(Cluster, name)
@@ -150,7 +152,7 @@ class ExternalCluster(Records):
         return f"<foreign Kafka cluster at {self.bootstrap_servers}>"
 
     def _connect(self, timeout: float) -> Brokers:
-        return internal_client.connect_over_sockets(self.bootstrap_servers, timeout)
+        return internal_client.connect_over_sockets(self.bootstrap_servers, timeout, self._failed_addresses)
 
     def _registry(self) -> Registry:
         return Registry(lambda *_: _skip_unsupported(Cluster, "schema_registry_url"), 0)

@@ -35,15 +35,15 @@ class Brokers:
     # not guarantee that.
     is_linearizable = False
 
-    def __init__(self, settings: Settings) -> None:
-        """Does not connect yet."""
+    def __init__(self, settings: Settings, failed_addresses: dict[str, float] | None = None) -> None:
+        """Does not connect yet. Clients that share ``failed_addresses`` do not each wait for the same cut-off node."""
         self.settings = settings
         # The brokers by node ID, and the controller's ID, from the latest Metadata response.
         self.nodes: dict[int, FieldDict] = {}
         self.controller = -1
         self._connections: dict[str, BrokerConnection] = {}
         # The addresses whose last request has failed, with the monotonic time of the failure.
-        self._failed_addresses: dict[str, float] = {}
+        self._failed_addresses = {} if failed_addresses is None else failed_addresses
         self._last_asked: str | None = None
 
     def close(self) -> None:

@@ -400,10 +400,14 @@ class Scanner(Driver):
 class RecordsReader(Scanner):
     """Calls `records()` as a test does with `--chronik-bootstrap`."""
 
+    def _start(self) -> None:
+        self._cluster = ExternalCluster(self._bootstrap)
+        super()._start()
+
     def _scan(self, topic: str, partition: int, first: int) -> None:
         self._journal.note("scan", self.client.name, topic=topic, partition=partition, first=0)
         try:
-            records = ExternalCluster(self._bootstrap).records(topic, partition=partition)
+            records = self._cluster.records(topic, partition=partition)
         except ChronikError as error:
             self._journal.note("scan_failed", self.client.name, error=str(error))
         else:
