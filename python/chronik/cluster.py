@@ -535,13 +535,20 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
     def power_cut(self) -> None:
         """Simulates a power failure: all nodes stop at the same moment and lose their unsynced writes.
 
-        The nodes that were running then restart, and stopped nodes stay stopped. With ``data_dir``, nothing is lost:
-        the files keep all writes, as after :meth:`Node.kill`.
+        The nodes that were running then restart, and stopped nodes stay stopped.
+
+        Raises:
+            ClusterStateError: The cluster has a ``data_dir``, whose files would keep all writes.
 
         Example:
             producer.send("orders", b"acknowledged").get(timeout=30)
             cluster.power_cut()
         """
+        if self._runtime.options.data_dir is not None:
+            raise ClusterStateError(
+                "power_cut() cannot make the files in data_dir lose their unsynced writes; omit data_dir, or kill() "
+                "and restart() the nodes to test a crash of their processes"
+            )
         with self._runtime.inject_fault("power cut of all nodes") as engine:
             engine.power_cut()
         faults.forget(self._runtime, [Kind.FREEZE])
@@ -552,7 +559,8 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
         """Polls a predicate until it returns a true value. The cluster does not have to be running.
 
         Args:
-            predicate: A synchronous function without arguments. An exception that it raises ends the wait.
+            predicate: A synchronous function without arguments. An exception that it raises ends the wait,
+                except that a ``FalsePassError`` counts as a false result.
             timeout: How long to wait, in seconds or as a ``timedelta``.
 
         Raises:

@@ -14,6 +14,7 @@ __all__ = [
     "ClusterStateError",
     "ClusterTimeoutError",
     "DecodeError",
+    "FalsePassError",
     "ForkError",
     "HistoryError",
     "InternalError",
@@ -92,6 +93,13 @@ class HistoryError(ChronikError, AssertionError):
         self.verdict = verdict
 
 
+class FalsePassError(ChronikError, AssertionError):
+    """A call has checked nothing or has had no effect, so the test could pass for the wrong reason.
+
+    The message names the cause and the remedy. In a predicate of ``wait_for``, this error counts as a false result.
+    """
+
+
 class ForkError(ChronikError, RuntimeError):
     """A cluster was used in the child of a ``fork()``, where its threads do not exist."""
 
@@ -103,7 +111,7 @@ class InternalError(ChronikError, RuntimeError):
 class ChronikWarning(UserWarning):
     """An option or call was accepted but may not do what is intended, such as a Kafka setting that has no effect.
 
-    If a test may pass for the wrong reason, the message begins with ``possible false pass``, and names the cause and
-    the remedy. To fail such tests, add ``error:possible false pass:chronik.ChronikWarning`` to pytest's
-    ``filterwarnings``.
+    If chronik only suspects that a test passes for the wrong reason, the message begins with ``possible false
+    pass``, and names the cause and the remedy. To fail such tests, add
+    ``error:possible false pass:chronik.ChronikWarning`` to pytest's ``filterwarnings``.
     """

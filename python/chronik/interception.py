@@ -9,10 +9,9 @@ from typing import NamedTuple
 from ._cluster import lifetime, options
 from ._cluster.fault_table import Entry, Kind, Part
 from ._common.durations import Duration
-from ._common.false_passes import warn_of_false_pass
 from ._common.suggestions import did_you_mean
 from ._waiting.blocking import Condition, wait_for
-from .errors import ClusterTimeoutError, NotFoundError
+from .errors import ClusterTimeoutError, FalsePassError, NotFoundError
 from .fault import Fault, note_faults
 lazy from . import _chronik
 lazy from ._cluster.runtime import Runtime
@@ -79,7 +78,7 @@ class Interception(Fault):
     """The :class:`Fault` that :meth:`Cluster.intercept` and :meth:`Cluster.unreachable` return.
 
     Its counters remain readable after it has ended. If an
-    error, a delay or an outage ends without having affected a request, a :class:`ChronikWarning` reports that, unless
+    error, a delay or an outage ends without having affected a request, a :class:`FalsePassError` reports that, unless
     :attr:`count` or :attr:`requests` was read before.
     """
 
@@ -170,10 +169,10 @@ class Interception(Fault):
         """
         self._end()
         if problem := self._describe_unfired():
-            warn_of_false_pass(problem)
+            raise FalsePassError(problem)
 
     def _describe_unfired(self) -> str | None:
-        """Returns a warning, only once, if this is a fault that has affected no request."""
+        """Returns the problem, only once, if this is a fault that has affected no request."""
         was_accounted_for, self._is_accounted_for = self._is_accounted_for, True
         if was_accounted_for or os.getpid() != self._pid or self._engine.count():
             return None
@@ -226,7 +225,7 @@ class Interception(Fault):
         if should_check_client and (unknown := self._describe_unknown_client()):
             raise NotFoundError(f"unreachable() had no effect: {unknown}")
         if problem and kind is None:
-            warn_of_false_pass(problem)
+            raise FalsePassError(problem)
 
     def __repr__(self) -> str:
         state = "active" if self.is_active else "over"

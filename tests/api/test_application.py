@@ -152,12 +152,12 @@ def test_bad_arguments_are_rejected(chronik_cluster, arguments, error, message):
 
 
 @pytest.mark.parametrize("call", ["kill", "stop"])
-def test_a_call_that_does_not_complete_warns(chronik_cluster, monkeypatch, call):
+def test_a_call_that_does_not_complete_raises(chronik_cluster, monkeypatch, call):
     released = threading.Event()
     with chronik_cluster.application(python(IDLE)) as application, monkeypatch.context() as patch:
         patch.setattr(supervisor.ProcessMembers, "evict", lambda _: released.wait(SECONDS))
         patch.setattr(supervisor, "STOP_SECONDS", 0)
         patch.setattr(supervisor, "_EXIT_SECONDS_MAX", 0)
-        with pytest.warns(chronik.ChronikWarning, match=rf"{call}\(\) of .* has not completed"):
+        with pytest.raises(chronik.ClusterTimeoutError, match=rf"{call}\(\) of .* has not completed"):
             getattr(application, call)()
         released.set()

@@ -138,7 +138,6 @@ def test_async_cluster_records_a_history():
     asyncio.run(main())
 
 
-@pytest.mark.filterwarnings("ignore:possible false pass")
 def test_waiting_calls_do_not_delay_other_calls():
     """The test starts more waiting calls than the event loop's default thread pool has threads."""
     count = 4 if IS_WINDOWS else 20  # Threads start slowly under Wine.

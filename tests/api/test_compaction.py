@@ -59,7 +59,9 @@ def test_the_dirty_ratio_is_ignored_and_the_result_survives_a_restart(tmp_path):
         cluster.compact("prices")
         write(cluster, UPDATES)
         cluster.compact("prices")
-        cluster.power_cut()
+        for node in cluster.nodes:
+            node.kill()
+        cluster.recover()
         write(cluster, [(b"a", b"3")])
         cluster.compact("prices")
         cluster.compact("prices")

@@ -103,12 +103,12 @@ def test_nested_outages_end_independently(cluster):
             connect(cluster.bootstrap_servers, "shop")
 
 
-@pytest.mark.filterwarnings("ignore:possible false pass")
 def test_a_reset_ends_an_outage(cluster):
     with cluster.unreachable("shop") as outage:
         cluster.reset()
         assert not outage.is_active
         connect(cluster.bootstrap_servers, "shop").close()
+        assert outage.count == 0
 
 
 def test_a_misspelt_client_id_is_an_error(cluster):
@@ -126,11 +126,11 @@ def test_a_misspelt_client_id_is_an_error(cluster):
     assert cluster.disconnect("billing") == 0
 
 
-@pytest.mark.filterwarnings("ignore:possible false pass")
 def test_the_timeline_shows_the_outage_and_the_failed_attempt(cluster):
     with cluster.unreachable("shop"), pytest.raises(chronik.AddressError):
         connect(cluster.bootstrap_servers, "shop")
-    cluster.disconnect()
+    with connect(cluster.bootstrap_servers, "other"):
+        cluster.disconnect()
     events = [json.loads(line) for line in events_of(cluster).lines.splitlines()]
     faults = sorted((event for event in events if event["kind"] == "fault"), key=lambda event: event["at_us"])
     assert [fault["text"] for fault in faults] == [
@@ -154,11 +154,11 @@ def test_the_timeline_shows_the_outage_and_the_failed_attempt(cluster):
         (lambda cluster: cluster.disconnect(), False),
     ],
 )
-@pytest.mark.filterwarnings("ignore:possible false pass")
 def test_the_next_test_gets_a_cluster_without_faults(fault, is_reused):
     pool, options = Pool(), {"nodes": 1}
     first = pool.acquire(options)
-    fault(first)
+    with connect(first.bootstrap_servers, "other"):
+        fault(first)
     pool.release(first, options, "first")
     with ExitStack() as stack:
         stack.callback(pool.close)

@@ -14,7 +14,14 @@ from chronik._cluster.base import runtime_of
 from chronik.testing import Connection
 from tests.support.applications import SECONDS
 
-pytestmark = [pytest.mark.filterwarnings("ignore:possible false pass"), pytest.mark.chronik(topics=["orders"])]
+pytestmark = pytest.mark.chronik(topics=["orders"])
+
+
+def unused(interception):
+    """Reads the count, so that the interception may end without a request. An async cluster has no count yet."""
+    getattr(interception, "count", None)
+    return interception
+
 
 FAULTS = {
     "cut": lambda cluster: cluster.cut(1, 2),
@@ -23,8 +30,8 @@ FAULTS = {
     "drop": lambda cluster: cluster.drop(1, 2, 1),
     "limit_bandwidth": lambda cluster: cluster.limit_bandwidth(1, 2, 1),
     "set_quota": lambda cluster: cluster.set_quota(producer_byte_rate=1),
-    "intercept": lambda cluster: cluster.intercept(api="Produce", error="NOT_ENOUGH_REPLICAS"),
-    "unreachable": lambda cluster: cluster.unreachable(),
+    "intercept": lambda cluster: unused(cluster.intercept(api="Produce", error="NOT_ENOUGH_REPLICAS")),
+    "unreachable": lambda cluster: unused(cluster.unreachable()),
     **{
         name: lambda cluster, name=name: getattr(cluster.nodes[1], name)()
         for name in ("freeze", "stop", "kill", "crash", "wipe", "stall_disk")
@@ -74,11 +81,22 @@ def test_a_fault_ends_in_each_of_the_four_ways(chronik_cluster, name):
     assert_healthy(chronik_cluster)
 
 
+def test_a_scope_ends_its_other_faults_before_it_reports_one_that_never_fired(chronik_cluster):
+    def run():
+        with chronik_cluster.scope() as scoped:
+            scoped.node(2).kill()
+            scoped.intercept(api="Produce", error="NOT_ENOUGH_REPLICAS")
+
+    with pytest.raises(chronik.FalsePassError, match="never fired"):
+        run()
+    assert_healthy(chronik_cluster)
+
+
 def test_async_faults_work_with_and_without_await_and_as_tasks(chronik_cluster):
     async def main(cluster):
         for inject in FAULTS.values():
             async with inject(cluster) as fault:
-                assert fault.is_active
+                assert unused(fault).is_active
             assert not fault.is_active
         async with await cluster.isolate(1), await cluster.nodes[0].kill():
             assert not cluster.nodes[0].is_running

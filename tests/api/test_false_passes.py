@@ -10,7 +10,7 @@ from confluent_kafka import Consumer, TopicPartition
 import chronik
 from chronik._cluster.members import client_requests
 from chronik._plugin.data_report import DataReport
-from chronik.testing import Connection, History
+from chronik.testing import Connection, History, fetch_at
 from tests.support.applications import SECONDS, member, open_transaction
 
 pytestmark = [
@@ -24,6 +24,14 @@ def warns(pattern: str) -> AbstractContextManager[pytest.WarningsRecorder]:
     return pytest.warns(chronik.ChronikWarning, match=f"^possible false pass: .*{pattern}")
 
 
+def raises(pattern: str) -> AbstractContextManager[object]:
+    return pytest.raises(chronik.FalsePassError, match=pattern)
+
+
+def times_out(pattern: str) -> AbstractContextManager[object]:
+    return pytest.raises(chronik.ClusterTimeoutError, match=pattern)
+
+
 def commit(cluster: chronik.Cluster, offset: int) -> None:
     with closing(Consumer(cluster.client_config() | {"group.id": "billing"})) as consumer:
         consumer.commit(offsets=[TopicPartition("orders", 0, offset)], asynchronous=False)
@@ -32,7 +40,7 @@ def commit(cluster: chronik.Cluster, offset: int) -> None:
 # Records.
 
 
-def test_only_committed_records_behind_an_open_transaction_warn(chronik_cluster):
+def test_only_committed_records_behind_an_open_transaction_raise(chronik_cluster):
     servers = chronik_cluster.bootstrap_servers
     slow = open_transaction(servers, "slow", "orders", "open")
     open_transaction(servers, "aborted", "orders", "aborted").abort_transaction(SECONDS)
@@ -41,9 +49,12 @@ def test_only_committed_records_behind_an_open_transaction_warn(chronik_cluster)
     chronik_cluster.produce("orders", "plain")
     open_transaction(servers, "quick", "orders", "committed").commit_transaction(SECONDS)
     chronik_cluster.wait_for(lambda: chronik_cluster.end_offsets("orders") == {0: 6}, SECONDS)
-    with warns("omits 2 committed records behind an open transaction") as caught:
-        assert chronik_cluster.records("orders") == []
-    assert caught[0].filename == __file__
+    with raises("omit 2 committed records behind an open transaction"):
+        chronik_cluster.records("orders")
+    with times_out("behind an open transaction"):
+        chronik_cluster.wait_for(lambda: chronik_cluster.records("orders") == [], 0.01)
+    with times_out("behind an open transaction"):
+        asyncio.run(chronik_cluster.as_async().wait_for(lambda: chronik_cluster.records("orders") == [], 0.01))
     assert len(chronik_cluster.records("orders", isolation="read_uncommitted")) == 4
     with chronik_cluster.scope() as scoped:
         assert scoped.records("orders") == []
@@ -90,9 +101,9 @@ def test_predicates_that_are_always_true_are_reported(chronik_cluster):
     chronik_cluster.produce("orders", "a")
     with pytest.raises(chronik.InvalidTypeError, match="where= returned a generator"):
         chronik_cluster.wait_for_records("orders", where=lambda record: (name for name, _ in record.headers))
-    with warns("where= returned a method object"):
+    with pytest.raises(chronik.InvalidTypeError, match="where= returned a method object"):
         chronik_cluster.wait_for_records("orders", where=lambda record: record.json)
-    with warns("predicate returned a filter object"):
+    with pytest.raises(chronik.InvalidTypeError, match="predicate returned a filter object"):
         chronik_cluster.wait_for(lambda: filter(None, []))
 
 
@@ -111,37 +122,41 @@ def test_the_lag_of_a_group_that_left_without_a_commit_needs_a_topic(chronik_clu
     assert DataReport(chronik_cluster).groups() == ["billing: Empty, 0 members, lag unknown"]
 
 
-def test_the_lag_in_topics_that_do_not_exist_warns(chronik_cluster):
+def test_the_lag_in_topics_that_do_not_exist_raises(chronik_cluster):
     settings = {"group.id": "billing", "group.protocol": "consumer"}
     with closing(Consumer(chronik_cluster.client_config() | settings)) as consumer:
         consumer.subscribe(["ordres"])
         chronik_cluster.wait_for(lambda: consumer.poll(0.01) or consumer.memberid(), SECONDS)
         chronik_cluster.wait_for(lambda: "1 member" in "".join(DataReport(chronik_cluster).groups()), SECONDS)
-        with warns(r"reads no topic that exists; its topics are \['ordres'\]"):
-            assert chronik_cluster.lag("billing") == 0
+        with raises(r"reads no topic that exists; its topics are \['ordres'\]"):
+            chronik_cluster.lag("billing")
 
 
-def test_waiting_for_an_unknown_group_in_an_empty_topic_warns(chronik_cluster):
-    with warns("group 'biling' does not exist"):
-        chronik_cluster.wait_for_group("biling", "orders")
+def test_an_unknown_group_has_no_lag_in_an_empty_topic(chronik_cluster):
+    commit(chronik_cluster, 0)
+    with pytest.raises(chronik.NotFoundError, match="group 'biling' does not exist"):
+        chronik_cluster.lag("biling", "orders")
+    with times_out("group 'biling' does not exist.*'billing'"):
+        chronik_cluster.wait_for_group("biling", "orders", timeout=0)
 
 
-@pytest.mark.parametrize("call", ["lag", "wait_for_group"])
-def test_a_commit_beyond_the_end_warns(chronik_cluster, call):
+def test_a_commit_beyond_the_end_is_not_a_lag_of_zero(chronik_cluster):
     chronik_cluster.produce("orders", "a")
     commit(chronik_cluster, 1)
-    getattr(chronik_cluster, call)("billing")
+    assert chronik_cluster.lag("billing") == 0
     commit(chronik_cluster, 2)
-    with warns("committed offset 2 of orders/0, which ends at 1"):
-        getattr(chronik_cluster, call)("billing")
+    with raises("committed offset 2 of orders/0, which ends at 1"):
+        chronik_cluster.lag("billing")
+    with times_out("committed offset 2 of orders/0, which ends at 1"):
+        chronik_cluster.wait_for_group("billing", timeout=0)
 
 
-def test_records_that_are_deleted_before_the_group_reads_them_warn(chronik_cluster):
+def test_records_that_are_deleted_before_the_group_reads_them_do_not_count_as_read(chronik_cluster):
     commit(chronik_cluster, 0)
     chronik_cluster.produce("orders", "old", timestamp=OLD_DATE)
     chronik_cluster.advance(1)
-    with warns("no lag in orders/0 only because records were deleted"):
-        chronik_cluster.wait_for_group("billing")
+    with times_out("no lag in orders/0 only because records were deleted"):
+        chronik_cluster.wait_for_group("billing", timeout=0)
 
 
 @pytest.mark.parametrize("call", ["restore", "reset"])
@@ -170,22 +185,22 @@ def test_moving_offsets_back_under_a_consumer_without_a_group_warns(chronik_clus
 # Faults and histories.
 
 
-def test_a_fault_that_never_fired_warns_once(chronik_cluster):
+def test_a_fault_that_never_fired_raises_once(chronik_cluster):
     with (
-        warns('never fired, because it intercepted no Produce requests to topic "ordres"'),
+        raises('never fired, because it intercepted no Produce requests to topic "ordres"'),
         chronik_cluster.intercept(api="Produce", topic="ordres", error="NOT_ENOUGH_REPLICAS") as fault,
     ):
         pass
     fault.remove()
-    with warns("no client with client_id='shop' has connected"):
+    with raises("no client with client_id='shop' has connected"):
         chronik_cluster.intercept(client_id="shop", delay=1).remove()
-    with warns("never fired"), chronik_cluster.scope() as scoped:
+    with raises("never fired"), chronik_cluster.scope() as scoped:
         scoped.unreachable()
-    with warns(r"disconnect\(\) had no effect"):
+    with raises(r"disconnect\(\) had no effect"):
         chronik_cluster.disconnect()
 
 
-def test_faults_that_fired_or_were_checked_do_not_warn(chronik_cluster):
+def test_faults_that_fired_or_were_checked_do_not_raise(chronik_cluster):
     with Connection(chronik_cluster.bootstrap_servers) as connection:
         with chronik_cluster.intercept(api="Produce", error="NOT_ENOUGH_REPLICAS"):
             connection.produce("orders", [b"a"])
@@ -199,8 +214,19 @@ def test_faults_that_fired_or_were_checked_do_not_warn(chronik_cluster):
         _ = 1 / 0
 
 
-def test_checks_of_a_history_that_verify_nothing_warn(chronik_cluster):
-    with warns("the history is empty"):
+def test_checks_of_a_history_that_verify_nothing_raise(chronik_cluster):
+    with raises("the history is empty"):
         History().check()
-    with warns("nodes is empty"):
+    with raises("nodes is empty"):
         chronik_cluster.history().wait_for_reads(1, chronik_cluster.followers("history"))
+
+
+def test_a_failed_fetch_has_no_values(chronik_cluster):
+    assert fetch_at(chronik_cluster.leader("orders"), "orders", wait_ms=0).values == []
+    with raises("missing/0 has no values, because it failed with UNKNOWN_TOPIC_OR_PARTITION"):
+        _ = fetch_at(chronik_cluster.leader("orders"), "missing").values
+
+
+def test_a_power_cut_of_files_is_rejected(tmp_path):
+    with chronik.Cluster(1, data_dir=tmp_path) as cluster, pytest.raises(chronik.ClusterStateError, match="data_dir"):
+        cluster.power_cut()

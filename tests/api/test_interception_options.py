@@ -187,9 +187,9 @@ def test_same_seed_intercepts_the_same_requests(cluster, connection):
     assert f"ListGroups requests: probability=0.5, seed={seed}" in runtime_of(cluster).interception_seeds
 
 
-@pytest.mark.filterwarnings("ignore:possible false pass")
 def test_a_new_timeline_keeps_only_active_interceptions_and_their_seeds(cluster):
-    cluster.intercept(delay=1, probability=0.5, seed=1).remove()
+    with cluster.intercept(delay=1, probability=0.5, seed=1) as ended:
+        assert ended.count == 0
     cluster.intercept(delay=1, probability=0.5, seed=2)
     runtime_of(cluster).begin_timeline()
     assert list(runtime_of(cluster).interception_seeds) == ["requests: probability=0.5, seed=2"]
@@ -205,12 +205,11 @@ def test_requests_describe_what_was_intercepted(cluster, connection):
     assert began - 0.001 <= request.time <= time.time()
 
 
-@pytest.mark.filterwarnings("ignore:possible false pass")
 def test_the_methods_of_the_cluster_are_not_intercepted(cluster):
     with cluster.intercept(drop_response=True) as seen, cluster.unreachable() as outage:
         cluster.produce("bills", b"v")
         assert [record.value for record in cluster.wait_for_records("bills")] == [b"v"]
-    assert (seen.count, outage.count) == (0, 0)
+        assert (seen.count, outage.count) == (0, 0)
 
 
 def test_the_timeline_shows_each_fault_and_its_effect_on_the_request(cluster, connection):

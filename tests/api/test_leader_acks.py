@@ -47,11 +47,11 @@ def test_a_snapshot_is_taken_after_the_commit(cluster):
 
 
 @slow("each wait gives up after five seconds")
-def test_a_wait_that_a_fault_defeats_warns(cluster):
+def test_a_wait_that_a_fault_defeats_raises(cluster):
     write_with_late_commit(cluster, {"retention.ms": 3_600_000}, lag_ms=600_000)
-    with pytest.warns(chronik.ChronikWarning, match=r"snapshot\(\) timed out .* acks=1.*\(in effect: delay of 600000"):
+    with pytest.raises(chronik.FalsePassError, match=r"snapshot\(\) timed out .* acks=1.*\(in effect: delay of 600000"):
         cluster.snapshot()
-    with pytest.warns(chronik.ChronikWarning, match=r"advance\(\) timed out .* acks=1"):
+    with pytest.raises(chronik.FalsePassError, match=r"advance\(\) timed out .* acks=1"):
         cluster.advance(7_200)
     cluster.recover()
     cluster.advance(7_200)
@@ -59,10 +59,10 @@ def test_a_wait_that_a_fault_defeats_warns(cluster):
 
 
 @slow("the wait gives up after five seconds")
-def test_advance_warns_if_a_fault_delays_retention(cluster):
+def test_advance_raises_if_a_fault_delays_retention(cluster):
     cluster.create_topic("orders", config={"retention.ms": 3_600_000})
     cluster.produce("orders", b"old")
     for follower in cluster.followers("orders"):
         cluster.delay(cluster.leader("orders"), follower, ms=600_000)
-    with pytest.warns(chronik.ChronikWarning, match=r"advance\(\) timed out waiting for retention and compaction"):
+    with pytest.raises(chronik.FalsePassError, match=r"advance\(\) timed out waiting for retention and compaction"):
         cluster.advance(7_200)

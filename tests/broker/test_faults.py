@@ -84,10 +84,16 @@ def test_power_cut_without_syncs_restarts_all_nodes(chronik_cluster_factory):
 
 
 @slow("restarts three nodes from disk several times")
-def test_power_cuts_with_on_disk_storage_lose_no_acknowledged_records(chronik_cluster_factory, tmp_path):
+def test_kills_of_all_nodes_with_on_disk_storage_lose_no_acknowledged_records(chronik_cluster_factory, tmp_path):
     cluster = chronik_cluster_factory(3, data_dir=tmp_path, transport="tcp")
     cluster.create_topic("files")
-    values = produce_during_faults(cluster, "files", lambda _: cluster.power_cut())
+
+    def kill_and_restart_all(_):
+        for action in (chronik.Node.kill, chronik.Node.restart):
+            for node in cluster.nodes:
+                action(node)
+
+    values = produce_during_faults(cluster, "files", kill_and_restart_all)
     assert_all_replicas_hold(cluster, "files", values)
 
 

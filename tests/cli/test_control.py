@@ -156,7 +156,7 @@ def test_a_scope_shows_only_new_records_and_ends_its_faults(cluster, control):
     fault = control(f"{scope}/intercept", error="NOT_LEADER_OR_FOLLOWER")
     control(f"{scope}/nodes/2/kill")
     assert [record["value"] for record in control(f"{scope}/records", topic="orders")] == ["own"]
-    assert control(f"{scope}/nodes") == [1, 2, 3]
+    assert (control(f"{scope}/nodes"), control(f"handles/{fault}/count")) == ([1, 2, 3], 0)
     control(f"{scope}/remove")
     assert (cluster.node(2).is_running, control(f"handles/{fault}/is_active")) == (True, False)
     assert control.post(f"{scope}/nodes/2/kill")[0] == 404

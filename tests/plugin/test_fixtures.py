@@ -70,7 +70,7 @@ def test_cluster_is_reused_and_reset_between_tests(inner):
             partition = kafka.TopicPartition("always-the-same-name", 0)
             consumer.commit({partition: kafka.OffsetAndMetadata(0, "", -1)})
             consumer.close()
-            chronik_cluster.intercept(api="Metadata", error="NOT_CONTROLLER")
+            assert chronik_cluster.intercept(api="Metadata", error="NOT_CONTROLLER").count == 0
 
         def test_two(chronik_cluster):
             check(chronik_cluster)
@@ -666,7 +666,7 @@ def test_second(own): assert False
 @pytest.mark.parametrize("use", ["body", *(pytest.param(use, marks=EDGE_CASE) for use in ("own", "fixture"))])
 def test_the_first_use_of_chronik_in_the_middle_of_a_test_gets_checks_and_reports(inner, use):
     inner.makepyfile("import chronik, pytest\n" + FIRST_USES[use])
-    result = inner.runpytest_subprocess("-W", "error:possible false pass")
+    result = inner.runpytest_subprocess()
     assert result.parseoutcomes()["failed"] == 1
     result.stdout.fnmatch_lines(["*- chronik topics -*", "*value=*evidence*", "*- chronik timeline -*", "file://*"])
 

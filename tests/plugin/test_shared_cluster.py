@@ -31,7 +31,6 @@ def shared(url):
 
 
 @pytest.mark.chronik(topics=["orders"])
-@pytest.mark.filterwarnings("ignore:possible false pass")
 def test_faults_take_effect_and_do_not_apply_to_the_clusters_own_methods(chronik_cluster, shared):
     # Only `chronik_cluster` subtracts the counts of the earlier tests that have used this cluster.
     appended = shared.stats()["records_appended"]

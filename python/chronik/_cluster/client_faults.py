@@ -5,8 +5,7 @@ import os
 from .. import _chronik
 from .._common import clock
 from .._common.durations import Duration, duration
-from .._common.false_passes import warn_of_false_pass
-from ..errors import InvalidValueError, NotFoundError
+from ..errors import FalsePassError, InvalidValueError, NotFoundError
 from ..interception import REQUESTS_MAX, Filters, Interception, unknown_client_message
 from ..node import Node
 from . import options
@@ -184,7 +183,7 @@ class ClientFaults(ClusterBase):
             if client_id is not None and closed == 0 and client_id not in (known := engine.client_ids()):
                 raise NotFoundError(unknown_client_message(client_id, known))
         if client_id is None and closed == 0:
-            warn_of_false_pass("disconnect() had no effect, because no client is connected; wait until one is")
+            raise FalsePassError("disconnect() had no effect, because no client is connected; wait until one is")
         return closed
 
 

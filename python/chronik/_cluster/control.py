@@ -3,9 +3,8 @@
 from typing import TypedDict, Unpack
 
 from .._common.durations import Duration, duration
-from .._common.false_passes import warn_of_false_pass
 from .._common.suggestions import did_you_mean
-from ..errors import InvalidTypeError, InvalidValueError
+from ..errors import FalsePassError, InvalidTypeError, InvalidValueError
 from ..fault import Fault
 from ..node import Node
 from . import options
@@ -169,9 +168,8 @@ class Control(ClusterBase):
 
         By then, expired group sessions have ended, timed-out transactions are aborted and have their markers, expired
         offsets are deleted, and retention and compaction have run on every replica. Frozen nodes, stalled disks and
-        partitions without a quorum are skipped. If a fault of a link or a disk delays that work by more than 5 seconds,
-        the call returns with a :class:`ChronikWarning`. Elections, request timeouts and the clocks of clients are not
-        affected. The clock never goes back.
+        partitions without a quorum are skipped. Elections, request timeouts and the clocks of clients are not affected.
+        The clock never goes back.
 
         Args:
             seconds: A number of seconds or a ``timedelta``, up to ten years.
@@ -180,6 +178,7 @@ class Control(ClusterBase):
             InvalidValueError: The duration is negative or too long.
             ClusterTimeoutError: The cluster did not finish within 30 seconds although no link or disk has a fault. The
                 clock has still advanced.
+            FalsePassError: A fault of a link or a disk has delayed that work by more than 5 seconds.
 
         Example:
             cluster.advance(timedelta(days=8))
@@ -189,17 +188,17 @@ class Control(ClusterBase):
             self._await_acknowledged_writes("advance()")
             self._runtime.advanced_ms += round(checked * 1000)
             if unfinished := engine.advance(round(checked * 1000)):
-                self._warn_of_unfinished_wait("advance()", unfinished)
+                raise self._unfinished_wait_error("advance()", unfinished)
 
     def _await_acknowledged_writes(self, call: str) -> None:
         """Makes ``call`` apply to the writes with ``acks=1`` that are not committed yet."""
         if not self._runtime.running_engine().await_acknowledged_writes():
-            self._warn_of_unfinished_wait(call, "the commit of a write with acks=1")
+            raise self._unfinished_wait_error(call, "the commit of a write with acks=1")
 
-    def _warn_of_unfinished_wait(self, call: str, step: str) -> None:
+    def _unfinished_wait_error(self, call: str, step: str) -> FalsePassError:
         faults = "; ".join(map(printable, self._runtime.faults.texts()))
         remedy = f"end the faults before the call (in effect: {faults})" if faults else "check cluster.logs()"
-        warn_of_false_pass(f"{call} timed out waiting for {step}, and continued without it; {remedy}")
+        return FalsePassError(f"{call} timed out waiting for {step}; {remedy}")
 
 
 def _validate_rate(name: str, rate: object) -> float | None:

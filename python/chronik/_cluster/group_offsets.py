@@ -2,12 +2,11 @@
 
 from typing import Final
 
-from .._common.false_passes import warn_of_false_pass
 from .._common.suggestions import did_you_mean
 from .._kafka.client.brokers import Brokers
 from .._kafka.client.coordinator import GroupState, read_group
 from .._kafka.client.progress import read_progress, read_topics
-from ..errors import InvalidValueError, NotFoundError
+from ..errors import FalsePassError, InvalidValueError, NotFoundError
 from . import misleading_results, summaries
 
 _GROUPS_SHOWN_MAX: Final = 10
@@ -20,11 +19,11 @@ def read_lag(brokers: Brokers, group: str, topic: str | None) -> int:
     if topic is not None and not progress:
         raise brokers.unknown_topic_error(topic)
     if not progress:
-        warn_of_false_pass(
-            f"lag({group!r}) is 0 because the group reads no topic that exists; its topics are "
+        raise FalsePassError(
+            f"lag({group!r}) would be 0 because the group reads no topic that exists; its topics are "
             f"{sorted(topics)}; check their names, or create them"
         )
-    misleading_results.warn_of_unread_records(brokers, state, progress)
+    misleading_results.reject_unread_records(brokers, state, progress)
     return sum(partition.lag for partition in progress.values())
 
 

@@ -15,11 +15,11 @@ from .._kafka.client.progress import read_progress, read_topics
 from .._kafka.connection.groups import describe_group
 from .._waiting.blocking import poll_intervals
 from .._waiting.event_loops import describe_blocked_loop
-from ..errors import ChronikError, ClusterTimeoutError
+from ..errors import ChronikError, ClusterTimeoutError, FalsePassError
 from . import options, summaries
 from .base import RuntimeHandle, runtime_of
 from .internal_client import WAIT_RESPONSE_SECONDS
-from .misleading_results import warn_of_unread_records
+from .misleading_results import reject_unread_records
 from .positions import Positions
 
 _REASONS_SHOWN_MAX: Final = 10
@@ -80,8 +80,8 @@ class GroupWait:
                     self._has_held = True
                     unsettled = self._unsettled(self._brokers)
             except ChronikError as error:
-                # Treated as transient, because a leader or the coordinator may be changing.
-                missing, has_response = [str(error)], False
+                # Treated as transient, because a leader or the coordinator may be changing, or the group may be new.
+                missing, has_response = [str(error)], isinstance(error, FalsePassError)
             if not missing and not unsettled:
                 return True
             now = clock.wait_time()
@@ -141,7 +141,7 @@ def create_commit_wait(connect: Connect, group: str, topic: str | None, timeout:
             if lag
         ]
         if not missing:
-            warn_of_unread_records(brokers, state, progress)
+            reject_unread_records(brokers, state, progress)
         return missing
 
     return GroupWait(connect, group, describe_lag, seconds, f"group {group!r} has not read everything")

@@ -1,4 +1,4 @@
-"""Warns of results that are correct by Kafka's rules, but would let a test pass for the wrong reason.
+"""Detects results that are correct by Kafka's rules, but would let a test pass for the wrong reason.
 
 Each check sends requests only in the rare case that it is about. A failure of those requests does not fail the call.
 """
@@ -12,7 +12,7 @@ from .._kafka.client.brokers import Brokers
 from .._kafka.client.offsets import TopicPartition, try_list_offsets
 from .._kafka.client.reader import TopicReader
 from .._kafka.protocol.messages import EARLIEST
-from ..errors import ChronikError
+from ..errors import ChronikError, FalsePassError
 from .summaries import offset_ranges
 lazy from .._kafka.client.coordinator import GroupState
 lazy from .._kafka.client.progress import Progress
@@ -24,14 +24,16 @@ RETENTION_REMEDY: Final = (
 )
 
 
-def warn_of_withheld_records(reader: TopicReader, topic: str) -> None:
-    """Warns if an open transaction hides records that are already committed."""
+def reject_withheld_records(reader: TopicReader, topic: str) -> None:
+    """Raises if an open transaction hides records that are already committed."""
+    count = 0
     with contextlib.suppress(ChronikError):
-        if count := reader.count_withheld():
-            warn_of_false_pass(
-                f"records({topic!r}) omits {format_count(count, 'committed record')} behind an open transaction; wait "
-                'until the transaction has ended, or pass isolation="read_uncommitted"'
-            )
+        count = reader.count_withheld()
+    if count:
+        raise FalsePassError(
+            f"records({topic!r}) would omit {format_count(count, 'committed record')} behind an open transaction; wait "
+            'until the transaction has ended, or pass isolation="read_uncommitted"'
+        )
 
 
 def warn_of_early_deletion(brokers: Brokers, topic: str, advanced_ms: int) -> None:
@@ -61,32 +63,31 @@ def warn_of_misspelt_topic(brokers: Brokers, topic: str, *, exists: bool) -> Non
             warn_of_false_pass(f"records({topic!r}) is empty{cause}")
 
 
-def warn_of_unread_records(brokers: Brokers, state: GroupState, progress: dict[TopicPartition, Progress]) -> None:
-    """Warns about partitions that have no lag although the group has not read their records."""
+def reject_unread_records(brokers: Brokers, state: GroupState, progress: dict[TopicPartition, Progress]) -> None:
+    """Raises if a partition has no lag although the group has not read its records."""
     group = state.group.name
     if state.group.state == "Dead" and not state.offsets:
-        warn_of_false_pass(
+        raise FalsePassError(
             f"group {group!r} does not exist, and has no lag only because there is nothing to read; check the group "
             "id, and that the records go to this cluster"
         )
-        return
     for (topic, number), (committed, end, _) in progress.items():
         if committed is not None and committed > end:
-            warn_of_false_pass(
+            raise FalsePassError(
                 f"group {group!r} has committed offset {committed} of {topic}/{number}, which ends at {end}, so it "
                 "will skip records; restart its consumers after restore() or reset(), or use scope() instead"
             )
-            return
     # A group that has committed elsewhere may have joined after the records of this partition were deleted.
     behind = {
         key: committed or 0
         for key, (committed, end, lag) in progress.items()
         if not lag and (committed or 0) < end and (committed is not None or not state.offsets)
     }
+    starts: dict[TopicPartition, int] = {}
     with contextlib.suppress(ChronikError):
         starts = try_list_offsets(brokers, behind, EARLIEST) if behind else {}
-        if deleted := sorted(key for key, start in starts.items() if start > behind[key]):
-            warn_of_false_pass(
-                f"group {group!r} has no lag in {deleted[0][0]}/{deleted[0][1]} only because records were deleted "
-                f"before it committed them; wait for the group before they are deleted; {RETENTION_REMEDY}"
-            )
+    if deleted := sorted(key for key, start in starts.items() if start > behind[key]):
+        raise FalsePassError(
+            f"group {group!r} has no lag in {deleted[0][0]}/{deleted[0][1]} only because records were deleted "
+            f"before it committed them; wait for the group before they are deleted; {RETENTION_REMEDY}"
+        )

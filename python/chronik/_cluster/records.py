@@ -299,8 +299,7 @@ class Records:
         """Reads every record that was committed before the call.
 
         Reads are linearizable, even right after a failover. However, by default an open transaction hides all later
-        records of its partition, including acknowledged writes of other producers. A :class:`ChronikWarning` reports
-        committed records that are hidden in this way.
+        records of its partition, including acknowledged writes of other producers.
 
         Alternative:
             Instead of ``node``, prefer a consumer at :attr:`Node.pinned_bootstrap_servers`. Use ``node`` to inspect a
@@ -325,6 +324,7 @@ class Records:
                 ``node`` has no replica of a requested partition. The message then names the nodes that have one.
             ClusterStateError: ``node`` is not running.
             ClusterTimeoutError: ``node`` could not confirm the read, for example because it is cut off.
+            FalsePassError: An open transaction hides committed records.
 
         Example:
             assert [record.json() for record in cluster.records("orders")] == [{"id": 1}]
@@ -340,7 +340,7 @@ class Records:
             records = reader.all_records()
             if not records:
                 misleading_results.warn_of_misspelt_topic(brokers, topic, exists=exists)
-            misleading_results.warn_of_withheld_records(reader, topic)
+            misleading_results.reject_withheld_records(reader, topic)
             if reader.deleted_count and not records and (advanced_ms := self._advanced_ms()):
                 misleading_results.warn_of_early_deletion(brokers, topic, advanced_ms)
         return selection.matching(enable_decoding(records, _decode_function(self._registry(), topic)))

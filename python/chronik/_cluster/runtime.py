@@ -1,5 +1,6 @@
 """The state of a ``chronik.Cluster``, and the interface through which the rest of the package uses it."""
 
+import contextlib
 import os
 import threading
 from collections import deque
@@ -56,7 +57,7 @@ class Runtime:
         before_stop: Called once each, just before the cluster stops.
         pid: The process that owns the cluster.
         advanced_ms: How far ``advance`` has moved the broker clock.
-        fault_checks: For each recent interception of the current timeline, a function that returns a warning if it
+        fault_checks: For each recent interception of the current timeline, a function that returns the problem if it
             never fired.
         topics_read: The topics that were read during the current timeline, and whether any read had no ``where``.
         steps: The marks and faults of the current timeline.
@@ -155,8 +156,10 @@ class Runtime:
 
     def stop_applications(self) -> None:
         """Stops the applications that are still running."""
-        for application in list(self.applications):
-            application.stop()
+        # An application that survives must not keep the others running.
+        with contextlib.ExitStack() as stack:
+            for application in reversed(self.applications):
+                stack.callback(application.stop)
 
     def release_engine(self) -> None:
         """Releases everything that belongs to the engine. Threads that still run stop in the background."""

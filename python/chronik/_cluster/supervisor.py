@@ -9,10 +9,9 @@ from typing import IO, Final
 
 from .. import _chronik
 from .._common import clock
-from .._common.false_passes import warn_of_false_pass
 from .._platform import processes
 from .._waiting.blocking import poll_intervals
-from ..errors import ClusterStateError, SystemRefusedError
+from ..errors import ClusterStateError, ClusterTimeoutError, SystemRefusedError
 from .process_members import ProcessMembers
 
 OUTPUT_BYTES_MAX: Final = 1 << 20
@@ -102,8 +101,7 @@ class Supervisor:
             if self.restarts > restarts or self.status is not None:
                 return
             if clock.monotonic() >= deadline:
-                self._warn_of_survival("kill")
-                return
+                raise self._survival_error("kill")
             clock.sleep(pause)
 
     def stop(self) -> None:
@@ -125,10 +123,10 @@ class Supervisor:
                     self._group.kill()
         self._thread.join(_EXIT_SECONDS_MAX)
         if self._thread.is_alive():
-            self._warn_of_survival("stop")
+            raise self._survival_error("stop")
 
-    def _warn_of_survival(self, call: str) -> None:
-        warn_of_false_pass(
+    def _survival_error(self, call: str) -> ClusterTimeoutError:
+        return ClusterTimeoutError(
             f"{call}() of {self.name} has not completed after {_EXIT_SECONDS_MAX:g} s; check whether process "
             f"{self.pid} is blocked in the kernel, and that the coordinators of its groups are running"
         )

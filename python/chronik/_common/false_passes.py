@@ -1,4 +1,7 @@
-"""Warns that a test may pass for the wrong reason, at the line of the user's code that called chronik."""
+"""Warns that a test may pass for the wrong reason, at the line of the user's code that called chronik.
+
+This is only for causes that a correct test can have too. The others raise ``FalsePassError``.
+"""
 
 import contextlib
 import os

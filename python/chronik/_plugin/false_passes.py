@@ -108,9 +108,8 @@ class FalsePassCheck:
 
     def warnings(self, clusters: Sequence[Cluster]) -> list[str]:
         """Returns the warnings for the test, which has passed."""
-        checks = [check for cluster in clusters for check in list(runtime_of(cluster).fault_checks)]
-        texts = [check() for check in (self._describe_shared_topics, *checks)]
-        return [*self._find(clusters, has_failed=False).values(), *filter(None, texts)]
+        shared = self._describe_shared_topics()
+        return [*self._find(clusters, has_failed=False).values(), *([shared] if shared else [])]
 
     def sections(self, clusters: Sequence[Cluster]) -> list[Section]:
         """Returns the sections of a failure report that show what clients have done in other clusters."""

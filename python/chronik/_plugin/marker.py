@@ -94,7 +94,7 @@ def _markers_by_distance(item: pytest.Item) -> list[pytest.Mark]:
 
 
 def describe_lost_options(item: pytest.Item, *, has_session_cluster: bool, session_nodes: int | None) -> list[str]:
-    """Returns a warning for each way in which options of the test's markers have no effect.
+    """Describes each way in which options of the test's markers have no effect.
 
     ``has_session_cluster`` is whether the marker's ``topics`` and ``env`` go to the session cluster.
     """

@@ -191,7 +191,7 @@ def create_missing_topics(cluster: Cluster | ExternalCluster, topics: object) ->
 
 
 def describe_differing_topics(cluster: Records, topics: object) -> list[str]:
-    """Returns a warning for each of ``topics=`` that already existed with other partitions or settings."""
+    """Describes each of ``topics=`` that already existed with other partitions or settings."""
     texts = []
     with (
         contextlib.suppress(ChronikError),

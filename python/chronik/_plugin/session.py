@@ -5,7 +5,7 @@
 
 import contextlib
 import os
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Iterable
 from typing import Any
 
 import pluggy
@@ -17,6 +17,7 @@ from .._cluster.records import scopes_of
 from .._common import clock
 from .._common.false_passes import warn_of_false_pass
 from ..cluster import Cluster
+from ..errors import FalsePassError
 from . import marker, pool
 from .defaults import with_defaults
 from .false_passes import FalsePassCheck
@@ -43,16 +44,14 @@ class CurrentTest:
         """Returns the clusters that the plugin has given to the test, which may include the session cluster."""
         return [watch.cluster for watch in self.watches]
 
-    def warn(self, *texts: str) -> None:
-        """Warns of a false pass at the definition of the test, because no frame of the test is on the stack."""
-        for text in texts:
+    def check_after_pass(self) -> None:
+        """Fails the test if a node has logged an ERROR or a fault never fired, and warns if it used another cluster."""
+        _fail_on_errors(self.watches)
+        _fail_on_false_passes(check() for each in self.clusters() for check in list(runtime_of(each).fault_checks))
+        for text in self.check.warnings(self.clusters()):
+            # No frame of the test is on the stack, so the warning points at its definition.
             path, line, _ = self.item.reportinfo()
             warn_of_false_pass(text, location=(str(path), (line or 0) + 1))
-
-    def check_after_pass(self) -> None:
-        """Fails the test if a node has logged an ERROR, and warns if it may have passed for the wrong reason."""
-        _fail_on_errors(self.watches)
-        self.warn(*self.check.warnings(self.clusters()))
 
 
 class Session:
@@ -193,12 +192,14 @@ class Session:
         test = self._test_of(request)
         uses_session = test.uses_session and "chronik_cluster" not in request.fixturenames
         nodes = None if self._watch is None else len(runtime_of(self._watch.cluster).nodes)
-        test.warn(*marker.describe_lost_options(test.item, has_session_cluster=uses_session, session_nodes=nodes))
+        _fail_on_false_passes(
+            marker.describe_lost_options(test.item, has_session_cluster=uses_session, session_nodes=nodes)
+        )
         topics = marker.combine_markers(test.item).options.get("topics")
         if uses_session and topics is not None:
             cluster = request.getfixturevalue("chronik_session_cluster")
             pool.create_missing_topics(cluster, topics)
-            test.warn(*pool.describe_differing_topics(cluster, topics))
+            _fail_on_false_passes(pool.describe_differing_topics(cluster, topics))
         with pytest.MonkeyPatch.context() as patch:
             if (templates := marker.read_variables(test.item)) is not None:
                 cluster = request.getfixturevalue("chronik_session_cluster" if uses_session else "chronik_cluster")
@@ -279,3 +280,8 @@ def _with_default_options(
 def _fail_on_errors(watches: list[ClusterWatch]) -> None:
     if errors := [error for watch in watches for error in watch.new_errors()]:
         pytest.fail("a node logged an ERROR:\n" + "\n".join(errors), pytrace=False)
+
+
+def _fail_on_false_passes(problems: Iterable[str | None]) -> None:
+    if text := "\n".join(filter(None, problems)):
+        raise FalsePassError(text)

@@ -101,7 +101,10 @@ class Timelines:
 
     def _write_snapshot(self, cluster: Cluster, stem: str, title: str) -> Path:
         path = self._directory / f"{stem}.chronik"
-        cluster.snapshot().save(path)
+        # Unlike `Cluster.snapshot`, this saves a cluster whose faults keep a write from being committed.
+        engine = runtime_of(cluster).running_engine()
+        engine.await_acknowledged_writes()
+        engine.snapshot().save(path)
         return path
 
     @cached_property

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, cast
 
 from .._common import clock
 from .._common.durations import Duration
-from ..errors import InvalidTypeError
+from ..errors import FalsePassError, InvalidTypeError
 from . import trio_calls
 from .blocking import is_met, poll_intervals, timeout_error, validate_wait_arguments
 from .predicates import RequireAwait
@@ -176,12 +176,15 @@ async def wait_for(
     seconds = validate_wait_arguments(predicate, timeout)
     deadline = clock.wait_time() + seconds
     for pause in poll_intervals():
-        with RequireAwait("pass an async function that awaits the call, because a lambda cannot"):
-            is_done = await _evaluate(predicate)
+        try:
+            with RequireAwait("pass an async function that awaits the call, because a lambda cannot"):
+                is_done, obstacle = await _evaluate(predicate), None
+        except FalsePassError as error:
+            is_done, obstacle = False, error
         if is_done:
             return
         if clock.wait_time() >= deadline:
-            raise timeout_error(predicate, seconds, message)
+            raise timeout_error(predicate, seconds, message, obstacle)
         await sleep(pause)
 
 

@@ -7,8 +7,7 @@ from types import BuiltinFunctionType, FunctionType, MethodType
 
 from .._common import clock
 from .._common.durations import Duration, duration
-from .._common.false_passes import warn_of_false_pass
-from ..errors import ClusterTimeoutError, InvalidTypeError
+from ..errors import ClusterTimeoutError, FalsePassError, InvalidTypeError
 from .event_loops import describe_blocked_loop
 from .predicates import RequireAwait
 
@@ -17,7 +16,7 @@ _PAUSE_FIRST_SECONDS = 0.0005
 _PAUSE_MAX_SECONDS = 0.02
 _USE_ASYNC_CLUSTER = "pass a synchronous function, or pass an async function to AsyncCluster.wait_for"
 # What a predicate returns by mistake, as in `lambda: future.done` or `lambda: filter(is_paid, orders)`.
-_ALWAYS_TRUE = (FunctionType, MethodType, BuiltinFunctionType, filter, map)
+_ALWAYS_TRUE = (FunctionType, MethodType, BuiltinFunctionType, Generator, AsyncGenerator, filter, map)
 
 type Condition = tuple[Callable[[], object], Duration, str]
 """The arguments of ``wait_for``: the predicate, the timeout, and a description of what is awaited."""
@@ -42,22 +41,21 @@ def validate_wait_arguments(predicate: object, timeout: Duration) -> float:
 
 
 def is_met(outcome: object, argument: str = "predicate") -> bool:
-    """Returns the truth value of a predicate's result. Generators are rejected, because they are always true."""
-    if isinstance(outcome, (Generator, AsyncGenerator)):
-        raise InvalidTypeError(
-            f"{argument} returned a generator, which is always true; return a bool, as any(...) does"
-        )
+    """Returns the truth value of a predicate's result, and rejects the results that are always true."""
     if isinstance(outcome, _ALWAYS_TRUE):
-        kind = type(outcome).__name__
-        warn_of_false_pass(
-            f"{argument} returned a {kind} object, which is always true; call or consume it, and return a bool"
+        raise InvalidTypeError(
+            f"{argument} returned a {type(outcome).__name__} object, which is always true; call or consume it, and "
+            "return a bool, as any(...) does"
         )
     return bool(outcome)
 
 
-def timeout_error(predicate: Callable[[], object], timeout: float, message: str | None = None) -> ClusterTimeoutError:
-    """Returns the error for a condition that did not become true."""
-    return ClusterTimeoutError(f"timed out after {timeout:g} s waiting for {message or _describe(predicate)}")
+def timeout_error(
+    predicate: Callable[[], object], timeout: float, message: str | None, obstacle: FalsePassError | None
+) -> ClusterTimeoutError:
+    """Returns the error for a condition that did not become true. ``obstacle`` is what its last attempt raised."""
+    cause = "" if obstacle is None else f"; {obstacle}"
+    return ClusterTimeoutError(f"timed out after {timeout:g} s waiting for {message or _describe(predicate)}{cause}")
 
 
 def _describe(predicate: Callable[[], object]) -> str:
@@ -71,7 +69,8 @@ def wait_for(predicate: Callable[[], object], timeout: Duration = 5.0, message: 
     """Polls a predicate until it returns a true value.
 
     Args:
-        predicate: A synchronous function without arguments. An exception that it raises ends the wait.
+        predicate: A synchronous function without arguments. An exception that it raises ends the wait,
+            except that a ``FalsePassError`` counts as a false result.
         timeout: How long to wait, in seconds or as a ``timedelta``.
         message: What is awaited. It completes the error message "timed out after 5 s waiting for ...".
 
@@ -86,12 +85,16 @@ def wait_for(predicate: Callable[[], object], timeout: Duration = 5.0, message: 
     seconds = validate_wait_arguments(predicate, timeout)
     deadline = clock.wait_time() + seconds
     for pause in poll_intervals():
-        with RequireAwait(_USE_ASYNC_CLUSTER):
-            is_done = is_met(_reject_awaitable(predicate()))
+        try:
+            with RequireAwait(_USE_ASYNC_CLUSTER):
+                is_done, obstacle = is_met(_reject_awaitable(predicate())), None
+        except FalsePassError as error:
+            is_done, obstacle = False, error
         if is_done:
             return
         if clock.wait_time() >= deadline:
-            raise ClusterTimeoutError(f"{timeout_error(predicate, seconds, message)}{describe_blocked_loop()}")
+            timeout_text = timeout_error(predicate, seconds, message, obstacle)
+            raise ClusterTimeoutError(f"{timeout_text}{describe_blocked_loop()}")
         clock.sleep(pause)
 
 

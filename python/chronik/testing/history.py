@@ -7,9 +7,8 @@ from typing import Any
 
 from .. import _chronik
 from .._cluster.event_log import EventLog
-from .._common.false_passes import warn_of_false_pass
 from .._common.private_files import write_private_text
-from ..errors import HistoryError
+from ..errors import FalsePassError, HistoryError
 from ..verdict import Verdict
 from ._wrapped import wrap
 from .operation import Recorder
@@ -107,7 +106,7 @@ class History(Recorder):
         result = _chronik.check_history(self._log.text().encode())
         verdict = Verdict(result.events, result.anomalies, result.report)
         if not verdict.events:
-            warn_of_false_pass(
+            raise FalsePassError(
                 "the history is empty, so check() has verified nothing; enter its with block, or send the requests "
                 "through the client that wrap() returns"
             )

@@ -11,9 +11,8 @@ from .._cluster import lifetime
 from .._common import clock
 from .._common.counts import format_count
 from .._common.durations import Duration
-from .._common.false_passes import warn_of_false_pass
 from .._waiting.blocking import Condition, wait_for
-from ..errors import ClusterTimeoutError, HistoryError, InvalidValueError
+from ..errors import ClusterTimeoutError, FalsePassError, HistoryError, InvalidValueError
 from ._readers import Reader, run_final_reads
 from ._workload import SharedState, Target, WorkloadClient
 from ._writers import IdempotentWriter, PlainWriter
@@ -213,7 +212,7 @@ class Conditions:
         """Returns the condition that each node has served more reads."""
         ids = self._node_ids if nodes is None else [_node_id(node) for node in nodes]
         if not ids:
-            warn_of_false_pass("wait_for_reads() returns immediately, because nodes is empty; pass at least one node")
+            raise FalsePassError("wait_for_reads() would wait for nothing, because nodes is empty; pass a node")
         goals = {node: self._recording.reads(node) + more for node in ids}
 
         def are_served() -> bool:

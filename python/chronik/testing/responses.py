@@ -3,8 +3,10 @@
 from collections.abc import Iterable
 from dataclasses import dataclass
 
+from .. import _chronik
 from .._kafka.protocol.batch import decode_records
 from .._kafka.protocol.messages import FieldDict
+from ..errors import FalsePassError
 from ..record import Record
 
 
@@ -114,7 +116,12 @@ class FetchResult:
 
     @property
     def values(self) -> list[bytes | None]:
-        """The values of the records."""
+        """The values of the records. Raises ``FalsePassError`` after an error, which would look like an empty log."""
+        if self.error_code:
+            raise FalsePassError(
+                f"the fetch of {self.topic}/{self.partition} has no values, because it failed with "
+                f"{_chronik.error_name(self.error_code)}; check error_code first"
+            )
         return [record.value for record in self.records]
 
 
