@@ -230,3 +230,34 @@ def test_a_failed_fetch_has_no_values(chronik_cluster):
 def test_a_power_cut_of_files_is_rejected(tmp_path):
     with chronik.Cluster(1, data_dir=tmp_path) as cluster, pytest.raises(chronik.ClusterStateError, match="data_dir"):
         cluster.power_cut()
+
+
+@pytest.mark.parametrize("security", ["SASL_PLAINTEXT", "SSL"])
+def test_a_connection_with_a_user_obeys_acls(security):
+    users = {"alice": "secret"} if security != "SSL" else None
+    with chronik.Cluster(1, topics=["orders"], security=security, users=users, acls=[]) as cluster:
+        for user, code in ((None, 0), ("alice", 29)):
+            with Connection(cluster.bootstrap_servers, user=user) as connection:
+                assert connection.produce("orders", [b"a"]).error_code == code
+
+
+def test_a_user_at_a_cluster_without_security_is_an_error(chronik_cluster):
+    with pytest.raises(chronik.InvalidValueError, match="user='alice' cannot authenticate"):
+        Connection(chronik_cluster.node(1).bootstrap_servers, user="alice")
+
+
+def test_a_rack_that_no_node_has_is_reported(pytester):
+    pytester.makepyfile(
+        """
+        import pytest
+        from chronik.testing import fetch_at
+
+        @pytest.mark.parametrize("rack", ["rack-2", "rack2"])
+        def test_read(chronik_cluster, rack):
+            chronik_cluster.produce("orders", "a")
+            fetch_at(chronik_cluster.leader("orders"), "orders", rack=rack)
+        """
+    )
+    result = pytester.runpytest_subprocess("-W", "error:possible false pass")
+    result.assert_outcomes(passed=1, failed=1)
+    assert "no node has the client.rack 'rack2'" in result.stdout.str()

@@ -191,7 +191,9 @@ def test_snapshot_file_contains_users_and_acls_but_no_plaintext_secrets(tmp_path
     assert b"alice" in content
     internal_password = runtime_of(cluster).internal_password.encode()
     assert not [secret for secret in (b"sesame", b"PRIVATE KEY", internal_password) if secret in content]
-    with chronik.Cluster.open(tmp_path / "file") as cluster:
+    with pytest.raises(chronik.InvalidValueError, match="has ACLs, which would not be enforced"):
+        chronik.Cluster.open(tmp_path / "file").start()
+    with chronik.Cluster.open(tmp_path / "file", config={"authorizer.class.name": ""}) as cluster:
         assert values(cluster.node(1), "plans") == []
     with chronik.Cluster.open(tmp_path / "file", security="SASL_PLAINTEXT", acls=[]) as cluster:
         alice = {"sasl.mechanism": "SCRAM-SHA-512", "sasl.username": "alice", "sasl.password": "sesame"}

@@ -24,7 +24,7 @@ ACL_ROW |= {"host": "*", "operation": "READ", "permission": "DENY"}
 @pytest.fixture
 def start(monkeypatch):
     """Starts clusters of one node, to which a command authenticates only with the credentials that it is given."""
-    monkeypatch.setattr(basic, "credentials_for", lambda _: None)
+    monkeypatch.setattr(basic, "credentials_for", lambda *_: None)
     with contextlib.ExitStack() as stack:
         yield lambda **options: stack.enter_context(chronik.Cluster(1, **options))
 

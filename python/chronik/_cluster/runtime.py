@@ -1,6 +1,7 @@
 """The state of a ``chronik.Cluster``, and the interface through which the rest of the package uses it."""
 
 import contextlib
+import functools
 import os
 import threading
 from collections import deque
@@ -13,6 +14,7 @@ from .. import _chronik
 from .._common import clock
 from .._kafka.client.brokers import Brokers
 from .._kafka.connection import credential_registry, limited_nodes
+from .._kafka.connection.credential_registry import Credentials
 from ..errors import ChronikError, ClusterStateError, InvalidValueError
 from . import auth, internal_client, lifetime, logs, settings
 from .fault_table import FaultTable
@@ -52,7 +54,7 @@ class Runtime:
         had_faults: Whether a fault was announced, as one also is for ``advance``, ``compact`` and similar
             calls, or an interception with ``drop_response`` was created. The pytest plugin does not reuse such a
             cluster: ``reset()`` restores neither the clock nor the links, and disconnected clients can return.
-        first_fault: The first fault of the current timeline that the test has injected, other than to prepare data.
+        first_fault: The first fault of the current timeline that the test has injected, other than to arrange it.
         applications: The applications that are running, or have run during the current timeline.
         before_stop: Called once each, just before the cluster stops.
         pid: The process that owns the cluster.
@@ -246,10 +248,10 @@ class Runtime:
         self.nodes = {id: self.nodes.get(id) or engine.node(id) for id in engine.node_ids()}
         if KAFKA_VERSION in self.options.config:
             limited_nodes.addresses.update(self._addresses())
-        internal_credentials = self._internal_credentials(engine)
-        if internal_credentials is not None:
+        if self.options.security is not None and self.internal_password:
+            credentials_of = functools.partial(self._credentials, self._credentials_of(engine, auth.INTERNAL_USER))
             for address in self._addresses():
-                credential_registry.register(address, internal_credentials)
+                credential_registry.register(address, credentials_of)
 
     def _addresses(self) -> list[str]:
         return [f"{node.host}:{port}" for node in self.nodes.values() for port in (node.port, node.pinned_port)]
@@ -265,7 +267,7 @@ class Runtime:
             yield engine
 
     def announce_fault(self, description: str, *, prepares: bool = False) -> None:
-        """Notifies the active histories. ``prepares`` marks a call with which a test may only be preparing its data."""
+        """Notifies the active histories. ``prepares`` marks a call that only arranges data, leaders or lag."""
         self.had_faults = True
         if not prepares:
             self.first_fault = self.first_fault or description
@@ -317,19 +319,21 @@ class Runtime:
         config = auth.with_internal_user(self.options.config, protocol, self.internal_password)
         return self.options._replace(config=config)
 
-    def _internal_credentials(self, engine: _chronik.Cluster) -> credential_registry.Credentials | None:
-        protocol = self.options.security
-        if protocol is None or not self.internal_password:
-            return None
+    def _credentials(self, internal: Credentials, user: str | None) -> Credentials:
+        return internal if user is None else self._credentials_of(self.running_engine(), user)
+
+    def _credentials_of(self, engine: _chronik.Cluster, user: str) -> Credentials:
+        protocol = self.options.security or ""
         by_password = protocol.startswith("SASL_")
         context = None
         if protocol.endswith("SSL"):
             try:
-                certified_key = None if by_password else engine.client_certificate(auth.INTERNAL_USER, "valid")
+                certified_key = None if by_password else engine.client_certificate(user, "valid")
                 context = auth.ssl_context(engine.trusted_certificate(), certified_key)
             except InvalidValueError:
                 # The test has configured its own certificates, so their CA is not known here.
                 context = auth.unverified_ssl_context()
-        return credential_registry.Credentials(
-            auth.INTERNAL_USER, self.internal_password if by_password else None, context
-        )
+        if not by_password:
+            return Credentials(user, None, context)
+        is_internal = user == auth.INTERNAL_USER
+        return Credentials(user, self.internal_password if is_internal else self.owner._password(user), context)  # noqa: SLF001

@@ -9,6 +9,8 @@ Clients of other clusters may have nothing to do with the test, so a warning nee
 
 import contextlib
 import functools
+import json
+import re
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
@@ -27,6 +29,7 @@ lazy from .data_report import DataReport
 lazy from .pool import Pool
 
 NAMES_SHOWN_MAX: Final = 5
+_RACK_FIELD: Final = re.compile(r'"rack":("(?:[^"\\]|\\.)+")')
 _POOL_REMEDY: Final = (
     "create the application's clients and settings again in each test, or let it outlive the tests with chronik_env "
     "and chronik_scoped_cluster"
@@ -108,8 +111,8 @@ class FalsePassCheck:
 
     def warnings(self, clusters: Sequence[Cluster]) -> list[str]:
         """Returns the warnings for the test, which has passed."""
-        shared = self._describe_shared_topics()
-        return [*self._find(clusters, has_failed=False).values(), *([shared] if shared else [])]
+        others = [self._describe_shared_topics(), *map(_describe_unknown_racks, filter(_is_usable, clusters))]
+        return [*self._find(clusters, has_failed=False).values(), *filter(None, others)]
 
     def sections(self, clusters: Sequence[Cluster]) -> list[Section]:
         """Returns the sections of a failure report that show what clients have done in other clusters."""
@@ -179,6 +182,20 @@ class FalsePassCheck:
             if text:
                 found[cluster] = text
         return found
+
+
+def _describe_unknown_racks(cluster: Cluster) -> str | None:
+    runtime = runtime_of(cluster)
+    engine = runtime.running_engine()
+    if runtime.is_shared or not engine.client_ids():
+        return None
+    racks = {node.rack for node in runtime.nodes.values()}
+    if not (unknown := set(map(json.loads, set(_RACK_FIELD.findall(engine.timeline_events() or "")))) - racks):
+        return None
+    return (
+        f"no node has the client.rack {_list_names(unknown)}, so the leaders have served that consumer; use one of "
+        f"{_list_names(racks)}, or pass racks="
+    )
 
 
 def _is_usable(cluster: Cluster) -> bool:

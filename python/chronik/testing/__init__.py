@@ -65,7 +65,8 @@ def fetch_at(
 ) -> FetchResult:
     """Sends one Fetch request to a node, whether or not it is the leader.
 
-    The request has version 11, or an older one if the cluster's ``kafka_version`` requires it.
+    The request has version 11, or an older one if the cluster's ``kafka_version`` requires it. In a secured cluster, it
+    comes from a super user; to test ACLs, use ``Connection(address, user=...)``.
 
     Alternative:
         Prefer a consumer at :attr:`Node.pinned_bootstrap_servers`. Use this function to see a response that a client

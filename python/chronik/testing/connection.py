@@ -42,6 +42,8 @@ class Connection(SocketConnection):
         timeout: The timeout for connecting and for each response, in seconds or as a ``timedelta``.
         client_id: The client ID in each request.
         source_host: The local address to connect from, for tests of per-address connection limits.
+        user: The user to authenticate as, in a cluster of this process with ``security=``. The default is a super
+            user, to which ACLs do not apply.
 
     Raises:
         AddressError: The node cannot be reached.
@@ -58,9 +60,10 @@ class Connection(SocketConnection):
         timeout: Duration = 10.0,
         client_id: str = "chronik-testing",
         source_host: str | None = None,
+        user: str | None = None,
     ) -> None:
         """Connects, and authenticates if the address belongs to a secured cluster in this process."""
-        super().__init__(address, timeout=timeout, client_id=client_id, source_host=source_host)
+        super().__init__(address, timeout=timeout, client_id=client_id, source_host=source_host, user=user)
         self._supported_versions: dict[int, tuple[int, int]] | None = None
 
     def __enter__(self) -> Connection:

@@ -35,7 +35,7 @@ class SecuredServers(Servers):
         ports = {id: dict(zip(("kafka", "raft"), free_ports(2), strict=True)) for id in ids}
         self.update(server_cluster(self._folder, lambda node: self._config(node, ports[node]["kafka"]), ports=ports))
         for id in ids:
-            credential_registry.register(self[id].address, self._credentials)
+            credential_registry.register(self[id].address, lambda _, known=self._credentials: known)
 
     def close(self) -> None:
         self.kill()

@@ -31,7 +31,15 @@ def parse_address(address: str) -> tuple[str, int]:
 class SocketConnection:
     """The base of ``chronik.testing.Connection`` and ``NegotiatedConnection``. Not thread-safe."""
 
-    def __init__(self, address: str, *, timeout: Duration, client_id: str, source_host: str | None = None) -> None:
+    def __init__(
+        self,
+        address: str,
+        *,
+        timeout: Duration,
+        client_id: str,
+        source_host: str | None = None,
+        user: str | None = None,
+    ) -> None:
         """Connects, and authenticates if the address belongs to a secured cluster in this process."""
         self.address = address
         self.client_id = client_id
@@ -47,7 +55,7 @@ class SocketConnection:
             # On macOS this fails if the node has already reset the connection, which the first request then reports.
             with contextlib.suppress(OSError):
                 self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            credentials = credentials_for(address)
+            credentials = credentials_for(address, user)
             if credentials is not None:
                 self._secure_with(credentials)
         except BaseException:

@@ -1,7 +1,10 @@
 """The credentials with which histories and ``chronik.testing.Connection`` authenticate to clusters of this process."""
 
+from collections.abc import Callable
 from typing import NamedTuple
 lazy import ssl
+
+from ...errors import InvalidValueError
 
 
 class Credentials(NamedTuple):
@@ -18,12 +21,12 @@ class Credentials(NamedTuple):
         return f"Credentials({self.user!r})"
 
 
-_by_address: dict[str, Credentials] = {}
+_by_address: dict[str, Callable[[str | None], Credentials]] = {}
 
 
-def register(address: str, credentials: Credentials) -> None:
-    """Makes new connections to the address use these credentials."""
-    _by_address[address] = credentials
+def register(address: str, credentials_of: Callable[[str | None], Credentials]) -> None:
+    """Gives new connections to the address the credentials of their user, or for None those of a super user."""
+    _by_address[address] = credentials_of
 
 
 def unregister(address: str) -> None:
@@ -31,6 +34,13 @@ def unregister(address: str) -> None:
     _by_address.pop(address, None)
 
 
-def credentials_for(address: str) -> Credentials | None:
+def credentials_for(address: str, user: str | None = None) -> Credentials | None:
     """Returns the credentials for an address, or None if none are registered."""
-    return _by_address.get(address)
+    if (credentials_of := _by_address.get(address)) is not None:
+        return credentials_of(user)
+    if user is not None:
+        raise InvalidValueError(
+            f"user={user!r} cannot authenticate at {address}; pass the address of one node of a cluster that this "
+            "process has started with security="
+        )
+    return None

@@ -55,7 +55,7 @@ impl ClusterAccess {
         };
         set_default("sasl.enabled.mechanisms", Mechanism::ALL.map(Mechanism::name).join(","));
         if options.acls.is_some() {
-            set_default("authorizer.class.name", STANDARD_AUTHORIZER.to_owned());
+            set_default(AUTHORIZER, STANDARD_AUTHORIZER.to_owned());
         }
         check_plain_is_enabled(options, config)?;
         let listeners = kafka_listeners(config).map_err(ClusterError::InvalidOption)?;
@@ -209,6 +209,7 @@ fn check_plain_is_enabled(
 
 /// A principal mapping rule that reduces a certificate's subject to its common name.
 const COMMON_NAME_RULE: &str = "RULE:^CN=([^,]+).*$/$1/,DEFAULT";
+pub(super) const AUTHORIZER: &str = "authorizer.class.name";
 const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 
 fn certificate_generation_error(error: &dyn std::fmt::Display) -> ClusterError {

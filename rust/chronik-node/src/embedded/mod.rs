@@ -243,7 +243,16 @@ impl Cluster {
         for (record, node_ports) in self.nodes.all().iter().zip(ports) {
             *record.lock_run_state() = RunState::Down(Some(node_ports));
         }
-        self.restore(snapshot)
+        self.restore(snapshot)?;
+        let has_acls = self.nodes.latest_image().is_some_and(|image| !image.acls.is_empty());
+        if has_acls && !self.context.config.contains_key(access::AUTHORIZER) {
+            return Err(ClusterError::InvalidOption(format!(
+                "the snapshot has ACLs, which would not be enforced; pass acls=[] to enforce them, or set {} to an \
+                 empty text to ignore them",
+                access::AUTHORIZER
+            )));
+        }
+        Ok(())
     }
 
     /// Stops all nodes and releases their threads, ports and files. A second call does nothing.
