@@ -354,7 +354,11 @@ def _start_early(config: pytest.Config, arguments: argparse.Namespace) -> None:
         return
     try:
         has_variables = arguments.chronik_env or config.getini("chronik_env")
-        listen = arguments.chronik_listen or config.getini("chronik_listen") or ("auto" if has_variables else "off")
+        listen = (
+            arguments.chronik_listen
+            or config.getini("chronik_listen")
+            or ("auto,auto,auto" if has_variables else "off")
+        )
     except TypeError as error:
         raise pytest.UsageError(str(error)) from None
     if listen != "off" and (session := _session(config)).listen_cluster is None:
