@@ -35,7 +35,6 @@ __all__ = [
     "encode_columns",
     "encode_records",
     "encode_request",
-    "end_offset_if_only_markers",
     "error_name",
     "first_response",
     "format_size",
@@ -245,6 +244,10 @@ class HeldRequest:
         """The node, and its number for the connection."""
 
     @property
+    def is_pinned(self) -> bool:
+        """Whether the client has connected to the node's pinned address."""
+
+    @property
     def client_port(self) -> int:
         """The client's end of the connection."""
 
@@ -277,6 +280,7 @@ class HeldRequest:
         self,
         *,
         error: tuple[int, bool, str | None, int | None] | None = None,
+        selection: tuple[Interception, list[tuple[str, int]]] | None = None,
         drops_response: bool = False,
         fetch_ends: list[tuple[str, int, int]] = ...,
     ) -> None:
@@ -591,6 +595,7 @@ def encode_records(
     records: list[tuple[int, bytes | None, bytes | None, list[tuple[str, bytes | None]]]],
     producer: tuple[int, int, int],
     compression: str,
+    is_transactional: bool = False,
 ) -> bytes:
     """Encodes one batch. Each record is a tuple of its timestamp in milliseconds, key, value and headers."""
 
@@ -612,9 +617,6 @@ def records_from_columns(
 
 def murmur2(key: bytes) -> int:
     """Returns the hash with which Kafka's Java producer chooses the partition of a key, without its sign bit."""
-
-def end_offset_if_only_markers(data: bytes) -> int | None:
-    """Returns the offset after the last complete batch if all batches are transaction markers, and otherwise None."""
 
 def encode_request(api: str, version: int, fields: dict[str, object]) -> tuple[int, bytes]:
     """Encodes a request. Returns the API key, and the part of the frame that follows the client ID."""

@@ -32,6 +32,7 @@ from .cluster_options import ClusterOptions, OpenOptions
 from .fault import Fault, note_faults
 from .interception import InterceptedRequest, Interception, waiting_for
 from .node import Node
+from .record import Record
 lazy from ._cluster.kafka_names import ApiName, ErrorName
 lazy from .testing.cluster_recording import ClusterRecording
 lazy from .testing.recording import conditions_of
@@ -432,6 +433,10 @@ class AsyncCluster(AsyncRecords):
         """As :meth:`chronik.Cluster.followers`."""
         return [AsyncNode(node) for node in await on_thread(self._blocking.followers, topic, partition)]
 
+    async def lagging_follower(self, topic: str, ms: int | timedelta = 200) -> AsyncNode:
+        """As :meth:`chronik.Cluster.lagging_follower`."""
+        return AsyncNode(await on_thread(self._blocking.lagging_follower, topic, ms))
+
     async def controller(self) -> AsyncNode:
         """As :meth:`chronik.Cluster.controller`."""
         return AsyncNode(await on_thread(self._blocking.controller))
@@ -441,6 +446,7 @@ class AsyncCluster(AsyncRecords):
         return AsyncNode(await on_thread(self._blocking.coordinator, group))
 
     create_topic = as_coroutine(Cluster.create_topic)
+    add_partitions = as_coroutine(Cluster.add_partitions)
     delete_topic = as_coroutine(Cluster.delete_topic)
 
     async def transfer_leader(self, topic: str, partition: int, node: AsyncNode | int) -> None:
@@ -458,6 +464,7 @@ class AsyncCluster(AsyncRecords):
         transactional_id: str | None = None,
         client_id: str | None = None,
         node: AsyncNode | int | None = None,
+        where: Callable[[Record], object] | None = None,
         error: ErrorName | int | None = None,
         after: bool = False,
         drop_response: bool = False,
@@ -476,6 +483,7 @@ class AsyncCluster(AsyncRecords):
             transactional_id=transactional_id,
             client_id=client_id,
             node=None if node is None else _unwrap_node(node),
+            where=where,
             error=error,
             after=after,
             drop_response=drop_response,

@@ -169,7 +169,8 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
         """Creates a cluster from a snapshot file, without starting it. The file is never modified.
 
         The cluster has the nodes, racks and settings of the saved cluster. Security options and ``kafka_version`` are
-        not saved. The default retention is disabled, and nothing ages while the file is stored.
+        not saved. If it has ACLs, pass ``acls=[]`` to enforce them. The default retention is disabled, and nothing ages
+        while the file is stored.
 
         Args:
             path: A file that ``Snapshot.save`` wrote.
@@ -230,6 +231,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
     def _start(self) -> None:
         self._nodes: dict[_chronik.NodeInfo, Node] = {}
         self._writers, self._is_entered, self._scopes.latest = {}, False, Checkpoint()
+        self._open_transactions = {}
         setting_warnings = self._runtime.start(self._initial_snapshot, owner=self)
         initial_topics.create(self._initial_topics, self.create_topic)
         schema_warnings = initial_schemas.seed(self._initial_schemas, self._registry())
@@ -483,7 +485,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
             engine.reset()
         faults.forget(self._runtime, set(Kind) - {Kind.CUT, Kind.DELAY, Kind.LOSS})
         self._rewind_scopes()
-        self._writers = {}
+        self._writers, self._open_transactions = {}, {}
         self._users = dict(self._runtime.options.users)
         initial_topics.create(self._initial_topics, self.create_topic)
         initial_schemas.seed(self._initial_schemas, self._registry())

@@ -14,6 +14,7 @@ from ._waiting.blocking import Condition, wait_for
 from .errors import ClusterTimeoutError, FalsePassError, NotFoundError
 from .fault import Fault, note_faults
 lazy from . import _chronik
+lazy from ._cluster.record_selector import RecordSelector
 lazy from ._cluster.runtime import Runtime
 lazy from ._cluster.steps import FaultSpan
 
@@ -51,6 +52,7 @@ class Filters(NamedTuple):
     transactional_id: str | None = None
     client_id: str | None = None
     node: int | None = None
+    has_predicate: bool = False
 
     def describe(self, noun: str = "requests") -> str:
         """Returns a phrase such as ``Produce requests to topic "orders" from client "shop"``."""
@@ -63,6 +65,7 @@ class Filters(NamedTuple):
             ('with transactional id "{}"', self.transactional_id),
             ('from client "{}"', self.client_id),
             ("at node {}", self.node),
+            ("with a matching record", self.has_predicate or None),
         ]
         return " ".join(template.format(value) for template, value in phrases if value is not None)
 
@@ -92,6 +95,7 @@ class Interception(Fault):
         seed: int | None = None,
         requires_client: bool = False,
         has_fired: bool = False,
+        selector: RecordSelector | None = None,
     ) -> None:
         """Created by the cluster. Without a ``span``, it only counts, so ``recover()`` does not end it."""
         part = Part(Kind.INTERCEPTION, (engine,))
@@ -99,13 +103,13 @@ class Interception(Fault):
         if span is not None:
             self._entry.span = span
             runtime.faults.add(self._entry)
-            # Lets the pytest plugin warn about a fault that never fired, even if the test does not end it.
+            # Lets the pytest plugin report a fault that never fired, even if the test does not end it.
             runtime.fault_checks.append(self._describe_unfired)
-        self._engine = engine
+        self._engine, self._selector = engine, selector
         self._filters = filters
         self._seed = seed
         self._requires_client = requires_client
-        # Whether a fault needs no warning: it has had an effect, the test has looked at its requests, or was warned.
+        # Whether a fault needs no error: it has had an effect, the test has read its requests, or it was reported.
         self._is_accounted_for = has_fired or span is None
         self._pid = os.getpid()
 
@@ -113,6 +117,7 @@ class Interception(Fault):
     def count(self) -> int:
         """How many requests it has intercepted. Those that ``skip`` or ``probability`` let pass do not count."""
         self._is_accounted_for = True
+        self._raise_predicate_error()
         return self._engine.count()
 
     @property
@@ -168,6 +173,7 @@ class Interception(Fault):
             slow.remove()
         """
         self._end()
+        self._raise_predicate_error()
         if problem := self._describe_unfired():
             raise FalsePassError(problem)
 
@@ -182,6 +188,11 @@ class Interception(Fault):
             f"a fault never fired, because it intercepted no {self._filters.describe()}; "
             f"{unknown or remedy + ', or call its wait()'}; if that is expected, check its count before it ends"
         )
+
+    def _raise_predicate_error(self) -> None:
+        if self._selector is not None and (error := self._selector.error) is not None:
+            self._selector.error, self._is_accounted_for = None, True
+            raise error
 
     def _end(self) -> None:
         # After a fork, the cluster and its interceptions belong to the parent.
@@ -221,6 +232,8 @@ class Interception(Fault):
         should_check_client = self._requires_client and kind is None and os.getpid() == self._pid and self.is_active
         note_faults(self, error)
         self._end()
+        if kind is None:
+            self._raise_predicate_error()
         problem = self._describe_unfired()
         if should_check_client and (unknown := self._describe_unknown_client()):
             raise NotFoundError(f"unreachable() had no effect: {unknown}")

@@ -20,6 +20,7 @@ class AsyncRecords(AsyncWrapper["Cluster"]):
     load = as_coroutine(Records.load)
     topics = as_coroutine(Records.topics)
     committed = as_coroutine(Records.committed)
+    commit = as_coroutine(Records.commit)
     lag = as_coroutine(Records.lag)
 
     async def produce_many[V: Data](
@@ -31,11 +32,18 @@ class AsyncRecords(AsyncWrapper["Cluster"]):
         partition: int | None = None,
         schema: SchemaLike | None = None,
         key_schema: SchemaLike | None = None,
+        transaction: Literal["open", "committed", "aborted"] | None = None,
     ) -> list[Record]:
         """As :meth:`chronik.Cluster.produce_many`."""
         return await on_thread(
             lambda: self._blocking.produce_many(
-                topic, values, key=key, partition=partition, schema=schema, key_schema=key_schema
+                topic,
+                values,
+                key=key,
+                partition=partition,
+                schema=schema,
+                key_schema=key_schema,
+                transaction=transaction,
             )
         )
 

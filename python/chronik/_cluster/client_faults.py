@@ -1,17 +1,21 @@
 """The methods of ``chronik.Cluster`` that inject faults between clients and brokers."""
 
 import os
+from collections.abc import Callable
 
 from .. import _chronik
 from .._common import clock
 from .._common.durations import Duration, duration
-from ..errors import FalsePassError, InvalidValueError, NotFoundError
+from ..errors import ClusterStateError, FalsePassError, InvalidValueError, NotFoundError
 from ..interception import REQUESTS_MAX, Filters, Interception, unknown_client_message
 from ..node import Node
+from ..record import Record
 from . import options
 from .mixin import ClusterBase
 from .options import InterceptOptions
+from .records import record_filter
 lazy from .kafka_names import ApiName, ErrorName
+lazy from .record_selector import RecordSelector
 
 DELAY_SECONDS_MAX = 600
 _REGISTRY_API = "SchemaRegistry"
@@ -32,6 +36,7 @@ class ClientFaults(ClusterBase):
         transactional_id: str | None = None,
         client_id: str | None = None,
         node: Node | int | None = None,
+        where: Callable[[Record], object] | None = None,
         error: ErrorName | int | None = None,
         after: bool = False,
         drop_response: bool = False,
@@ -63,12 +68,16 @@ class ClientFaults(ClusterBase):
             transactional_id: Only requests with this transactional id.
             client_id: Only requests from clients with this ``client.id``.
             node: Only requests to this node.
+            where: Only Produce requests with a record for which this function returns true. Only the partitions with
+                such a record get the error. The function runs on another thread, and if it raises an exception, the
+                end of the interception raises it again.
             error: The error in the response, by Kafka's name or number. The request is not served, unless ``after``.
                 For the Schema Registry, it is an error code such as 50001, or an HTTP status.
-            after: Serve the request first, so that it takes effect although the client receives ``error``.
+            after: Serve the request first, and apply ``delay`` and ``error`` to its response. A write is then stored
+                although the client is still waiting or receives an error.
             drop_response: Serve the request, then close the connection without a response.
-            delay: How long each request waits first, in seconds or as a ``timedelta``; at most 600 seconds. Later
-                requests on the same connection wait behind it. The wait ends when the interception is removed.
+            delay: The latency to add to each request, in seconds or as a ``timedelta``; at most 600 seconds. The
+                requests of a connection stay in order. The wait ends when the interception is removed.
             skip: How many matching requests pass unaffected first.
             probability: The chance, from 0 to 1, that a matching request is intercepted.
             seed: Repeats the decisions of ``probability``. The default is a random seed, which is shown in the report
@@ -88,6 +97,13 @@ class ClientFaults(ClusterBase):
             assert lost.count == 1
         """
         engine = self._runtime.running_engine()
+        if where is not None:
+            api = "Produce" if api is None else api
+            if str(api).lower() not in ("produce", "0"):
+                raise InvalidValueError(f"where= selects the records of Produce requests, not of {api}; omit api=")
+            if self._runtime.is_shared:
+                raise ClusterStateError("where= needs the brokers in this process; use chronik_cluster, or -n 0")
+        matching = None if where is None else record_filter(where, self._runtime.registry())
         checked = InterceptOptions(
             api=None if api is None else options.name_or_number("api", api),
             topic=_optional_text("topic", topic),
@@ -96,6 +112,7 @@ class ClientFaults(ClusterBase):
             transactional_id=_optional_text("transactional_id", transactional_id),
             client_id=_optional_text("client_id", client_id),
             node=None if node is None else self._node_id("node", node),
+            needs_selection=where is not None,
             skip=options.integer("skip", skip, 0, REQUESTS_MAX),
             probability=None if probability is None else options.number("probability", probability, 0, 1),
             seed=_choose_seed(seed, probability),
@@ -110,7 +127,10 @@ class ClientFaults(ClusterBase):
         # The broker measures the duration from its own start. Added to a later time, it would end in the future.
         began_ns = clock.monotonic_ns()
         handle = engine.intercept(checked)
-        filters = Filters(handle.api(), topic, partition, group, transactional_id, client_id, checked.node)
+        selector = None if matching is None else RecordSelector(self._runtime, handle, checked, matching)
+        filters = Filters(
+            handle.api(), topic, partition, group, transactional_id, client_id, checked.node, where is not None
+        )
         seed_line = None
         if checked.seed is not None:
             seed_line = f"{filters.describe()}: probability={probability}, seed={checked.seed}"
@@ -121,7 +141,7 @@ class ClientFaults(ClusterBase):
         self._runtime.first_fault = self._runtime.first_fault or fault
         steps = self._runtime.steps
         span = None if fault is None else steps.begin_span(fault, seed_line, handle.used_up_after_us, began_ns)
-        return Interception(self._runtime, handle, filters, span=span, seed=checked.seed)
+        return Interception(self._runtime, handle, filters, span=span, seed=checked.seed, selector=selector)
 
     def unreachable(self, client_id: str | None = None) -> Interception:
         """Makes the cluster unreachable for one client, or for all.
@@ -206,7 +226,7 @@ def _describe_clients(client_id: str | None) -> str:
 
 def _describe_fault(checked: InterceptOptions, filters: Filters) -> str | None:
     """Describes an interception for the timeline. Returns None if it only counts requests and injects no fault."""
-    effects = [f"{checked.delay_ms} ms delay"] if checked.delay_ms else []
+    effects = [f"{checked.delay_ms} ms delay{' of the response' if checked.after else ''}"] if checked.delay_ms else []
     if checked.error is not None:
         is_kafka_code = filters.api != _REGISTRY_API and checked.error.lstrip("+-").isdigit()
         name = _chronik.error_name(int(checked.error)) if is_kafka_code else checked.error.upper()

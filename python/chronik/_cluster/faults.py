@@ -16,7 +16,7 @@ def inject(runtime: Runtime, text: str, kind: Kind, settings: dict[tuple[Any, ..
     """Gives settings to parts of one kind, by their keys. A fault that the engine rejects leaves no trace."""
     runtime.running_engine()
     entry = Entry(text, {Part(kind, key): setting for key, setting in settings.items()})
-    runtime.announce_fault(text)
+    runtime.announce_fault(text, prepares=_is_lag(entry))
     runtime.faults.add(entry)
     try:
         _synchronize(runtime, kind, list(entry.settings))
@@ -68,6 +68,11 @@ def readmit(runtime: Runtime, node: int) -> None:
         warnings.warn(lost_partitions, ChronikWarning, stacklevel=3)
 
 
+def _is_lag(entry: Entry) -> bool:
+    """Whether a fault only slows replicas down, as a test of follower reads arranges."""
+    return entry.last_kind in (Kind.DISK, Kind.BANDWIDTH, Kind.DELAY) and "stalled" not in entry.settings.values()
+
+
 def _end_kind(runtime: Runtime, kind: Kind, selects: Callable[[Entry, Part], bool]) -> None:
     released = runtime.faults.release(lambda entry, part: part.kind == kind and selects(entry, part))
     deferred = {part for part in list(runtime.faults.deferred) if part.kind == kind}
@@ -76,7 +81,7 @@ def _end_kind(runtime: Runtime, kind: Kind, selects: Callable[[Entry, Part], boo
         return
     if kind != Kind.INTERCEPTION:
         for text in dict.fromkeys(entry.text for entry, _, _ in released if entry.has_span):
-            runtime.announce_fault(f"end of the {text}")
+            runtime.announce_fault(f"end of the {text}", prepares=True)
     if runtime.faults.blocks(kind, runtime.nodes):
         # The call that ends the last fault in the way completes this.
         runtime.faults.deferred.update(parts)

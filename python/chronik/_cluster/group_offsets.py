@@ -1,15 +1,31 @@
-"""Reads the committed offsets and the lag of a consumer group."""
+"""Reads and sets the committed offsets of a consumer group, and reads its lag."""
 
+from collections.abc import Mapping
 from typing import Final
 
 from .._common.suggestions import did_you_mean
-from .._kafka.client.brokers import Brokers
-from .._kafka.client.coordinator import GroupState, read_group
+from .._kafka.client.brokers import Brokers, require_partitions
+from .._kafka.client.coordinator import GroupState, commit, read_group
 from .._kafka.client.progress import read_progress, read_topics
-from ..errors import FalsePassError, InvalidValueError, NotFoundError
-from . import misleading_results, summaries
+from ..errors import ClusterStateError, FalsePassError, InvalidTypeError, InvalidValueError, NotFoundError
+from . import misleading_results, options, summaries
 
 _GROUPS_SHOWN_MAX: Final = 10
+_PARTITION_MAX: Final = 2**31 - 1
+_OFFSET_MAX: Final = 2**63 - 1
+
+
+def write_offsets(brokers: Brokers, group: str, offsets: Mapping[tuple[str, int], int]) -> None:
+    """Implements ``Cluster.commit``."""
+    if not (isinstance(offsets, Mapping) and offsets and all(type(key) is tuple and len(key) == 2 for key in offsets)):
+        raise InvalidTypeError(f"offsets={offsets!r} names no partitions; expected a dict such as {{('orders', 0): 2}}")
+    counts = {topic: len(brokers.partitions(options.text("a topic", topic))) for topic in {key[0] for key in offsets}}
+    for (topic, partition), offset in offsets.items():
+        require_partitions(topic, [options.integer("a partition", partition, 0, _PARTITION_MAX)], counts[topic])
+        options.integer("an offset", offset, 0, _OFFSET_MAX)
+    if (found := read_group(brokers, group).group).members:
+        raise ClusterStateError(f"group {group!r} has members, which would overwrite its offsets; close them first")
+    commit(brokers, found, dict(offsets))
 
 
 def read_lag(brokers: Brokers, group: str, topic: str | None) -> int:

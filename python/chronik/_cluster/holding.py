@@ -23,10 +23,11 @@ class HolderThread:
         after_serving: Sequence[str],
         on_request: Callable[[_chronik.HeldRequest], None],
         on_idle: Callable[[], None] = lambda: None,
+        is_needed: Callable[[], bool] = lambda: True,
     ) -> None:
-        """Holds the requests of these APIs from now on."""
+        """Holds the requests of these APIs from now on, until :meth:`close` or until ``is_needed`` is false."""
         self._holder = engine.hold_requests(list(before_serving), list(after_serving))
-        self._on_request, self._on_idle = on_request, on_idle
+        self._on_request, self._on_idle, self._is_needed = on_request, on_idle, is_needed
         self._is_closed = False
         self._thread = threading.Thread(target=self._run, name="chronik-holder", daemon=True)
         self._thread.start()
@@ -41,7 +42,7 @@ class HolderThread:
         # A greenlet must not wait in the extension, which would block all other greenlets.
         is_green = clock.active_greenlet_library("thread") is not None
         try:
-            while not self._is_closed:
+            while not self._is_closed and self._is_needed():
                 if (request := self._holder.next(0 if is_green else _POLL_MS)) is not None:
                     self._on_request(request)
                 elif is_green:

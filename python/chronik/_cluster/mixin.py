@@ -1,6 +1,7 @@
 """What the modules that ``chronik.Cluster`` is built from may use of it."""
 
 from contextlib import AbstractContextManager
+from datetime import timedelta
 from typing import TYPE_CHECKING, Any
 
 from ..fault import Fault
@@ -28,6 +29,9 @@ class ClusterBase(RuntimeHandle):
 
         def heal(self) -> None:
             """Ends all faults of nodes and links."""
+
+        def delay(self, a: Node | int, b: Node | int, ms: int | timedelta) -> Fault:
+            """Adds latency between two nodes."""
 
         def node(self, id: int) -> Node:
             """Returns the node with this ID."""

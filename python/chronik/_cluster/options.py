@@ -74,6 +74,7 @@ class InterceptOptions(NamedTuple):
     transactional_id: str | None
     client_id: str | None
     node: int | None
+    needs_selection: bool
     skip: int
     probability: float | None
     seed: int | None

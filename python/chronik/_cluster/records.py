@@ -3,7 +3,7 @@
 import contextlib
 import functools
 import os
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final, Literal, Self
@@ -27,13 +27,14 @@ from .record_waits import RecordWait, Selection
 from .scope import Scopes, open_scope
 from .serialization import Data, Headers
 lazy from .._formats.records import InputOptions
+lazy from .._kafka.client.transaction_writer import TransactionWriter
 lazy from .._schemas.decoding import Decoder
 lazy from .._schemas.encoding import EncodedColumn
 lazy from .._schemas.registry import Registry
 
 # Lazy, because that module builds on this one, and imports asyncio.
 lazy from ..aio import AsyncCluster, wrap_cluster
-lazy from .group_offsets import read_existing_group, read_lag
+lazy from .group_offsets import read_existing_group, read_lag, write_offsets
 lazy from .loading import read_file
 
 _ISOLATION_LEVELS: Final = {"read_committed": READ_COMMITTED, "read_uncommitted": READ_UNCOMMITTED}
@@ -164,6 +165,7 @@ class Records:
         partition: int | None = None,
         schema: SchemaLike | None = None,
         key_schema: SchemaLike | None = None,
+        transaction: Literal["open", "committed", "aborted"] | None = None,
     ) -> list[Record]:
         """Writes many records in batches, and returns after all are committed.
 
@@ -176,6 +178,9 @@ class Records:
             partition: The partition to write to, regardless of the keys.
             schema: The schema of the values, as in :meth:`produce`.
             key_schema: The schema of the keys.
+            transaction: Writes the records in a transaction, and leaves it in this state. The next such call for the
+                topic continues an open transaction, and can end it without values. Otherwise it times out after 15
+                minutes.
 
         Returns:
             The records, in the order of ``values``.
@@ -190,6 +195,8 @@ class Records:
             assert len(cluster.produce_many("orders", orders, key=lambda order: order["customer"])) == 2
         """
         options.text("topic", topic)
+        if transaction is not None:
+            options.choice("transaction", transaction, ("open", "committed", "aborted"))
         items, partition = serialization.to_list("values", values), _validate_partition(partition)
         own_keys, own_values, headers = serialization.split_records(items)
         encoded = self._serialize(schema, f"{topic}-value", "values[{}]", own_values)
@@ -201,7 +208,7 @@ class Records:
         elif own_keys:
             keys = self._serialize(key_schema, f"{topic}-key", "values[{}].key", own_keys)()
         framed = encoded()
-        with self._writer(topic) as writer:
+        with self._writer(topic) if transaction is None else self._transaction(topic, transaction, items) as writer:
             now_ms = self._broker_time_ms()
             if keys and any(headers):
                 rows = enumerate(zip(keys, framed, headers, strict=True))
@@ -450,11 +457,29 @@ class Records:
         with self._open_client() as brokers:
             return dict(sorted(read_existing_group(brokers, group).offsets.items()))
 
+    def commit(self, group: str, offsets: Mapping[tuple[str, int], int]) -> None:
+        """Sets the committed offsets of a consumer group that has no members, and creates the group if necessary.
+
+        Args:
+            group: The group id.
+            offsets: The offset of the next record to read, by topic and partition, as :meth:`committed` returns it.
+
+        Raises:
+            ClusterStateError: The group has members, which would overwrite the offsets.
+            NotFoundError: A topic or a partition does not exist.
+
+        Example:
+            cluster.commit("billing", {("orders", 0): 2})
+        """
+        options.text("group", group)
+        with self._open_client() as brokers:
+            write_offsets(brokers, group, offsets)
+
     def lag(self, group: str, topic: str | None = None) -> int:
         """Returns how far a consumer group is behind: the end offsets minus the committed offsets.
 
-        A partition without a commit counts from its log start. A partition in which only transaction markers remain
-        has no lag, so the result is 0 when :meth:`wait_for_group` returns.
+        A partition without a commit counts from its log start. A partition in which only transaction markers and
+        aborted records remain has no lag, so the result is 0 when :meth:`wait_for_group` returns.
 
         Args:
             group: The group id.
@@ -480,6 +505,10 @@ class Records:
     @functools.cached_property
     def _scopes(self) -> Scopes:
         return Scopes()
+
+    @functools.cached_property
+    def _open_transactions(self) -> dict[str, TransactionWriter]:
+        return {}
 
     def _take_checkpoint(self) -> Checkpoint:
         with self._open_client() as brokers:
@@ -533,6 +562,23 @@ class Records:
             self._writers.clear()
         self._writers[key] = writer
 
+    @contextlib.contextmanager
+    def _transaction(self, topic: str, state: str, values: list[Any]) -> Iterator[TopicWriter]:
+        """Yields the writer of the topic's open transaction or of a new one, and leaves the transaction in a state."""
+        with self._open_client() as brokers:
+            if (writer := self._open_transactions.pop(topic, None)) is not None:
+                writer.resume(brokers)
+            elif values:
+                self._before_first_write(brokers, topic)
+                writer = TransactionWriter(brokers, topic)
+            else:
+                raise InvalidValueError(f"values is empty, and topic {topic!r} has no open transaction; pass values")
+            yield writer
+            if state == "open":
+                self._open_transactions[topic] = writer
+            else:
+                writer.end(commits=state == "committed")
+
     def _before_first_write(self, brokers: Brokers, topic: str) -> None:
         """Called before a write that may auto-create the topic."""
 
@@ -548,13 +594,31 @@ def select_records(
     """Validates the arguments that ``records`` and ``wait_for_records`` share."""
     options.text("topic", topic)
     level = _ISOLATION_LEVELS[options.choice("isolation", isolation, tuple(_ISOLATION_LEVELS))]
-    if where is not None and not callable(where):
-        raise InvalidTypeError(f"where={where!r} is not callable; expected a function that takes a Record")
+    _validate_predicate(where)
     if isinstance(cluster, RuntimeHandle):
         read = runtime_of(cluster).topics_read
         read[topic] = read.get(topic) or where is None
     id = None if node is None else cluster._replica_id(node)  # noqa: SLF001
     return Selection(topic, _validate_partition(partition), where, id, level)
+
+
+def record_filter(
+    where: Callable[[Record], object], registry: Registry | None
+) -> Callable[[list[Record]], list[Record]]:
+    """Returns a function that applies ``where`` to the records of one batch."""
+    _validate_predicate(where)
+
+    def matching(records: list[Record]) -> list[Record]:
+        topic = records[0].topic if records else ""
+        selection = Selection(topic, None, where, None, READ_UNCOMMITTED)
+        return selection.matching(enable_decoding(records, _decode_function(registry, topic)))
+
+    return matching
+
+
+def _validate_predicate(where: object) -> None:
+    if where is not None and not callable(where):
+        raise InvalidTypeError(f"where={where!r} is not callable; expected a function that takes a Record")
 
 
 def create_record_wait(cluster: Records, selection: Selection, count: int, timeout: Duration) -> RecordWait:

@@ -1,13 +1,17 @@
-"""The methods of ``chronik.Cluster`` that create and delete topics, and find and move leaders."""
+"""The methods of ``chronik.Cluster`` that create, extend and delete topics, and find and move leaders."""
 
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
+from datetime import timedelta
 
 from .._common.suggestions import did_you_mean
-from ..errors import NotFoundError
+from .._kafka.exceptions import raise_for_error
+from .._waiting.blocking import wait_for
+from ..errors import ClusterStateError, NotFoundError
 from ..node import Node
 from . import options
 from .initial_topics import PARTITIONS_MAX, REPLICATION_FACTOR_MAX
+from .internal_client import CALL_SECONDS
 from .mixin import ClusterBase
 
 
@@ -44,6 +48,32 @@ class TopicAdmin(ClusterBase):
         engine.create_topic(
             options.text("name", name), partitions, replication_factor, options.config("config", config)
         )
+
+    def add_partitions(self, topic: str, count: int = 1) -> None:
+        """Adds partitions to a topic, and waits until they have leaders.
+
+        Clients notice them at their next metadata refresh, which most make every five minutes by default.
+
+        Args:
+            topic: The topic name.
+            count: How many partitions to add.
+
+        Raises:
+            NotFoundError: The topic does not exist.
+            KafkaError: The cluster rejected the number of partitions.
+
+        Example:
+            cluster.add_partitions("orders", 2)
+        """
+        options.integer("count", count, 1, PARTITIONS_MAX)
+        with closing(self._runtime.connect(CALL_SECONDS)) as brokers:
+            total = len(brokers.partitions(options.text("topic", topic))) + count
+            (result,) = brokers.request_controller("CreatePartitions", topics=[{"name": topic, "count": total}])[
+                "results"
+            ]
+        raise_for_error(result["error_code"], f"adding partitions to topic {topic!r}", result["error_message"])
+        engine = self._runtime.running_engine()
+        wait_for(lambda: len(engine.known_leaders(topic) or ()) >= total, CALL_SECONDS, "the new partitions' leaders")
 
     def delete_topic(self, name: str) -> None:
         """Deletes a topic and its records.
@@ -104,6 +134,45 @@ class TopicAdmin(ClusterBase):
             ids = self._runtime.running_engine().followers(options.text("topic", topic), _validate_partition(partition))
         return [self._node(id) for id in ids]
 
+    def lagging_follower(self, topic: str, ms: int | timedelta = 200) -> Node:
+        """Makes one node a follower of all partitions of a topic, and delays its links to their leaders.
+
+        The node receives each record later than the other replicas, which acknowledge it without the node. The delays
+        last until the end of the scope or :meth:`recover`.
+
+        Args:
+            topic: The topic name.
+            ms: The delay of each message, as in :meth:`delay`.
+
+        Returns:
+            The follower.
+
+        Raises:
+            NotFoundError: The topic does not exist.
+            ClusterStateError: A partition has fewer than three replicas, or no node has a replica of each.
+
+        Example:
+            follower = cluster.lagging_follower("prices")
+            consumer = KafkaConsumer("prices", bootstrap_servers=follower.pinned_bootstrap_servers)
+        """
+        with closing(self._runtime.connect(CALL_SECONDS)) as brokers:
+            partitions = brokers.partitions(options.text("topic", topic))
+        replicas = {number: set(partition["replica_nodes"]) for number, partition in partitions.items()}
+        if not (candidates := set.intersection(*replicas.values())) or min(map(len, replicas.values())) < 3:
+            raise ClusterStateError(
+                f"topic {topic!r} cannot have a lagging follower, which needs three replicas of each partition and a "
+                "node that holds all partitions; create the topic with a replica on each of at least three nodes"
+            )
+        leaders, controller = {number: self.leader(topic, number).id for number in replicas}, self.controller().id
+        # A delayed controller would slow down the whole cluster.
+        follower = min(candidates, key=lambda node: (node == controller, list(leaders.values()).count(node), node))
+        for number in [number for number, leader in leaders.items() if leader == follower]:
+            leaders[number] = min(replicas[number] - {follower})
+            self.transfer_leader(topic, number, leaders[number])
+        for leader in sorted(set(leaders.values())):
+            self.delay(leader, follower, ms)
+        return self._node(follower)
+
     def controller(self) -> Node:
         """Finds the controller, which leads the metadata quorum. If an election is in progress, waits for its result.
 
@@ -138,7 +207,7 @@ class TopicAdmin(ClusterBase):
         """
         to = self._node_id("node", node)
         with (
-            self._runtime.inject_fault(f"transfer of {topic}/{partition} to node {to}", to) as engine,
+            self._runtime.inject_fault(f"transfer of {topic}/{partition} to node {to}", to, prepares=True) as engine,
             self._suggesting_topic(topic),
         ):
             engine.transfer_leader(options.text("topic", topic), _validate_partition(partition), to)

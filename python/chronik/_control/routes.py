@@ -1,7 +1,7 @@
 """The table of the methods that the control API offers. The manual's reference is generated from it.
 
 A row names a method or a property of a public class; its arguments and its description come from that member. No row
-may take a path or a function, or start a process.
+may take a path or code, or start a process.
 """
 
 import inspect
@@ -16,8 +16,6 @@ from ..node import Node
 
 HANDLE: Final = "handle"
 """The result of a route whose return value stays in the server. Removing the handle ends its ``with`` block."""
-# JSON cannot represent a function.
-_OMITTED_ARGUMENTS: Final = ("where",)
 
 
 class Route(NamedTuple):
@@ -51,7 +49,7 @@ class Route(NamedTuple):
     def parameters(self) -> dict[str, inspect.Parameter]:
         """Returns the parameters that a request can pass, by name."""
         parameters = list(inspect.signature(self.definition()).parameters.values())[1:]
-        return {parameter.name: parameter for parameter in parameters if parameter.name not in _OMITTED_ARGUMENTS}
+        return {parameter.name: parameter for parameter in parameters}
 
 
 ROUTES: Final = {
@@ -68,9 +66,11 @@ ROUTES: Final = {
     "Topics": (
         Route(Cluster, "topics", "names"),
         Route(Cluster, "create_topic"),
+        Route(Cluster, "add_partitions"),
         Route(Cluster, "delete_topic"),
         Route(Cluster, "leader", "node id"),
         Route(Cluster, "followers", "node ids"),
+        Route(Cluster, "lagging_follower", "node id"),
         Route(Cluster, "transfer_leader"),
         Route(Cluster, "compact"),
     ),
@@ -85,6 +85,7 @@ ROUTES: Final = {
         Route(Cluster, "wait_for_members"),
         Route(Cluster, "wait_for_group"),
         Route(Cluster, "committed", "offsets by topic and partition"),
+        Route(Cluster, "commit"),
         Route(Cluster, "lag", "number"),
         Route(Cluster, "coordinator", "node id"),
         Route(Cluster, "rebalance"),

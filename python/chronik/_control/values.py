@@ -4,11 +4,11 @@ import base64
 import dataclasses
 import inspect
 import reprlib
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any, Final
 
 from .._cluster import options
-from .._cluster.serialization import to_headers, to_list
+from .._cluster.serialization import all_to_bytes, to_headers, to_list
 from .._common.suggestions import did_you_mean
 from .._formats import record_json
 from .._formats.times import parse_timestamp
@@ -87,11 +87,37 @@ def _convert(parameter: inspect.Parameter, value: Any, handles: Handles) -> obje
         return parse_timestamp(value)
     if name == "snapshot":
         return handles.get(value)
+    if name == "where" and value is not None:
+        return _to_predicate(value)
+    if name == "offsets":
+        return _to_offsets(value)
     if name == "acls" and isinstance(value, list):
         return [_to_acl(entry) for entry in value]
     if name == "headers" and isinstance(value, list):
         return [_to_header(entry) for entry in value]
     return value
+
+
+def _to_predicate(fields: object) -> Callable[[Record], bool]:
+    """JSON cannot represent a function, so a request gives the key or the value that a record must have."""
+    if not (isinstance(fields, dict) and fields):
+        raise InvalidTypeError(
+            f'where={reprlib.repr(fields)} is invalid; expected an object such as {{"key": "alice"}}'
+        )
+    for name in ("key", "value"):
+        _decode_base64(fields, name)
+    _reject_unknown("where", fields, ["key", "value"])
+    expected = {name: all_to_bytes(name, [_keep_numbers(name, data)])[0] for name, data in fields.items()}
+    return lambda record: all(getattr(record, name) == data for name, data in expected.items())
+
+
+def _to_offsets(topics: Any) -> dict[tuple[str, int], int]:
+    """Accepts offsets in the form that results have."""
+    try:
+        return {(topic, int(number)): offset for topic, each in topics.items() for number, offset in each.items()}
+    except AttributeError, ValueError:
+        example = '{"orders": {"0": 2}}'
+        raise InvalidTypeError(f"offsets={reprlib.repr(topics)} is invalid; expected one such as {example}") from None
 
 
 def _decode_base64(fields: dict[str, Any], name: str) -> None:

@@ -25,7 +25,7 @@ FETCH_BYTES = 8 << 20
 FETCH_PARTITION_BYTES = 1 << 20
 # How often a read continues after it has reached the end that a Fetch reported, before it looks up the latest offset.
 END_FETCHES_MAX = 3
-# The fetch size for checking whether only transaction markers remain. More than 800 markers fit.
+# The fetch size for checking whether only markers and aborted records remain. More than 800 markers fit.
 MARKER_FETCH_BYTES = 64 << 10
 # How often a wait for an in-process response pauses so that signal handlers can run. The second value applies under
 # gevent or eventlet, where other greenlets must run too.

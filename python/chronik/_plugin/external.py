@@ -117,6 +117,7 @@ class ExternalCluster(Records):
         """Deletes a topic."""
         self._topics_to_delete.discard(name)
         self._writers.clear()
+        self._open_transactions.pop(name, None)
         with Connection(self.controller().bootstrap_servers) as connection:
             connection.delete_topic(name)
 

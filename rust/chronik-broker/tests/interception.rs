@@ -351,3 +351,15 @@ fn every_api_can_be_rejected_in_every_version() {
     rejected_keys.sort_unstable();
     assert_eq!(rejected_keys, advertised, "every advertised key is covered once");
 }
+
+#[test]
+fn delays_of_pipelined_writes_overlap() {
+    let (mut cluster, options) = cluster_with_two_topics();
+    let (leader, began_ms) = (leader(&cluster, "orders"), cluster.now_ms());
+    add_interception(&options, InterceptionRule { delay_ms: 500, ..rule_for_api(ApiKey::Produce) });
+    let codes = pipeline(&mut cluster, &new_connection(false), leader, ("orders", 1), 0..5);
+    let elapsed_ms = cluster.now_ms() - began_ms;
+    assert_eq!(codes, [ErrorCode::NONE; 5]);
+    assert!((500..1_000).contains(&elapsed_ms), "{elapsed_ms} ms");
+    assert_eq!(stored_values(&mut cluster, "orders"), ["0", "1", "2", "3", "4"]);
+}

@@ -36,10 +36,12 @@ pub(crate) fn murmur2(key: &[u8]) -> u32 {
 /// Encodes the records as one batch with the named compression codec. `producer` is the producer ID, the
 /// producer epoch and the base sequence.
 #[pyfunction]
+#[pyo3(signature = (records, producer, compression, is_transactional=false))]
 pub(crate) fn encode_records(
     records: Vec<NewRecord>,
     producer: (i64, i16, i32),
     compression: &str,
+    is_transactional: bool,
 ) -> Result<Bytes, BindingError> {
     let codec = match compression {
         "none" => Some(Compression::None),
@@ -52,6 +54,9 @@ pub(crate) fn encode_records(
     })?;
     let (id, epoch, base_sequence) = producer;
     let mut batch = BatchBuilder::new().producer(id, epoch, base_sequence).compression(codec);
+    if is_transactional {
+        batch = batch.transactional();
+    }
     for (timestamp_ms, key, value, headers) in &records {
         let headers: Vec<_> = headers.iter().map(|(name, value)| (name.as_str(), value.as_deref())).collect();
         batch.push(*timestamp_ms, key.as_deref(), value.as_deref(), &headers);
@@ -114,22 +119,6 @@ pub(crate) fn decode_records<'py>(
         decode_batch_into(&batch?, &factory, &records)?;
     }
     Ok(records)
-}
-
-/// Returns the offset after the last complete batch if all batches are control batches (transaction markers).
-///
-/// Returns `None` if there is no complete batch, or if a batch contains data records or is invalid.
-#[pyfunction]
-pub(crate) fn end_offset_if_only_markers(data: Bytes) -> Option<i64> {
-    let mut end = None;
-    for batch in complete_batches(data) {
-        let header = *batch.ok()?.header();
-        if !header.attributes.is_control() {
-            return None;
-        }
-        end = Some(header.base_offset.0 + i64::from(header.last_offset_delta) + 1);
-    }
-    end
 }
 
 fn complete_batches(data: Bytes) -> impl Iterator<Item = Result<BatchView, BatchError>> {

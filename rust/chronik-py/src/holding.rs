@@ -11,6 +11,10 @@ use pyo3::prelude::*;
 
 use crate::error::BindingError;
 use crate::gil::OwnerProcess;
+use crate::interception::Interception;
+
+/// Topic names, each with a partition number.
+type Partitions = Vec<(String, i32)>;
 
 /// A value that can be taken once. The child of a fork leaks it, because dropping it would wake a shard that does not
 /// exist there.
@@ -75,6 +79,8 @@ pub(crate) struct HeldRequest {
     #[pyo3(get)]
     connection: (i32, u64),
     #[pyo3(get)]
+    is_pinned: bool,
+    #[pyo3(get)]
     client_port: u16,
     #[pyo3(get)]
     client_id: String,
@@ -99,6 +105,7 @@ impl HeldRequest {
         HeldRequest {
             id: exchange.id,
             connection: (exchange.node.0, exchange.connection),
+            is_pinned: exchange.is_pinned,
             client_port: exchange.client_port,
             client_id: exchange.client_id.clone().unwrap_or_default(),
             api: exchange.api.name(),
@@ -131,10 +138,11 @@ impl HeldRequest {
     }
 
     /// Lets the request continue. `error` is a code, whether the request is served first, a topic and a partition.
-    #[pyo3(signature = (*, error=None, drops_response=false, fetch_ends=Vec::new()))]
+    #[pyo3(signature = (*, error=None, selection=None, drops_response=false, fetch_ends=Vec::new()))]
     fn release(
         &self,
         error: Option<(i16, bool, Option<String>, Option<i32>)>,
+        selection: Option<(PyRef<'_, Interception>, Partitions)>,
         drops_response: bool,
         fetch_ends: Vec<(String, i32, i64)>,
     ) {
@@ -147,6 +155,7 @@ impl HeldRequest {
         });
         let fetch_ends =
             fetch_ends.into_iter().map(|(topic, partition, end)| (topic, partition, Offset(end))).collect();
-        held.release(Decision { error, drops_response, fetch_ends });
+        let selection = selection.map(|(rule, selected)| (rule.0.clone(), selected));
+        held.release(Decision { error, selection, drops_response, fetch_ends });
     }
 }

@@ -72,7 +72,6 @@ fn _chronik(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(batch::encode_columns, module)?)?;
     module.add_function(wrap_pyfunction!(batch::murmur2, module)?)?;
     module.add_function(wrap_pyfunction!(batch::decode_records, module)?)?;
-    module.add_function(wrap_pyfunction!(batch::end_offset_if_only_markers, module)?)?;
     module.add_function(wrap_pyfunction!(records::records_from_columns, module)?)?;
     module.add_function(wrap_pyfunction!(messages::encode_request, module)?)?;
     module.add_function(wrap_pyfunction!(messages::decode_response, module)?)?;

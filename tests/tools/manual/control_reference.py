@@ -36,6 +36,8 @@ empty body means no arguments, and `Content-Type` is ignored. Calls can run conc
 - `timestamp` is milliseconds since the Unix epoch, or ISO 8601 text.
 - `headers` is an object, or a list in the form that records have.
 - `schema` is the text or the JSON of a schema, a subject, or a schema id. It is never a path.
+- `where` is an object with the `key`, the `value` or both that a record must have, byte for byte.
+- `offsets` has the form that `/committed` returns, such as `{{"orders": {{"0": 2}}}}`.
 - An ACL is an object with the fields of [`Acl`](python/cluster.md#chronikacl).
 
 ## Responses

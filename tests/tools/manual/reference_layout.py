@@ -121,15 +121,15 @@ TASKS = {
     "Cluster": {
         "Start and connect": "start stop as_async is_running bootstrap_servers client_config schema_registry_url "
         "schema_registry_config http_url",
-        "Manage topics": "create_topic delete_topic topics",
+        "Manage topics": "create_topic add_partitions delete_topic topics",
         "Write and read records": "produce produce_many load records end_offsets",
         "Run an application": "application",
         "Wait": "wait_for_records wait_for_members wait_for_group wait_for",
-        "Inspect and control groups": "committed lag rebalance evict",
+        "Inspect and control groups": "committed commit lag rebalance evict",
         "Inject client faults": "intercept unreachable disconnect set_quota",
         "Find a node": "nodes node leader followers controller coordinator",
         "Inject node and network faults": "cut isolate delay drop limit_bandwidth power_cut recover heal history",
-        "Change leaders and members": "transfer_leader add_node remove_node cancel_removal",
+        "Change leaders and members": "transfer_leader lagging_follower add_node remove_node cancel_removal",
         "Advance time and compact": "advance compact",
         "Isolate a test": "scope",
         "Save and restore": "snapshot restore reset open",

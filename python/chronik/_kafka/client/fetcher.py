@@ -112,19 +112,20 @@ class Fetcher(ABC):
         partition_id = result["partition_index"]
         cursor, is_follower = self.cursors[partition_id], node != self._leader(partition_id)
         cursor.backoff = None
-        for records, next_offset in _decode_batches(self._topic, result, self._brokers.settings.hints.unreadable_batch):
+        for batch, is_visible in classify_batches(result, self._brokers.settings.hints.unreadable_batch):
+            records = decode_records(batch.data, self._topic, partition_id) if is_visible else []
             if in_range := [record for record in records if cursor.offset <= record.offset < cursor.end]:
                 yield FetchedBatch(partition_id, node, is_follower, in_range)
-            cursor.offset = max(cursor.offset, min(next_offset, cursor.end))
+            cursor.offset = max(cursor.offset, min(batch.offsets.stop, cursor.end))
             # A broker fills its response in request order. Moving this partition to the end keeps the others from
             # starving.
             self.cursors[partition_id] = self.cursors.pop(partition_id)
 
 
-def _decode_batches(topic: str, result: FieldDict, remedy: str) -> Iterator[tuple[list[Record], int]]:
-    """Yields the records of each complete batch in a partition's Fetch response, and the offset after that batch.
+def classify_batches(result: FieldDict, remedy: str) -> Iterator[tuple[EncodedBatch, bool]]:
+    """Yields each complete batch in a partition's Fetch response, and whether it has records for the application.
 
-    The list of records is empty for a transaction marker and for a batch of an aborted transaction.
+    A transaction marker has none, and neither has a batch of an aborted transaction.
     """
     upcoming_aborts = sorted(
         (
@@ -140,8 +141,7 @@ def _decode_batches(topic: str, result: FieldDict, remedy: str) -> Iterator[tupl
         if batch.is_marker:
             aborted_producers.discard(batch.producer)
         is_hidden = batch.is_marker or (batch.is_transactional and batch.producer in aborted_producers)
-        records = [] if is_hidden or batch.is_empty else decode_records(batch.data, topic, result["partition_index"])
-        yield records, batch.offsets.stop
+        yield batch, not (is_hidden or batch.is_empty)
 
 
 class EncodedBatch(NamedTuple):

@@ -70,6 +70,7 @@ class Producer:
     # Whether the brokers may lose acknowledged records while this producer is in use, as when a test restores a
     # snapshot.
     _outlives_broker_state = False
+    _transactional_id: str | None = None
 
     def __init__(self, brokers: Brokers, topic: str, compression: str) -> None:
         """Looks up the topic, creating it if the cluster auto-creates topics, and requests a producer ID."""
@@ -156,9 +157,8 @@ class Producer:
         self.uncertain |= {partition_id: len(self._queues[partition_id].batches[0]) for partition_id in partitions}
         try:
             topics = [{"name": self._topic, "partition_data": data}]
-            response = self._brokers.request_while(
-                self._on_request_sent, leader, "Produce", acks=-1, timeout_ms=timeout_ms, topic_data=topics
-            )
+            fields = {"transactional_id": self._transactional_id, "timeout_ms": timeout_ms, "topic_data": topics}
+            response = self._brokers.request_while(self._on_request_sent, leader, "Produce", acks=-1, **fields)
         except ChronikError as error:
             return [error]
         failures = []
@@ -176,7 +176,7 @@ class Producer:
         if isinstance(batch, ColumnBatch):
             return _chronik.encode_columns(batch.keys, batch.values, producer, batch.timestamp_ms)
         records = [(record.timestamp_ms, record.key, record.value, record.headers) for record in batch]
-        return _chronik.encode_records(records, producer, self._compression)
+        return _chronik.encode_records(records, producer, self._compression, self._transactional_id is not None)
 
     def _handle_result(self, result: FieldDict, *, is_retry: bool) -> ChronikError | None:
         queue = self._queues[result["index"]]

@@ -5,10 +5,10 @@ from typing import NamedTuple
 
 from .. import limits
 from ..exceptions import raise_for_error
-from ..protocol.batch import end_offset_if_only_markers
-from ..protocol.messages import EARLIEST, LATEST
+from ..protocol.messages import EARLIEST, LATEST, READ_COMMITTED
 from .brokers import Brokers
 from .coordinator import GroupState
+from .fetcher import classify_batches
 from .offsets import TopicPartition, try_list_offsets
 
 
@@ -39,23 +39,29 @@ def read_progress(brokers: Brokers, state: GroupState, topics: Iterable[str]) ->
         committed = state.offsets.get(key)
         position = max(starts[key], committed or 0)
         lag = state.lags.get(key, max(0, end - position))
-        if lag and _has_only_markers(brokers, leaders[key], key, position, end):
+        if lag and _has_no_committed_record(brokers, leaders[key], key, position, end):
             lag = 0
         progress[key] = Progress(committed, end, lag)
     return progress
 
 
-def _has_only_markers(brokers: Brokers, leader: int, key: TopicPartition, position: int, end: int) -> bool:
-    """Whether the offsets from ``position`` to ``end`` contain only transaction markers.
+def _has_no_committed_record(brokers: Brokers, leader: int, key: TopicPartition, position: int, end: int) -> bool:
+    """Whether the offsets from ``position`` to ``end`` contain only transaction markers and aborted records.
 
-    Some clients commit the offset after their last record and never move past the marker that follows it. That marker
-    must not count as lag.
+    Some clients commit the offset after their last record, and never move past what follows it.
     """
     topic, partition_id = key
-    partition = {"partition": partition_id, "fetch_offset": position, "partition_max_bytes": limits.MARKER_FETCH_BYTES}
-    response = brokers.request(
-        leader, "Fetch", max_bytes=limits.FETCH_BYTES, topics=[{"topic": topic, "partitions": [partition]}]
-    )
-    raise_for_error(response.get("error_code", 0), f"reading {topic}/{partition_id}")
-    results = [result for topic in response["responses"] for result in topic["partitions"]]
-    return any(end_offset_if_only_markers(result["records"] or b"") == end for result in results)
+    while position < end:
+        part = {"partition": partition_id, "fetch_offset": position, "partition_max_bytes": limits.MARKER_FETCH_BYTES}
+        topics = [{"topic": topic, "partitions": [part]}]
+        response = brokers.request(
+            leader, "Fetch", max_bytes=limits.FETCH_BYTES, isolation_level=READ_COMMITTED, topics=topics
+        )
+        raise_for_error(response.get("error_code", 0), f"reading {topic}/{partition_id}")
+        results = (result for found in response["responses"] for result in found["partitions"])
+        remedy = brokers.settings.hints.unreadable_batch
+        batches = [each for result in results for each in classify_batches(result, remedy)]
+        if not batches or any(is_visible for _, is_visible in batches):
+            return False
+        position = batches[-1][0].offsets.stop
+    return True

@@ -54,8 +54,3 @@ def decode_records(data: bytes, topic: str = "", partition: int = -1) -> list[Re
         records = decode_records(fetch_at(node, "orders").data)
     """
     return _chronik.decode_records(data, topic, partition)
-
-
-def end_offset_if_only_markers(data: bytes) -> int | None:
-    """Returns the offset after the last complete batch if all batches are transaction markers, and otherwise None."""
-    return _chronik.end_offset_if_only_markers(data)

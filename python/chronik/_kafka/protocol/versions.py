@@ -4,6 +4,7 @@
 # APIs except those for share groups and DescribeQuorum. Before CreateTopics version 4, Kafka rejects -1 for the
 # partition count and the replication factor.
 VERSIONS = {
+    "AddPartitionsToTxn": (0, 3),
     "AlterPartitionReassignments": (0, 0),
     "AlterShareGroupOffsets": (0, 0),
     "CreateAcls": (1, 3),
@@ -18,6 +19,7 @@ VERSIONS = {
     "DescribeQuorum": (0, 1),
     "DescribeShareGroupOffsets": (0, 1),
     "ElectLeaders": (1, 2),
+    "EndTxn": (0, 3),
     "Fetch": (4, 12),
     "FindCoordinator": (1, 3),
     "IncrementalAlterConfigs": (0, 1),

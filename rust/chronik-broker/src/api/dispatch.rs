@@ -144,6 +144,7 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
     {
         check_access(&broker, connection, api).await?;
     }
+    let received_ms = broker.runtime.now_ms();
     let write_order = match request_class(&frame) {
         RequestClass::Commit => Some(Rc::new(Some(connection.lock_write_order().await).into())),
         RequestClass::Produce | RequestClass::Ordered | RequestClass::Read => None,
@@ -179,6 +180,7 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
         connection: connection.clone(),
         version: header.version,
         client_id: header.client_id.clone(),
+        received_ms,
         arrived_ms,
         rebalance_wait_ms: 0,
         frame_bytes,

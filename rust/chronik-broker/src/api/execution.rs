@@ -70,7 +70,7 @@ where
     let mut response =
         if is_rejected { None } else { authorize_and_handle(context, request, handler).await? };
     if let Some(interceptor) = interceptor
-        && let Some((code, body)) = interceptor.finish()?
+        && let Some((code, body)) = interceptor.finish().await?
         && let Ok(request) = decode_request::<Q>(body, header.version)
     {
         response = Some(request.error_response(header.version, code));

@@ -18,7 +18,8 @@ use crate::limits;
 use crate::state::connection::{CloseReason, Connection};
 use crate::state::interception::faults::Faults;
 use crate::state::interception::holding::{Decision, Exchange, HolderQueue, Stage};
-use crate::state::interception::subject::topic_name;
+use crate::state::interception::rule::Envelope;
+use crate::state::interception::subject::{Subject, topic_name};
 use crate::state::runtime::timeout_at;
 use crate::state::timeline::RequestTrace;
 
@@ -45,6 +46,7 @@ impl Hold {
             id,
             node: config.node,
             connection: connection.id,
+            is_pinned: connection.pinned,
             client_port: connection.peer.port(),
             client_id: header.client_id.clone(),
             api: header.api,
@@ -54,13 +56,21 @@ impl Hold {
         Some(Rc::new(Hold { broker: Rc::clone(broker), exchange, holders, trace: trace.cloned() }))
     }
 
-    /// Holds the request before it is served, and adds the holders' errors and the time that they took to `faults`.
-    pub(crate) async fn before_serving(&self, faults: &mut Faults) {
+    /// Holds the request before it is served, and adds the holders' faults and the time that they took to `faults`.
+    pub(crate) async fn before_serving(
+        &self,
+        envelope: &Envelope<'_>,
+        subject: &Subject,
+        faults: &mut Faults,
+    ) {
         let began_ms = self.broker.runtime.now_ms();
         for holder in &self.holders {
             let decision = self.await_decision(holder, &Stage::Arrived).await;
             if let Some(error) = decision.error {
                 faults.add_error(error);
+            }
+            if let Some((rule, selected)) = decision.selection {
+                rule.apply_to_selected(envelope, subject, &selected, faults);
             }
             if decision.drops_response {
                 faults.closes_connection = true;

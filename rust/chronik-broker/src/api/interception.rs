@@ -1,6 +1,7 @@
 //! Applies the rules to a request, and records their effects in the request's trace.
 
 use std::any::Any;
+use std::cell::Cell;
 use std::rc::Rc;
 
 use chronik_metadata::MetaImage;
@@ -31,8 +32,8 @@ pub(crate) fn check_reachable(context: &Context, api: ApiKey) -> Result<(), Clos
 /// Applies the rules to a request, waits for its holders and delays, and returns the resulting faults. The
 /// caller injects their errors and calls [`finish_interception`].
 ///
-/// The request's timeout starts after the delay. Later requests of the connection wait too, as they would
-/// with a slow broker: a request that may overlap with them holds the connection's write order lock.
+/// A delay counts from the receipt of the request, so the delays of pipelined writes and commits overlap. They stay
+/// in order, because each holds the connection's write order lock. The request's timeout starts after the delay.
 pub(crate) async fn intercept(
     context: &mut Context,
     api: ApiKey,
@@ -42,16 +43,18 @@ pub(crate) async fn intercept(
         return Faults::default();
     }
     let node = &context.broker.node;
-    let mut faults =
-        node.config.interceptions.apply_rules(&build_envelope(context, api), &subject(&node.image()));
+    let (envelope, subject) = (build_envelope(context, api), subject(&node.image()));
+    let mut faults = node.config.interceptions.apply_rules(&envelope, &subject);
     let runtime = Rc::clone(&context.broker.runtime);
-    // Both waits are boxed, so that these rare cases do not enlarge the future of every request.
+    // The waits are boxed, so that these rare cases do not enlarge the future of every request.
     if let Some(hold) = &context.hold {
-        Box::pin(hold.before_serving(&mut faults)).await;
+        Box::pin(hold.before_serving(&envelope, &subject, &mut faults)).await;
     }
     if faults.delays.total_ms() > 0 {
         context.add_trace_step("is delayed by the test");
-        Box::pin(faults.delays.wait(|delay_ms| runtime.sleep_until(runtime.now_ms() + delay_ms))).await;
+        let begins_ms = Cell::new(Some(context.received_ms));
+        let sleep = |delay_ms| runtime.sleep_until(begins_ms.take().unwrap_or(runtime.now_ms()) + delay_ms);
+        Box::pin(faults.delays.wait(sleep)).await;
     }
     if faults.total_delay_ms() > 0 {
         context.arrived_ms = runtime.now_ms();
@@ -64,7 +67,13 @@ pub(crate) async fn intercept(
 }
 
 /// Completes an interception once the response is ready. Fails if the response must be dropped.
-pub(crate) fn finish_interception(context: &Context, faults: &Faults) -> Result<(), CloseReason> {
+pub(crate) async fn finish_interception(context: &Context, faults: &Faults) -> Result<(), CloseReason> {
+    if faults.response_delays.total_ms() > 0 {
+        context.add_trace_step("has its response delayed by the test");
+        let runtime = &context.broker.runtime;
+        Box::pin(faults.response_delays.wait(|delay_ms| runtime.sleep_until(runtime.now_ms() + delay_ms)))
+            .await;
+    }
     if faults.has_error_after_serving() {
         context.add_trace_step("gets an error from the test after it was served");
     }
@@ -104,8 +113,8 @@ impl Interceptor {
 
     /// Returns the error that replaces the response, if any, together with the body of the request. Fails if
     /// the response must be dropped.
-    pub(crate) fn finish(&self) -> Result<Option<(ErrorCode, Reader)>, CloseReason> {
-        finish_interception(&self.context, &self.faults)?;
+    pub(crate) async fn finish(&self) -> Result<Option<(ErrorCode, Reader)>, CloseReason> {
+        finish_interception(&self.context, &self.faults).await?;
         Ok(self.faults.whole_request_error().map(|code| (code, self.body.clone())))
     }
 }

@@ -31,6 +31,8 @@ pub(crate) struct Context {
     pub(crate) version: i16,
     /// The client id from the request header.
     pub(crate) client_id: Option<String>,
+    /// When the request began to execute, before it waited for earlier ones.
+    pub(crate) received_ms: u64,
     /// The monotonic arrival time, from which the request's deadlines are computed.
     pub(crate) arrived_ms: u64,
     /// How long the request may wait for the other members of its group.

@@ -96,7 +96,7 @@ impl<'a> Exchange<'a> {
 
     async fn serve_with_faults(&self, client: &ForwardedClient, body: &Bytes) -> Option<RegistryResponse> {
         let config = &self.node.state().config;
-        let RegistryFaults { delays, is_rejected, error_code, closes_connection } = config
+        let RegistryFaults { delays, response_delays, is_rejected, error_code, closes_connection } = config
             .interceptions
             .intercept_registry_request(config.node, self.node.wall_ms(), self.node.now_us(), &|| {
                 topic_of(self.request)
@@ -111,6 +111,10 @@ impl<'a> Exchange<'a> {
         } else {
             Some(self.serve(client, body).await)
         };
+        if response_delays.total_ms() > 0 {
+            self.observer.add_step("has its response delayed by the test");
+            response_delays.wait(|delay_ms| sleep(Duration::from_millis(delay_ms))).await;
+        }
         if served.is_some() && error_code.is_some() {
             self.observer.add_step("gets an error from the test after it was served");
         }

@@ -32,18 +32,20 @@ pub struct InterceptionSpec {
     pub client_id: Option<String>,
     /// Only requests to this node.
     pub node: Option<NodeId>,
+    /// Only requests that a holder selects.
+    pub needs_selection: bool,
     /// How many requests pass unaffected first.
     pub skip: u64,
     /// Intercepts only a random share of the requests.
     pub chance: Option<Chance>,
     /// How many requests to intercept; `None` for all until the interception is removed.
     pub times: Option<u64>,
-    /// How long each request waits first, in milliseconds.
+    /// The latency that is added to each request, in milliseconds.
     pub delay_ms: u64,
     /// The name (`NOT_LEADER_OR_FOLLOWER`) or number of the error in the response. For the Schema
     /// Registry, it is an error code such as `50001`.
     pub error: Option<String>,
-    /// Serves the request although the response carries `error`.
+    /// Serves the request first, and applies `delay_ms` and `error` to its response.
     pub after: bool,
     /// Serves the request, then closes the connection without a response.
     pub drop_response: bool,
@@ -148,10 +150,12 @@ impl InterceptionSpec {
             transactional_id: self.transactional_id.clone(),
             client_id: self.client_id.clone(),
             node: self.node,
+            needs_selection: self.needs_selection,
             skip: self.skip,
             chance: self.chance,
             times: self.times,
             delay_ms: self.delay_ms,
+            delays_response: self.after,
             action: self.to_action(api)?,
             ..InterceptionRule::default()
         })
@@ -169,16 +173,16 @@ impl InterceptionSpec {
             (_, false) => parse_error_code(text).map(InterceptionAction::Reject),
             (_, true) => parse_error_code(text).map(InterceptionAction::FailAfterServing),
         });
-        match (failure.transpose()?, self.after, self.drop_response) {
-            (None, false, false) => Ok(InterceptionAction::Serve),
-            (None, false, true) => Ok(InterceptionAction::DropResponse),
-            (Some(action), _, false) => Ok(action),
-            (Some(_), _, true) => invalid(
+        match (failure.transpose()?, self.drop_response) {
+            (None, _) if self.after && self.delay_ms == 0 => invalid(
+                "after=True requires error= or delay=; pass what the response should get, or omit after",
+            ),
+            (None, false) => Ok(InterceptionAction::Serve),
+            (None, true) => Ok(InterceptionAction::DropResponse),
+            (Some(action), false) => Ok(action),
+            (Some(_), true) => invalid(
                 "error= and drop_response=True contradict each other, because a dropped response cannot carry an \
                  error; pass only one of them",
-            ),
-            (None, true, _) => invalid(
-                "after=True requires error=; pass the error that the response should carry, or omit after",
             ),
         }
     }

@@ -116,7 +116,7 @@ pub(crate) async fn handle(mut context: Context, mut request: FetchRequest) -> H
     // 5. Respond.
     fetch.inject_errors(&faults, true);
     fetch.update_timeline();
-    let delivery = finish_interception(&fetch.context, &faults);
+    let delivery = finish_interception(&fetch.context, &faults).await;
     let revocable =
         is_revocable(&fetch.context.broker, &fetch.context.connection).then(|| fetch.context.clone());
     let response = fetch.into_response(session);

@@ -99,7 +99,7 @@ pub(crate) async fn handle(
         for broker in &mut response.brokers {
             context.use_client_listener(broker.node_id, &mut broker.host, &mut broker.port);
         }
-        finish_interception(&context, &faults)?;
+        finish_interception(&context, &faults).await?;
         return Ok(Some(response));
     }
     let mut metadata = MetadataView::for_request(&context).await;
@@ -157,7 +157,7 @@ pub(crate) async fn handle(
     if context.version == 0 {
         topics.iter_mut().flat_map(|topic| &mut topic.partitions).for_each(omit_offline_replicas);
     }
-    finish_interception(&context, &faults)?;
+    finish_interception(&context, &faults).await?;
     Ok(Some(MetadataResponse {
         brokers,
         cluster_id: metadata.image.cluster_id.clone(),

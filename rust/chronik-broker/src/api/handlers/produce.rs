@@ -146,7 +146,7 @@ pub(crate) async fn handle(mut context: Context, request: ProduceRequest) -> Han
         0 => Acks::None,
         1 => Acks::Leader,
         _ => {
-            finish_interception(&context, &faults)?;
+            finish_interception(&context, &faults).await?;
             let rejection = request.error_response(version, ErrorCode::INVALID_REQUIRED_ACKS);
             return Ok(Some(ProduceResponse { throttle_time_ms, ..rejection }));
         }
@@ -204,7 +204,7 @@ pub(crate) async fn handle(mut context: Context, request: ProduceRequest) -> Han
     if options.faults.has_errors() {
         inject_errors(&context.broker.node.image(), &options.faults, &mut results);
     }
-    finish_interception(&context, &options.faults)?;
+    finish_interception(&context, &options.faults).await?;
     if acks == Acks::None {
         let first_error =
             results.iter().map(|(_, result)| result.error_code).find(|code| *code != ErrorCode::NONE);

@@ -11,6 +11,7 @@ use super::rule::{InterceptionAction, InterceptionRule};
 #[derive(Debug, Default)]
 pub(crate) struct Faults {
     pub(crate) delays: Delays,
+    pub(crate) response_delays: Delays,
     /// How long holders have kept the request waiting.
     pub(crate) held_ms: u64,
     /// The errors to inject, in the order in which their rules were added.
@@ -37,8 +38,15 @@ pub struct InjectedError {
 }
 
 impl Faults {
-    pub(super) fn add_from_rule(&mut self, rule: &InterceptionRule, removal: &Arc<Removal>) {
-        self.delays.add(rule.delay_ms, removal);
+    /// Adds the faults of a rule. Its error is limited to the `selected` partitions, if there are any.
+    pub(super) fn add_from_rule(
+        &mut self,
+        rule: &InterceptionRule,
+        removal: &Arc<Removal>,
+        selected: &[(String, i32)],
+    ) {
+        let delays = if rule.delays_response { &mut self.response_delays } else { &mut self.delays };
+        delays.add(rule.delay_ms, removal);
         let (code, is_after_serving) = match rule.action {
             InterceptionAction::Serve => return,
             InterceptionAction::DropResponse | InterceptionAction::Close => {
@@ -56,8 +64,14 @@ impl Faults {
             InterceptionAction::Reject(code) => (code, false),
             InterceptionAction::FailAfterServing(code) => (code, true),
         };
-        let (topic, partition) = (rule.topic.clone(), rule.partition);
-        self.add_error(InjectedError { code, is_after_serving, topic, partition });
+        let mut add =
+            |topic, partition| self.add_error(InjectedError { code, is_after_serving, topic, partition });
+        if selected.is_empty() {
+            add(rule.topic.clone(), rule.partition);
+        }
+        for (topic, partition) in selected {
+            add(Some(topic.clone()), Some(*partition));
+        }
     }
 
     pub(crate) fn add_error(&mut self, error: InjectedError) {

@@ -17,6 +17,7 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use super::faults::InjectedError;
+use super::registry::Interception;
 use crate::limits;
 
 /// A client's request, as holders see it at both stages.
@@ -28,6 +29,8 @@ pub struct Exchange {
     pub node: NodeId,
     /// Identifies the connection within its node.
     pub connection: u64,
+    /// Whether the client has connected to the node's pinned address, and so knows no other node.
+    pub is_pinned: bool,
     /// The client's end of the connection.
     pub client_port: u16,
     /// The client id in the request header.
@@ -54,6 +57,8 @@ pub enum Stage {
 pub struct Decision {
     /// At [`Stage::Arrived`], an error for the response.
     pub error: Option<InjectedError>,
+    /// At [`Stage::Arrived`], a rule that needs a selection, and the topics and partitions that are selected for it.
+    pub selection: Option<(Interception, Vec<(String, i32)>)>,
     /// Whether the connection closes instead of delivering the response. Later holders do not see the request. At
     /// [`Stage::Arrived`], the request is still served unless `error` prevents that.
     pub drops_response: bool,

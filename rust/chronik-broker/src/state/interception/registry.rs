@@ -128,6 +128,21 @@ impl Interception {
         self.active.removal.remove();
         self.registry.drop_removed_rules();
     }
+
+    /// Applies the rule to a request in which a holder has selected these partitions.
+    pub(crate) fn apply_to_selected(
+        &self,
+        envelope: &Envelope<'_>,
+        subject: &Subject,
+        selected: &[(String, i32)],
+        faults: &mut Faults,
+    ) {
+        // The lock keeps two shards from both using the last of the rule's `times`.
+        let _rules = self.registry.rules.lock();
+        if !self.active.removal.is_removed() && self.active.try_intercept(envelope, subject) {
+            faults.add_from_rule(&self.active.rule, &self.active.removal, selected);
+        }
+    }
 }
 
 /// The rules of one cluster.
@@ -221,8 +236,9 @@ impl Interceptions {
         let mut faults = Faults::default();
         // The lock is held throughout, so that two shards cannot both use the last of a rule's `times`.
         for active in self.rules.lock().iter() {
-            if includes_action(active.rule.action) && active.try_intercept(envelope, subject) {
-                faults.add_from_rule(&active.rule, &active.removal);
+            let applies = includes_action(active.rule.action) && !active.rule.needs_selection;
+            if applies && active.try_intercept(envelope, subject) {
+                faults.add_from_rule(&active.rule, &active.removal, &[]);
             }
         }
         faults

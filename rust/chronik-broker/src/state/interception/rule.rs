@@ -28,14 +28,18 @@ pub struct InterceptionRule {
     pub client_id: Option<String>,
     /// Only requests to this node.
     pub node: Option<NodeId>,
+    /// Only requests that a holder selects with its decision.
+    pub needs_selection: bool,
     /// The number of matching requests to let through before intercepting any.
     pub skip: u64,
     /// Intercepts only a random fraction of the requests.
     pub chance: Option<Chance>,
     /// How many requests to intercept; `None` for all until the rule is removed.
     pub times: Option<u64>,
-    /// How long each request waits before the action, in milliseconds. Removing the rule ends the wait.
+    /// The latency that is added to each request, in milliseconds. Removing the rule ends the wait.
     pub delay_ms: u64,
+    /// Whether the response waits instead of the request.
+    pub delays_response: bool,
     /// What happens to each request.
     pub action: InterceptionAction,
     /// When the rule was added, in microseconds on the clock of the timeline.

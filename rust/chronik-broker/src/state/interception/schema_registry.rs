@@ -16,6 +16,8 @@ const API_VERSION: i16 = 1;
 pub struct RegistryFaults {
     /// How long the request waits first.
     pub delays: Delays,
+    /// How long the response waits.
+    pub response_delays: Delays,
     /// Whether the request must not be served.
     pub is_rejected: bool,
     /// The error code that replaces the response.
@@ -55,6 +57,7 @@ impl Interceptions {
         let faults = self.apply_rules(&envelope, &Subject::for_topic(topic()));
         RegistryFaults {
             delays: faults.delays,
+            response_delays: faults.response_delays,
             is_rejected: faults.registry_rejection.is_some(),
             error_code: faults.registry_rejection.or(faults.registry_error_after_serving),
             closes_connection: faults.closes_connection,

@@ -1,0 +1,74 @@
+"""A producer for tests that writes one transaction to one topic."""
+
+import os
+from typing import Final
+
+from ...record import Record
+from ..exceptions import raise_for_error
+from ..protocol.messages import FieldDict
+from .brokers import Brokers
+from .producer import NewRecord
+from .writer import TopicWriter
+
+_TRANSACTION_KEY: Final = 1
+# The default of `transaction.max.timeout.ms`.
+_TIMEOUT_MS: Final = 900_000
+
+
+class TransactionWriter(TopicWriter):
+    """Writes records into a transaction, which stays open until :meth:`end` or its timeout."""
+
+    _outlives_broker_state = False
+
+    def __init__(self, brokers: Brokers, topic: str) -> None:
+        """Begins the transaction, under a transactional id of its own."""
+        self._transactional_id = f"chronik-testing-{os.urandom(8).hex()}"
+        self._added: set[int] = set()
+        super().__init__(brokers, topic)
+
+    def write_columns(
+        self, keys: list[bytes | None] | None, values: list[bytes | None], now_ms: int, partition: int | None = None
+    ) -> list[Record]:
+        """Writes the values as single records, because only those can be encoded as transactional."""
+        rows = enumerate(zip(keys or [None] * len(values), values, strict=True))
+        return self.write([NewRecord(number, now_ms, *row, [], partition) for number, row in rows])
+
+    def flush(self) -> None:
+        """Adds the new partitions to the transaction first."""
+        if new := sorted(self._queues.keys() - self._added):
+            self._brokers.retry(lambda: self._add_partitions(new))
+            self._added.update(new)
+        super().flush()
+
+    def end(self, *, commits: bool) -> None:
+        """Commits or aborts the transaction, and returns when its markers are written."""
+        if self._added:
+            self._brokers.retry(lambda: self._request("EndTxn", committed=commits, **self._fields()))
+            # The coordinator rejects this as concurrent until the transaction is complete.
+            self._brokers.retry(self._init_producer_id)
+
+    def _init_producer_id(self) -> tuple[int, int]:
+        response = self._request(
+            "InitProducerId", transactional_id=self._transactional_id, transaction_timeout_ms=_TIMEOUT_MS
+        )
+        self._identity: tuple[int, int] = response["producer_id"], response["producer_epoch"]
+        return self._identity
+
+    def _add_partitions(self, partitions: list[int]) -> None:
+        fields = self._fields() | {"topics": [{"name": self._topic, "partitions": partitions}]}
+        response = self._request("AddPartitionsToTxn", **{f"v3_and_below_{name}": fields[name] for name in fields})
+        for result in response["results_by_topic_v3_and_below"][0]["results_by_partition"]:
+            raise_for_error(result["partition_error_code"], f"adding {self._topic!r} to a transaction")
+
+    def _fields(self) -> FieldDict:
+        id, epoch = self._identity
+        return {"transactional_id": self._transactional_id, "producer_id": id, "producer_epoch": epoch}
+
+    def _request(self, api: str, **fields: object) -> FieldDict:
+        action = f"{api} for a transaction in topic {self._topic!r}"
+        found = self._brokers.request_any("FindCoordinator", key=self._transactional_id, key_type=_TRANSACTION_KEY)
+        raise_for_error(found["error_code"], action)
+        with self._brokers.connection_to(self._brokers.address_of(found)) as connection:
+            response = connection.request(api, **fields)
+        raise_for_error(response.get("error_code", 0), action)
+        return response
