@@ -30,6 +30,8 @@ const RECORDED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/costs.txt");
 const COLUMNS: [&str; 4] = ["allocations", "copies_per_byte", "thread_handoffs", "peer_messages"];
 /// An optimizing compiler removes a few allocations.
 const ELIDED_ALLOCATIONS_PERCENT: u64 = 3;
+/// Without optimization, a load into an AVX-512 register is a call of `memcpy`. Checksums would then count as copies.
+const VECTOR_BYTES_MAX: usize = 64;
 const RECORD_BYTES: usize = 20_000;
 const TOPIC: &str = "orders";
 const GROUP: &str = "readers";
@@ -48,7 +50,9 @@ unsafe extern "C" fn memcpy(to: *mut c_void, from: *const c_void, bytes: usize) 
     unsafe extern "C" {
         fn memmove(to: *mut c_void, from: *const c_void, bytes: usize) -> *mut c_void;
     }
-    COPIED_BYTES.with(|copied| copied.set(copied.get() + bytes as u64));
+    if bytes > VECTOR_BYTES_MAX {
+        COPIED_BYTES.with(|copied| copied.set(copied.get() + bytes as u64));
+    }
     // SAFETY: `memmove` accepts all arguments that are valid for `memcpy`.
     unsafe { memmove(to, from, bytes) }
 }
