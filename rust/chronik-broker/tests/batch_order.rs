@@ -165,6 +165,30 @@ fn a_lost_batch_or_response_ends_the_wait_long_before_its_timeout() {
 }
 
 #[test]
+fn a_batch_or_response_that_is_lost_with_its_relay_ends_the_wait_after_the_direct_link_has_returned() {
+    for loses_response in [false, true] {
+        let (mut cluster, producer) = (start(), Producer::at(TWO, true));
+        cluster.cut_link(ONE, TWO);
+        cluster.cut_link(TWO, ONE);
+        cluster.advance_ms(2_000);
+        let mut lost = producer.send(&cluster, 0);
+        if loses_response {
+            // The leader commits the batch with the relay's acknowledgement, and its response stays at the relay.
+            cluster.hold_link(THREE, TWO);
+        } else {
+            cluster.hold_link(THREE, ONE);
+        }
+        assert!(cluster.run_for_ms(30, Pin::new(&mut lost)).is_none());
+        cluster.heal_links();
+        assert!(cluster.run_for_ms(100, Pin::new(&mut lost)).is_none());
+        cluster.kill(THREE);
+        let killed_ms = cluster.now_ms();
+        assert_eq!(results(&mut cluster, [lost]), [TIMED_OUT]);
+        assert!(cluster.now_ms() - killed_ms < 2_000, "{} ms", cluster.now_ms() - killed_ms);
+    }
+}
+
+#[test]
 fn a_response_that_is_only_late_is_awaited() {
     let (mut cluster, producer) = (start(), Producer::at(TWO, false));
     let mut pending = producer.send(&cluster, 0);

@@ -253,7 +253,7 @@ impl PeerCalls {
             if call.has_ended() || call.probe_ms >= deadline_ms {
                 return response;
             }
-            self.rpc.send_through(call.via, call.to, NodeMessage::CallProbe { call_id: call.id() });
+            self.send_behind(Some(call.via), call.to, NodeMessage::CallProbe { call_id: call.id() });
             call.probe_ms = self.runtime.now_ms() + limits::CALL_PROBE_MS;
         }
     }
@@ -295,10 +295,15 @@ impl PeerCalls {
 
     /// Responds to the probe of a call that is not being served. `replied_via` is the route of the call's reply.
     pub(super) fn report_ended(&self, to: NodeId, call_id: u64, replied_via: Option<NodeId>) {
-        let ended = NodeMessage::CallEnded { call_id };
-        match replied_via {
-            Some(via) => self.rpc.send_through(via, to, ended),
-            None => self.rpc.send(to, ended),
+        self.send_behind(replied_via, to, NodeMessage::CallEnded { call_id });
+    }
+
+    /// Sends a message on the route of an earlier one, so that it cannot overtake it. A relay that has failed would lose
+    /// this message too, so it then takes the current route.
+    fn send_behind(&self, via: Option<NodeId>, to: NodeId, message: NodeMessage) {
+        match via.filter(|via| *via == to || self.view.with(|view| view.is_alive(*via))) {
+            Some(via) => self.rpc.send_through(via, to, message),
+            None => self.rpc.send(to, message),
         }
     }
 
