@@ -102,6 +102,28 @@ fn the_last_stable_offset_is_confirmed() {
 }
 
 #[test]
+fn a_result_that_the_size_of_the_response_leaves_empty_is_confirmed() {
+    let mut reader = Reader::start();
+    let (leader, large) =
+        (reader.cluster.leader(reader.cluster.partition_key("t", 1)).unwrap(), "x".repeat(1_000));
+    for value in ["old", &large, "old"] {
+        reader.cluster.produce_value("t", value);
+        reader.cluster.call(
+            leader,
+            PRODUCE_VERSION,
+            &produce_request("t", 1, single_record(value), -1, 1_000),
+        );
+    }
+    reader.add_empty_partition();
+    reader.request.max_bytes = 500;
+    assert!(reader.fetch_all(RECORDS).iter().all(|data| record_values(data) == ["old"]));
+    reader.request.topics[0].partitions[1].fetch_offset = 1;
+    let started_ms = reader.cluster.now_ms();
+    assert!(reader.fetch_all(RECORDS + 1).iter().any(|data| record_values(data).is_empty()));
+    assert!(reader.cluster.now_ms() - started_ms >= ROUND_TRIP_MS / 2);
+}
+
+#[test]
 fn a_seek_begins_a_new_read() {
     let mut reader = Reader::start();
     reader.fetch(5);

@@ -87,7 +87,9 @@ impl Backlogs {
     /// Records a result that was read without the gate. Returns false if it must not be sent.
     pub(crate) fn advance(&mut self, part: &PartitionFetch, options: &ReadOptions) -> bool {
         let Some(backlog) = self.by_partition.get_mut(&part.id()) else { return false };
-        let next = part.extent(options).and_then(|(_, extent)| backlog.continuation.advance(extent));
+        // An empty result looks like the end of the log, even if only the size of the response has caused it.
+        let served = part.extent(options).filter(|_| part.record_bytes() > 0);
+        let next = served.and_then(|(_, extent)| backlog.continuation.advance(extent));
         next.map(|next| backlog.continuation = next).is_some()
     }
 
