@@ -121,9 +121,9 @@ def pytest_addoption(parser: pytest.Parser, pluginmanager: pytest.PytestPluginMa
         group.addoption(name, dest="chronik_explore", action="store_const", const=depth, help=argparse.SUPPRESS)
     text = "the most schedules to try per test (default: those that show a client something new, at most 100)"
     group.addoption("--chronik-explore-runs", type=int, metavar="N", help=text)
-    text = "the number of concurrent runs, if the runs share no port, file or database (default: 1)"
+    text = "the most concurrent runs (default: 16, or 1 if the runs may share a port, file or database)"
     group.addoption("--chronik-explore-jobs", type=int, metavar="N", help=text)
-    text = "the time for the search of all tests; the next exploration continues where this one stops"
+    text = "the time for the search of all tests; the next exploration begins with what this one has left out"
     group.addoption("--chronik-explore-time", type=int, metavar="SECONDS", help=text)
     parser.addini("chronik_explore_time", help=text)
     text = "write a line of JSON for each test of an exploration"

@@ -77,8 +77,8 @@ def test_the_token_of_a_baseline_is_tried_first_and_its_finding_is_accepted(chro
     (tmp_path / "known").write_text(entry)
     options = ("--explore", "--explore-runs=1", "--baseline=known", "--explore-time=600")
     output = chronik_run(*with_application(*options), code=0)
-    assert "but duplicates@kill is accepted" in output
-    assert re.search(r"time budget: \d+ schedules left", output)
+    assert "but duplicates@kill is in the baseline" in output
+    assert re.search(r"\d+ left for lack of time", output)
 
 
 @slow("starts two interpreters for each of nine runs")

@@ -26,7 +26,7 @@ from chronik._explore.tokens import parse_token
 from chronik._explore.trace import Failure
 from chronik.testing import Connection, encode_batch, wait_for
 from tests.support.applications import GROUP_CLIENTS, SECONDS, member, open_transaction
-from tests.support.platforms import needs_socket_owners
+from tests.support.platforms import IS_WINDOWS, needs_socket_owners
 from tests.support.tiers import slow, with_slow
 
 FAST_HEARTBEATS = {"group.consumer.heartbeat.interval.ms": 100, "group.consumer.min.heartbeat.interval.ms": 100}
@@ -244,6 +244,63 @@ def test_a_marker_follows_the_input_before_a_client_looks_up_its_end(chronik_clu
             chronik_cluster.produce("orders", value)
             ends.append(connection.list_offsets("orders").offset)
     assert (ends, values(chronik_cluster)) == ([1, 3], ["a", "b"])
+
+
+@pytest.mark.parametrize(("kind", "committed"), [("repeat", ["a", "b", "b"]), ("aborted", ["a", "b"])])
+def test_a_copy_of_the_last_record_arrives_together_with_it(chronik_cluster, inject, kind, committed):
+    chronik_cluster.produce_many("orders", ["a", "b"])
+    inject(f"{kind}@Fetch:orders/0#2")
+    with connect(chronik_cluster) as connection:
+        assert fetch(connection, 0) == [b"a"]
+        wait_for(lambda: fetch(connection, 1).count(b"b") == 2, SECONDS)
+    assert values(chronik_cluster) == committed
+
+
+def test_a_member_is_assigned_an_added_partition(chronik_cluster, inject):
+    chronik_cluster.produce("orders", "a")
+    inject("add_partitions@Fetch:orders/0#1")
+    with member("confluent-kafka", chronik_cluster.bootstrap_servers, "billing", "orders") as consumer:
+        wait_for(lambda: consumer.records, SECONDS)
+        chronik_cluster.produce("orders", "b", partition=1)
+        wait_for(lambda: (None, b"b") in consumer.records, SECONDS)
+
+
+def test_a_group_loses_its_offsets_after_its_first_commit(chronik_cluster, inject, monkeypatch):
+    monkeypatch.setattr(limits, "BUSY_SECONDS", 3600)
+    chronik_cluster.produce_many("orders", ["a", "b"])
+    inject("expire_offsets@Fetch:orders/0#2")
+    with committing_consumer(chronik_cluster) as consumer:
+        consumer.commit(consumer.poll(SECONDS), asynchronous=False)
+        assert [message.value() for message in consumer.consume(2, SECONDS)] == [b"a", b"b"]
+
+
+def test_the_node_of_a_pinned_client_neither_stops_nor_becomes_the_leader(chronik_cluster, inject):
+    leader, follower = chronik_cluster.leader("orders"), chronik_cluster.followers("orders")[0]
+    conductor = inject("stop_leader@Produce:orders/0#1+move_leader@Produce:orders/0#2")
+    for node in (leader, follower):
+        with Connection(node.pinned_bootstrap_servers) as connection, contextlib.suppress(chronik.AddressError):
+            connection.produce("orders", [b"a"])
+    assert [fired.fault.kind for fired in conductor.trace.fired] == ["move_leader"]
+    assert leader.is_running
+    assert chronik_cluster.leader("orders") not in (leader, follower)
+
+
+@needs_socket_owners
+@pytest.mark.skipif(IS_WINDOWS, reason="Windows has no SIGTERM")
+def test_an_application_can_finish_its_write_after_sigterm_and_is_restarted(chronik_cluster, inject, monkeypatch):
+    monkeypatch.setattr(limits, "DELAY_SECONDS", 0)
+    inject("terminate@Produce:orders/0#1")
+    code = """
+import signal, sys, chronik.testing
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
+connection = chronik.testing.Connection(sys.argv[1])
+connection.produce("orders", [b"started"])
+signal.sigwait([signal.SIGTERM])
+connection.produce("orders", [b"stopping"])
+"""
+    argv = [sys.executable, "-c", code, chronik_cluster.leader("orders").bootstrap_servers]
+    with chronik_cluster.application(argv):
+        wait_for(lambda: values(chronik_cluster) == ["started", "stopping", "started"], SECONDS)
 
 
 @pytest.mark.parametrize("kind", ["evict", "rebalance"])

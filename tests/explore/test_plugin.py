@@ -99,7 +99,7 @@ def test_accepted(chronik_cluster):
             "FAILED test_shop.py::test_once under 1 fault (run ?; failed 3 of 3 times; passes without it)",
             "  The broker * the write of record 1 to test_once-*/0, but *",
             "  Duplicates: 'test_once-*' has 2 records; without the fault it has 1.",
-            '  Accept: @pytest.mark.chronik_explore(accept=[[]"duplicates@Produce"])',
+            '  Accept: @pytest.mark.chronik_explore(accept=[[]"duplicates@Produce/more-??????"])',
             "E   *assert [[]'a', 'a'] == [[]'a']",
         ]
     )
@@ -107,13 +107,13 @@ def test_accepted(chronik_cluster):
         "2 schedules passed, 2 failed in an accepted way; not tried: kills (no application process), "
         "leader changes (no replicas), slow, error, outage, pairs"
     )
-    (timeline,) = (pytester.path / "timelines").iterdir()
+    (timeline,) = (pytester.path / "timelines").glob("*-finding-*")
     assert f"Timeline: {timeline.as_uri()}" in result.stdout.str()
     cases = ElementTree.parse(pytester.path / "junit.xml").findall(".//testcase")
     assert [[child.tag for child in case if child.tag == "failure"] for case in cases] == [["failure"], []]
     properties = [{each.get("name"): each.get("value") for each in case.iter("property")} for case in cases]
     assert properties[0]["chronik_faults"].endswith("@Produce:$1/0#1")
-    assert "but duplicates@Produce:orders is accepted" in properties[1]["chronik_not_counted"]
+    assert "but duplicates are accepted" in properties[1]["chronik_not_counted"]
     assert f"  not counted: {properties[1]['chronik_not_counted']}" in result.outlines
     first, _ = map(json.loads, (pytester.path / "report.jsonl").read_text().splitlines())
     assert first["findings"][0]["token"].endswith("@Produce:$1/0#1")
@@ -338,7 +338,7 @@ def test_write(chronik_cluster, is_dropped, request, monkeypatch):
     fail_earlier(pytester.path, {f"test_shop.py::test_write[{each}]": outage for each in (True, False)})
     lines = summary(run(pytester, tests, "--chronik-explore", "--chronik-explore-runs=1"))
     assert "1 failed;" in lines["test_write[True]"]
-    assert "outlasted the test's wait" in lines["test_write[False]"]
+    assert "1 failed in an accepted way" in lines["test_write[False]"]
 
 
 def test_tests_without_kafka_share_their_session_and_fail_the_exploration(pytester):
@@ -388,33 +388,103 @@ def test_deselected():
     options = ["--chronik-explore", "--chronik-explore-runs=1", "-k", "once"]
     result = run(pytester, tests, *options, "--chronik-baseline", "known.txt", "--chronik-baseline-update")
     assert (result.ret, result.stdout.str().count("no longer occurs; it was removed")) == (pytest.ExitCode.OK, 2)
-    assert path.read_text().splitlines()[1:] == [
-        f"test_shop.py::test_deselected  loss@Produce  {LOST}",
-        f"test_shop.py::test_once  duplicates@Produce:orders  {LOST}",
-    ]
+    kept, added = path.read_text().splitlines()[1:]
+    assert kept == f"test_shop.py::test_deselected  loss@Produce  {LOST}"
+    assert re.fullmatch(rf"test_shop.py::test_once  duplicates@Produce:orders/more-\w{{6}}  {LOST}", added)
     assert run(pytester, tests, *options, "-o", "chronik_baseline=known.txt").ret == pytest.ExitCode.OK
 
 
-def test_explorations_with_a_time_budget_take_turns_and_continue(pytester):
+def test_explorations_with_a_time_budget_take_turns(pytester):
     tests = """
 import itertools, types
 from chronik._explore import search
 from chronik._plugin.explore import session
 
 # The budget has ended whenever the search reads the clock.
-search.clock = session.clock = types.SimpleNamespace(monotonic=itertools.count(0, 10).__next__, cpu_seconds=float)
+search.clock = session.clock = types.SimpleNamespace(monotonic=itertools.count(0, 10).__next__)
 
 @pytest.mark.parametrize("name", "ab")
 def test_write(chronik_cluster, name):
     publish(chronik_cluster)
 """
-    options = ["--chronik-explore", "-v", "-o", "chronik_explore_time=1"]
-    pattern = r"exploring \S+\[(.)\]: faults\n +(\w+)@\S+ passed\n.*time budget: (.*?)\n"
-    assert [re.findall(pattern, run(pytester, tests, *options).stdout.str(), re.DOTALL) for _ in range(3)] == [
-        [("a", "lose_response", "3 schedules left, and 1 test without a turn")],
-        [("b", "lose_response", "3 schedules left, and 1 test without a turn")],
-        [("a", "too_few_replicas", "2 schedules left, and 1 test without a turn")],
+    options = ["--chronik-explore", "-o", "chronik_explore_time=1"]
+    for explored, waiting in ("ab", "ba"):
+        lines = summary(run(pytester, tests, *options))
+        assert lines[f"test_write[{explored}]"].startswith("1 schedule passed, 3 left for lack of time;")
+        assert lines[f"test_write[{waiting}]"].startswith("not explored: the time budget ended")
+
+
+def test_runs_are_concurrent_unless_they_share_a_file_or_an_address(pytester):
+    tests = """
+import contextlib, socket, sqlite3
+
+@pytest.mark.parametrize("state", ["own", "file", "database", "address"])
+def test_write(chronik_cluster, tmp_path, state):
+    (pathlib.Path() if state == "file" else tmp_path).joinpath("ledger").write_text("")
+    sqlite3.connect("shop.db" if state == "database" else tmp_path / "shop.db").close()
+    with socket.socket() as server:
+        server.bind(("127.0.0.1", PORT if state == "address" else 0))
+        publish(chronik_cluster)
+"""
+    (port,) = free_ports(1)
+    output = run(
+        pytester, tests.replace("PORT", str(port)), "--chronik-explore", "--chronik-explore-runs=1"
+    ).stdout.str()
+    assert re.findall(r"\[(\w+)\]: 1 schedule passed.*\n  one run at a time, because each run uses (.*);", output) == [
+        ("file", f"the file {pytester.path / 'ledger'}"),
+        ("database", f"the file {pytester.path / 'shop.db'}"),
+        ("address", f"the address 127.0.0.1:{port}"),
     ]
+    assert output.count("one run at a time") == 3
+
+
+def test_what_a_fixture_does_and_a_lagging_follower_only_arrange_a_test(pytester):
+    tests = """
+pytestmark[0] = pytest.mark.chronik(topics=["orders"])
+
+@pytest.fixture
+def cluster(chronik_cluster):
+    chronik_cluster.followers("orders")[0].restart()
+    return chronik_cluster
+
+def test_follower(cluster):
+    send(cluster.lagging_follower("orders", 1).pinned_bootstrap_servers, "orders", b"a")
+"""
+    lines = summary(run(pytester, tests, "--chronik-explore", "--chronik-explore-runs=1", "--chronik-explore-jobs=1"))
+    assert lines["test_follower"].startswith("1 schedule passed")
+
+
+@slow("runs a consumer seven times")
+def test_a_skipped_record_is_a_loss_that_does_not_wait_for_the_timeout_of_the_test(pytester):
+    tests = """
+from confluent_kafka import Consumer
+
+def test_latest(chronik_cluster):
+    consumer = Consumer(chronik_cluster.client_config() | {"group.id": "alerts", "heartbeat.interval.ms": 100})
+    consumer.subscribe(["orders"])
+    with chronik_cluster.intercept(api="Fetch") as fetches:
+        chronik_cluster.wait_for(lambda: consumer.poll(0.01) or fetches.count, 60)
+    chronik_cluster.produce("orders", "fire")
+    chronik_cluster.wait_for(lambda: consumer.poll(0.01), 3000)
+"""
+    fail_earlier(pytester.path, {"test_shop.py::test_latest": ["evict@Fetch:orders/0#1"]})
+    result = run(pytester, tests, "--chronik-explore", "--chronik-explore-runs=1")
+    result.stdout.fnmatch_lines(
+        ["  Failure: ClusterTimeoutError: *", "  Loss: a consumer has moved past a record of *"]
+    )
+
+
+@slow("has five runs that wait for their clients to be idle")
+def test_a_run_ends_when_a_thread_has_crashed(pytester):
+    tests = """
+def test_thread(chronik_cluster):
+    done = threading.Event()
+    threading.Thread(target=lambda: 1 / (publish(chronik_cluster) == ["a"]) and done.set()).start()
+    done.wait()
+"""
+    output = run(pytester, tests, "--chronik-explore", "--chronik-explore-runs=1").stdout.str()
+    assert "  Crash: a thread ended with ZeroDivisionError" in output
+    assert "chronik threads and tasks" not in output
 
 
 def test_a_refused_write_is_a_finding_only_if_the_writer_ignores_it(pytester):
@@ -427,7 +497,7 @@ def test_write(chronik_cluster, checks):
     assert chronik_cluster.records("orders")
 """
     lines = summary(run(pytester, tests, "--chronik-explore", "--chronik-explore-runs=1"))
-    assert "1 failed only by a rejected write or commit;" in lines["test_write[True]"]
+    assert "1 failed in an accepted way;" in lines["test_write[True]"]
     assert "1 failed;" in lines["test_write[False]"]
 
 
@@ -446,7 +516,14 @@ def test_write(chronik_session_cluster):
     send(SERVERS, "orders", b"a")
     assert [record.text for record in chronik_session_cluster.records("orders")] == ["imported", "a"]
 """
-    options = ["--chronik-env", "BROKERS", "--chronik-topic=orders", "--chronik-explore-jobs", str(jobs)]
+    options = [
+        "--chronik-env",
+        "BROKERS",
+        "--chronik-listen=auto",
+        "--chronik-topic=orders",
+        "--chronik-explore-jobs",
+        str(jobs),
+    ]
     output = run(pytester, tests, "--chronik-explore", "-x", *options).stdout.str()
     assert len((pytester.path / "imports").read_text()) == jobs, output
     replay = pytester.runpytest_subprocess(*shlex.split(re.search(r"Replay: .* -m pytest (.*)", output)[1]))
@@ -524,7 +601,7 @@ def read_clock():
     has_deadline.set()
     return now
 
-child.clock = types.SimpleNamespace(monotonic=time.monotonic, sleep=time.sleep, wait_time=read_clock)
+child.clock = types.SimpleNamespace(**vars(child.clock) | {"wait_time": read_clock})
 
 async def wait_forever():
     asyncio.get_running_loop().call_soon(hanging.set)
@@ -714,9 +791,6 @@ def test_the_whole_search_of_a_corrected_example_has_no_finding(tmp_path, monkey
             python = framework_environment()
             link_application_environments(block.text, tmp_path)
             monkeypatch.setenv("PYTHONPATH", str(link_chronik(tmp_path / "package")))
-    else:
-        # This run waits until the test's timeout, so it starts first and overlaps with the others.
-        fail_earlier(tmp_path, {f"{page}::{corrected.test}": ["error.REBALANCE_IN_PROGRESS@OffsetCommit:billing#1"]})
     output = explore(file, tmp_path, f"{file.name}::{corrected.test}", "--chronik-explore-jobs=10", python=python)
     assert re.search(r"^=+ 1 passed", output, re.MULTILINE), output
     assert int(re.search(r": (\d+) schedules passed", output)[1]) > corrected.schedules_min, output

@@ -2,14 +2,16 @@
 
 import dataclasses
 import itertools
-import math
 from collections import Counter
+from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from confluent_kafka import KafkaError, KafkaException
 
 from chronik import ChronikError
-from chronik._explore import report
+from chronik._explore import limits, report, search
+from chronik._explore.acceptance import Evaluator
 from chronik._explore.candidates import Selection, single_faults
 from chronik._explore.catalogue import KINDS
 from chronik._explore.defects import find_defect
@@ -17,10 +19,11 @@ from chronik._explore.diagnosis import diagnose
 from chronik._explore.differences import Baseline
 from chronik._explore.known import KnownFindings
 from chronik._explore.roles import Trait
-from chronik._explore.search import Search, Settings, Share
+from chronik._explore.search import Search, Share, Terms
+from chronik._explore.settings import Settings
 from chronik._explore.tokens import format_token, parse_token
 from chronik._explore.trace import Failure, Fired, Outcome, StableNames, Step, Trace
-from chronik._plugin.explore.failures import describe_crash
+from chronik._plugin.explore.failures import describe_comparison, describe_crash
 
 MEMBER = Trait.MEMBER | Trait.RESPONSE
 WRONG_TOTAL = Failure("check", "AssertionError at line 9", "wrong total")
@@ -56,9 +59,9 @@ class Model:
         self.edit = edit
         self.fails, self.topics, self.unreached, self.runs = fails, itertools.cycle(topics), unreached, []
 
-    def run_all(self, schedules, seconds):
-        for schedule in schedules:
-            token = format_token(schedule)
+    def run_all(self, schedules, terms):
+        for schedule in itertools.takewhile(lambda _: not terms.is_over(), schedules):
+            token, self.terms = format_token(schedule), terms
             self.runs.append(token)
             trace = billing_trace(topic=next(self.topics), repeats=2 if schedule else 0)
             trace.fired = [Fired(fault, trace.steps[0], 0, 0) for fault in schedule if token not in self.unreached]
@@ -74,10 +77,21 @@ class Model:
         pass
 
     def explore(self, earlier=(), share=None, **settings):
-        ((_, ordinary),) = self.run_all([()], 1)
-        return Search(self, self, Settings(**settings), ordinary).run(
-            [parse_token("", token) for token in earlier], share
-        )
+        ((_, ordinary),) = self.run_all([()], Terms())
+        explored = Search(self, self, Settings(**{"jobs": 1} | settings), ordinary, share)
+        return explored.run([parse_token("", token) for token in earlier])
+
+
+@pytest.fixture
+def timed(monkeypatch):
+    """Returns a function that creates a model, each of whose runs moves the search's clock by one second."""
+
+    def create(*arguments):
+        model = Model(*arguments)
+        monkeypatch.setattr(search, "clock", SimpleNamespace(monotonic=lambda: len(model.runs)))
+        return model
+
+    return create
 
 
 def tokens(findings):
@@ -96,8 +110,8 @@ def test_each_kind_is_tried_once_before_any_twice_and_the_second_point_comes_fir
         "lag@Fetch:orders/0#2",
         "slow@Produce:bills/0#2",
         "refuse@Produce:bills/0#2",
-        "error.NOT_LEADER_OR_FOLLOWER@Produce:bills/0#2",
-        "burst.COORDINATOR_LOAD_IN_PROGRESS@OffsetCommit:g#2",
+        "aborted@Fetch:orders/0#4",
+        "repeat@Fetch:orders/0#4",
     ]
     assert [token[-1] for token in model.runs if token.startswith("lag")] == ["2", "1", "4"]
     # All records of one request are the same point for a fault that affects the whole request.
@@ -128,7 +142,7 @@ def test_a_leader_change_is_tried_at_three_records_or_listed_as_not_tried(traits
     assert ("leader changes (no replicas)" in result.not_tried) == (not points)
 
 
-@pytest.mark.parametrize(("error", "verdict"), [("REBALANCE_IN_PROGRESS", "refused"), ("NOT_COORDINATOR", "failed")])
+@pytest.mark.parametrize(("error", "verdict"), [("REBALANCE_IN_PROGRESS", "accepted"), ("NOT_COORDINATOR", "failed")])
 def test_a_consumer_need_not_repeat_a_commit_that_a_rebalance_rejected(error, verdict):
     def reject(token, outcome):
         outcome.trace.steps[4].error = error if token else None
@@ -137,18 +151,39 @@ def test_a_consumer_need_not_repeat_a_commit_that_a_rebalance_rejected(error, ve
     assert list(model.explore(runs=1).verdicts.values()) == [verdict]
 
 
-def test_a_time_budget_ends_the_search_and_the_next_one_continues():
-    whole = Model().explore(share=Share(math.inf))
+def test_each_search_with_a_time_budget_repeats_the_first_schedules_and_rotates_the_others(timed):
+    whole = timed().explore(share=Share(1000, 1000))
     schedules = list(whole.verdicts)
     is_outage = [fault.kind.endswith("outage") for (fault,) in schedules]
     assert (whole.left, is_outage[-1], is_outage) == (0, True, sorted(is_outage))
-    for count in (0, 1, len(schedules) - 1):
-        result = Model().explore(share=Share(0, schedules[:count]))
-        assert (list(result.verdicts), result.left) == ([schedules[count]], len(schedules) - count - 1)
+    first = timed().explore(share=Share(15, 15))
+    assert (list(first.verdicts), first.left) == (schedules[:13], len(schedules) - 13)
+    second = list(timed().explore(share=Share(15, 15, schedules[:13])).verdicts)
+    assert second[: limits.REPEATED_SCHEDULES] == schedules[: limits.REPEATED_SCHEDULES]
+    assert set(second[limits.REPEATED_SCHEDULES :]).isdisjoint(first.verdicts)
 
 
-def test_a_failure_is_confirmed_after_the_time_budget_has_ended():
-    assert len(Model(lambda token: WRONG_TOTAL if token else None).explore(share=Share(0)).findings) == 1
+def test_the_confirmation_of_a_failure_fits_into_the_time_budget(timed):
+    model = timed(lambda token: WRONG_TOTAL if token.startswith("evict") else None)
+    (finding,) = model.explore(share=Share(12, 12)).findings
+    assert (finding.failures, model.runs[-3:], len(model.runs)) == (3, ["", "", ""], 12)
+
+
+def test_a_failure_counts_if_the_time_budget_cannot_confirm_it(timed):
+    model = timed(lambda token: WRONG_TOTAL if token else None)
+    assert ([each.attempts for each in model.explore(share=Share(0, 0)).findings], len(model.runs)) == ([1], 3)
+    assert timed().explore(share=Share(0, 2, is_first=False)).skipped == search.NO_TIME
+
+
+def test_runs_are_concurrent_unless_they_share_a_resource_or_then_fail():
+    def explore(resource, failing_run=0):
+        model = Model(lambda _: CRASH if len(model.runs) == failing_run else None)
+        model.edit = lambda _, outcome: outcome.resources.add(resource.format(len(model.runs)))
+        return model.explore(runs=1, jobs=None).shared, model.terms.jobs
+
+    assert explore("the file {}") == (None, limits.JOBS_DEFAULT)
+    assert explore("the file db") == ("each run uses the file db", 1)
+    assert explore("the file {}", failing_run=4) == ("concurrent runs fail with KeyError", 1)
 
 
 def test_the_points_after_a_seek_come_first():
@@ -200,16 +235,72 @@ def test_findings_are_grouped_confirmed_and_the_search_goes_on():
     assert model.runs[-3:] == ["", "", ""]
 
 
-def test_one_assertion_is_one_finding_with_all_its_names():
-    def lose(token, outcome):
-        outcome.topics = bills("ac") if token.startswith("lag") else outcome.topics
+def at_assertion(left, right, assertion="1f3a9c"):
+    return WRONG_TOTAL._replace(assertion=assertion, direction=describe_comparison(left, right).direction)
 
-    failure = WRONG_TOTAL._replace(is_located=True)
-    model = Model(lambda token: failure if token.startswith(("evict", "lag")) else None, edit=lose)
-    (finding,) = model.explore().findings
-    names = ["loss@Fetch:orders", "duplicates@redelivery:orders"]
-    assert f"  Accept: {names}" in report.describe_finding(finding, "test", WORDING)
-    assert [list(each.names) for each in model.explore(accept=names[1:]).findings] == [names[:1]]
+
+@pytest.mark.parametrize(
+    ("left", "right", "direction"),
+    [
+        (20, 10, "more"),
+        (-1.5, 0, "fewer"),
+        (["a", "a"], ["a"], "more"),
+        (set(), {"a"}, "fewer"),
+        ([2, 1], [1, 2], "order"),
+        ({"alice": 20, "bob": 5}, {"alice": 10, "bob": 5}, "more"),
+        ({"alice": []}, {"alice": [1]}, "fewer"),
+        ("paid", "open", "changed"),
+    ],
+)
+def test_a_comparison_has_a_direction(left, right, direction):
+    assert describe_comparison(left, right).direction == direction
+
+
+def test_a_name_accepts_only_the_same_direction_at_the_same_assertion():
+    def names(failure, prefix="evict", **settings):
+        model = Model(lambda token: failure if token.startswith(prefix) else None)
+        return [finding.diagnosis.name for finding in model.explore(**settings).findings]
+
+    (name,) = names(at_assertion(20, 10))
+    cause = "duplicates@redelivery:orders"
+    assert name == f"{cause}/more-1f3a9c"
+    for table in ({"accept": [name]}, {"known": [name]}):
+        assert names(at_assertion(30, 10), "lose_response", **table) == []
+        assert names(at_assertion(0, 10), **table) == [f"{cause}/fewer-1f3a9c"]
+        assert names(at_assertion(20, 10, "000000"), **table) == [f"{cause}/more-000000"]
+    assert (names(at_assertion(20, 10), accept=[cause]), names(at_assertion(20, 10), known=[cause])) == ([], [name])
+
+
+@pytest.mark.parametrize(
+    ("total", "also", "verdict"), [(20, [], "accepted"), (20, ["repeat"], "failed"), (0, [], "failed")]
+)
+def test_repeated_input_explains_a_higher_result_but_not_a_lower_one(total, also, verdict):
+    def keep_topics(_, outcome):
+        outcome.topics = bills("abc")
+
+    model = Model(lambda token: at_assertion(total, 10) if token else None, edit=keep_topics)
+    assert list(model.explore(["repeat@Fetch:orders/0#4"], also=also, runs=1).verdicts.values()) == [verdict]
+
+
+def test_a_position_beyond_an_undelivered_record_is_a_loss_and_ends_the_wait():
+    recording, run = Outcome(billing_trace(), 1), failed_run(TIMEOUT, "abc", fetched=3, committed=0)
+    evaluator = Evaluator(Baseline(recording, recording), Settings())
+    assert (diagnose(evaluator.baseline, run).kind, evaluator.idle_seconds_max(run.trace)) == ("stall", float("inf"))
+    run.trace.skipped["g", ("orders", 0)] = 1
+    assert (diagnose(evaluator.baseline, run).name, evaluator.idle_seconds_max(run.trace)) == ("loss@skip:orders", 2)
+
+
+@pytest.mark.parametrize(("has_raised", "verdict"), [(True, "accepted"), (False, "failed")])
+def test_an_error_excuses_a_lost_write_only_if_it_has_reached_the_caller(has_raised, verdict):
+    (fault,) = parse_token("", "refuse@Produce:bills/0#2")
+
+    def write_only(token, outcome):
+        outcome.trace.steps, outcome.topics_read = [write := billing_trace().steps[-1]], {"bills"}
+        if token:
+            write.error, outcome.crashes, outcome.has_raised = fault.error, [CRASH], has_raised
+            outcome.trace.fired = [Fired(fault, write, 0, None)]
+
+    assert list(Model(edit=write_only).explore([str(fault)], runs=1).verdicts.values()) == [verdict]
 
 
 @pytest.mark.parametrize(
@@ -296,7 +387,7 @@ def test_a_failure_that_breaks_all_later_runs_is_a_finding():
     model = Model(lambda token: TIMEOUT if token else None, edit=break_setup)
     result = model.explore(runs=1)
     assert [(finding.failures, finding.attempts) for finding in result.findings] == [(1, 1)]
-    assert "with KeyError;" in report.describe_uncounted(result, WORDING, lambda *_: [])[0]
+    assert report.describe_uncounted(result, lambda *_: [Path("/run.html").resolve()])[0].endswith("run.html")
 
 
 def test_the_search_can_stop_at_the_first_failure_that_repeats():
@@ -308,7 +399,7 @@ def test_the_search_can_stop_at_the_first_failure_that_repeats():
 
 @pytest.mark.parametrize(
     ("failure", "committed", "verdict"),
-    [(TIMEOUT, 3, "gave up"), (TIMEOUT, 4, "failed"), (WRONG_TOTAL, 3, "failed"), (CRASH, 3, "failed")],
+    [(TIMEOUT, 3, "accepted"), (TIMEOUT, 4, "failed"), (WRONG_TOTAL, 3, "failed"), (CRASH, 3, "failed")],
 )
 def test_only_a_test_that_was_waiting_for_unfinished_input_can_have_given_up(failure, committed, verdict):
     def hold_back(token, outcome):
@@ -321,7 +412,7 @@ def test_only_a_test_that_was_waiting_for_unfinished_input_can_have_given_up(fai
 
 
 @pytest.mark.parametrize(
-    ("commits", "also", "verdict"), [(4, [], "failed"), (1, [], "refused"), (1, ["refuse"], "failed")]
+    ("commits", "also", "verdict"), [(4, [], "failed"), (1, [], "accepted"), (1, ["refuse"], "failed")]
 )
 def test_a_refused_write_is_a_finding_if_the_consumer_commits_past_it(commits, also, verdict):
     (fault,) = schedule = parse_token("", "refuse@Produce:bills/0#2")
@@ -337,7 +428,7 @@ def test_a_refused_write_is_a_finding_if_the_consumer_commits_past_it(commits, a
 
 def test_a_fault_that_the_client_did_not_notice_does_not_count():
     model = Model(edit=lambda token, outcome: setattr(outcome.trace, "is_noticed", not token.startswith("evict")))
-    assert list(model.explore(runs=1).verdicts.values()) == ["not noticed", "passed"]
+    assert list(model.explore(runs=1).verdicts.values()) == ["no effect", "passed"]
     never = Model(edit=lambda _, outcome: setattr(outcome.trace, "is_noticed", False))
     assert never.explore(runs=2).skipped == "no fault reached a client in 4 runs"
 
@@ -350,17 +441,6 @@ def test_a_failure_is_a_finding_if_it_repeats_at_all(second, found, controls):
     assert [(each.failures, each.attempts) for each in result.findings] == found
     assert [each.reason for each in result.uncounted] == ([] if found else ["the failure did not repeat"])
     assert model.runs[2:].count("") == controls
-
-
-def test_a_test_that_gave_up_is_repeated_with_the_shortest_form_of_its_fault():
-    outage = "outage.NOT_COORDINATOR@OffsetCommit:g#1"
-
-    def hold_back(token, outcome):
-        outcome.trace = dataclasses.replace(billing_trace(committed=0), fired=outcome.trace.fired)
-        outcome.trace.is_held_back = token == outage
-
-    result = Model(lambda token: TIMEOUT if token else None, edit=hold_back).explore([outage], runs=1)
-    assert (tokens(result.uncounted), tokens(result.findings)) == ([outage], [outage.replace("outage", "error")])
 
 
 def test_a_test_that_later_fails_without_faults_has_no_findings():
@@ -378,8 +458,8 @@ def test_a_known_defect_in_a_run_without_faults_does_not_hide_a_finding():
     model = Model(lambda token: WRONG_TOTAL if len(model.runs) > 2 else None, edit=lose_join)
     result = model.explore(runs=1)
     assert len(result.findings) == 1
-    (line,) = report.describe_uncounted(result, WORDING, lambda *_: [])
-    assert line.startswith("a run failed without a fault, with wrong total; this is a known defect: kafka-python 3.0")
+    (line,) = report.describe_uncounted(result, lambda *_: [])
+    assert line.startswith("a run failed without a fault (wrong total); kafka-python 3.0")
 
 
 def test_a_test_that_fails_its_second_recording_is_not_explored():
@@ -390,7 +470,7 @@ def test_a_test_that_fails_its_second_recording_is_not_explored():
 
 def test_a_fault_that_did_not_happen_counts_neither_as_passed_nor_as_failed():
     result = Model(unreached=["lag@Fetch:orders/0#1"]).explore()
-    assert f"{len(result.verdicts) - 1} schedules passed, 1 did not reach the point;" in report.summarize(result)
+    assert f"{len(result.verdicts) - 1} schedules passed, 1 had no effect on a client;" in report.summarize(result)
 
 
 def test_pairs_are_the_same_every_time_and_find_what_single_faults_do_not():
@@ -413,11 +493,11 @@ def test_an_earlier_failure_is_tried_first_and_shrunk():
 
 def explore_with_baseline(path, fails, *, updates=False, **settings):
     model, known = Model(fails), KnownFindings(path, "--update", updates=updates)
-    ((_, ordinary),) = model.run_all([()], 1)
-    search = Search(model, model, known.extend("test[a b]", Settings(**settings)), ordinary)
-    search.run(known.schedules_of("test[a b]"))
-    known.review("test[a b]", search)
-    return tokens(search.result.findings), known.lines
+    ((_, ordinary),) = model.run_all([()], Terms())
+    explored = Search(model, model, known.extend("test[a b]", Settings(jobs=1, **settings)), ordinary)
+    explored.run(known.schedules_of("test[a b]"))
+    known.review("test[a b]", explored)
+    return tokens(explored.result.findings), known.lines
 
 
 def test_a_baseline_accepts_its_findings_and_lists_those_that_no_longer_occur(tmp_path):
@@ -435,7 +515,7 @@ def test_a_baseline_accepts_its_findings_and_lists_those_that_no_longer_occur(tm
     )
     assert path.read_text().splitlines()[1:] == entries
     intermittent = iter([None, None, CRASH])
-    explore_with_baseline(path, lambda token: next(intermittent) if token == second else None, updates=True)
+    explore_with_baseline(path, lambda token: next(intermittent, None) if token == second else None, updates=True)
     assert path.read_text().splitlines()[1:] == entries[:1]
 
 

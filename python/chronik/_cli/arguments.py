@@ -586,11 +586,11 @@ def _add_explore_options(add: Callable[..., object]) -> None:
     add("--explore-runs", type=int_in_range(1, RUNS_MAX), metavar="N", help=runs)
     jobs = "the number of concurrent runs, if they share no port, file or database (default: 1)"
     add("--explore-jobs", type=int_in_range(1, JOBS_MAX), metavar="N", help=jobs)
-    seconds = "start no further schedule after this time"
+    seconds = "end the search, with its confirmations, after this time"
     add("--explore-time", type=int_in_range(1, BUDGET_SECONDS_MAX), metavar="SECONDS", help=seconds)
     for name, metavar, text in (
         ("without", "FAULT", "leave out this kind of fault"),
-        ("also", "FAULT", "add the kind marker, or report every failure under refuse"),
+        ("also", "FAULT", "add the kind marker, or report every failure under this kind"),
         ("accept", "NAME", "accept the finding with this name"),
         ("client", "ID", "inject faults only for this client ID, which may contain *"),
     ):

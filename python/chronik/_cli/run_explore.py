@@ -1,7 +1,7 @@
 """``chronik run --explore`` and ``--replay``: the search of ``_explore`` for a test in any language."""
 
 import contextlib
-import itertools
+import math
 import shlex
 import shutil
 import subprocess
@@ -18,7 +18,8 @@ from .._common import clock
 from .._explore import limits, report
 from .._explore.conductor import Conductor
 from .._explore.known import KnownFindings
-from .._explore.search import Result, Search, Settings, Share
+from .._explore.search import Result, Search, Share, Terms
+from .._explore.settings import Settings
 from .._explore.tokens import Schedule, check_kind, format_token, parse_token
 from .._explore.trace import Failure, Outcome, Trace
 from .._platform import processes
@@ -71,22 +72,22 @@ class _NotStartedError(Exception):
 class _CommandRunner:
     """Runs the command against a new cluster for each schedule."""
 
-    def __init__(self, words: list[str], setup: Setup, directory: Path, jobs: int) -> None:
-        self._words, self._setup, self._directory, self._jobs = words, setup, directory, jobs
+    def __init__(self, words: list[str], setup: Setup, directory: Path) -> None:
+        self._words, self._setup, self._directory = words, setup, directory
         self._count = 0
 
-    def run_all(self, schedules: Iterable[Schedule], seconds: float) -> Iterator[tuple[Schedule, Outcome]]:
-        waiting, running = iter(schedules), dict[Schedule, Generator[Outcome | None]]()
+    def run_all(self, schedules: Iterable[Schedule], terms: Terms) -> Generator[tuple[Schedule, Outcome]]:
+        waiting, running = iter(schedules), dict[Generator[Outcome | None], Schedule]()
         with contextlib.ExitStack() as stack:
-            while True:
-                for schedule in itertools.islice(waiting, self._jobs - len(running)):
-                    running[schedule] = stack.enter_context(contextlib.closing(self._run(schedule, seconds)))
+            while not terms.is_over():
+                if len(running) < terms.jobs and (schedule := next(waiting, None)) is not None:
+                    running[stack.enter_context(contextlib.closing(self._run(schedule, terms.seconds)))] = schedule
                 if not running:
                     return
-                for schedule, run in list(running.items()):
+                for run in list(running):
                     if (outcome := next(run)) is not None:
-                        running.pop(schedule).close()
-                        yield schedule, outcome
+                        run.close()
+                        yield running.pop(run), outcome
                 clock.sleep(_POLL_SECONDS)
 
     def _run(self, schedule: Schedule, seconds: float) -> Generator[Outcome | None]:
@@ -105,6 +106,7 @@ class _CommandRunner:
                     while process.poll() is None and clock.wait_time() < deadline:
                         yield None
                     outcome = conductor.finish(_describe_status(process.poll(), seconds))
+            outcome.resources = {"a command whose files and connections chronik cannot see"}
             if outcome.failure is not None:
                 output.seek(max(0, output.seek(0, 2) - _OUTPUT_BYTES_MAX))
                 lines = ["--- output of the command ---", *output_lines(output.read().decode(errors="replace"))]
@@ -137,8 +139,8 @@ def _describe_status(status: int | None, seconds: float) -> Failure | None:
 
 def explore_command(options: Namespace, setup: Setup) -> int:
     """Explores the command. Returns 1 if there is a finding, or if the command cannot be explored."""
-    settings, jobs = _read_settings(options), options.explore_jobs or 1
-    if (has_fixed_ports := setup.has_fixed_ports()) and jobs > 1:
+    settings = _read_settings(options, options.explore_jobs or (1 if setup.has_fixed_ports() else None))
+    if setup.has_fixed_ports() and settings.jobs != 1:
         raise UsageError("concurrent runs cannot share fixed ports; omit --explore-jobs, or use --port auto")
     try:
         path = Path(options.baseline) if options.baseline else None
@@ -154,23 +156,19 @@ def explore_command(options: Namespace, setup: Setup) -> int:
             sys.stderr.flush()
 
     progress = report.ProgressLine(show, title, is_verbose=False)
-    runner, result = _CommandRunner(options.words, setup, directory, jobs), Result(Outcome(Trace(), 0))
+    runner, result = _CommandRunner(options.words, setup, directory), Result(Outcome(Trace(), 0))
     try:
-        ((_, ordinary),) = runner.run_all([()], limits.FIRST_RUN_SECONDS_MAX)
-        search = Search(runner, progress, known.extend(title, settings), ordinary)
+        ((_, ordinary),) = runner.run_all([()], Terms())
+        end = clock.monotonic() + (options.explore_time or math.inf)
+        search = Search(runner, progress, known.extend(title, settings), ordinary, Share(end, end))
         result = search.result
         with contextlib.closing(progress):
-            share = Share(clock.monotonic() + options.explore_time) if options.explore_time else None
-            search.run(known.schedules_of(title), share)
+            search.run(known.schedules_of(title))
             known.review(title, search)
         status = _show_result(result, title, wording)
-        for line in (*report.describe_unused(settings.accept, result.names), *known.lines):
+        serial = report.describe_serial(result, "--explore-jobs")
+        for line in (*report.describe_unused(settings.accept, result.names), *known.lines, *filter(None, [serial])):
             print_lines(line)
-        if share is not None:
-            print_lines(report.describe_left(result.left))
-        if jobs == 1 and not has_fixed_ports:
-            for line in report.suggest_jobs("--explore-jobs", result.seconds, clock.cpu_seconds()):
-                print_lines(line)
         return status
     except _NotStartedError as error:
         return int(error.args[0])
@@ -182,7 +180,7 @@ def explore_command(options: Namespace, setup: Setup) -> int:
         _remove_unreported(directory, result)
 
 
-def _read_settings(options: Namespace) -> Settings:
+def _read_settings(options: Namespace, jobs: int | None) -> Settings:
     try:
         for name in ("without", "also"):
             for kind in getattr(options, f"explore_{name}"):
@@ -197,6 +195,7 @@ def _read_settings(options: Namespace) -> Settings:
         options.explore_client or None,
         options.explore_duplicates,
         options.explore_accept,
+        jobs=jobs,
     )
 
 
@@ -218,7 +217,7 @@ def _wording(options: Namespace) -> report.Wording:
     words = [word for option in kept for word in option]
     return report.Wording(
         replay=lambda token: shlex.join(["chronik", "run", *words, "--replay", token, "--", *options.words]),
-        accept=lambda names: shlex.join(word for name in names for word in ("--explore-accept", name)),
+        accept=lambda name: shlex.join(["--explore-accept", name]),
         clients=lambda ids: shlex.join(word for id in ids for word in ("--explore-client", id)),
     )
 
@@ -236,15 +235,16 @@ def _show_result(result: Result, title: str, wording: report.Wording) -> int:
         print_lines(
             f"Under {format_token(result.findings[0].schedule)}:", *_details_of(result.findings[0].outcome).lines, ""
         )
-    for text in report.describe_uncounted(result, wording, lambda _, outcome: [_details_of(outcome).timeline]):
+    for text in report.describe_uncounted(result, lambda _, outcome: [_details_of(outcome).timeline]):
         print_lines(f"not counted: {text}")
     print_lines(report.summarize(result))
     return int(bool(result.findings))
 
 
 def _remove_unreported(directory: Path, result: Result) -> None:
-    failed = (*result.findings, *result.uncounted)
-    reported = {_details_of(finding.outcome).timeline for finding in failed if not finding.is_accepted}
+    failed = [finding.outcome for finding in (*result.findings, *result.uncounted)]
+    failed += [outcome for outcome, _ in result.failures_without_fault.values()]
+    reported = {_details_of(outcome).timeline for outcome in failed}
     for path in set(directory.iterdir()) - reported:
         path.unlink()
     if not reported:

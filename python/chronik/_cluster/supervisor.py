@@ -104,6 +104,24 @@ class Supervisor:
                 raise self._survival_error("kill")
             clock.sleep(pause)
 
+    def terminate(self) -> None:
+        """Sends SIGTERM without waiting. The process is restarted when it has exited, and killed if it does not."""
+        with self._lock:
+            if self._group is None or self._is_stopping:
+                raise ClusterStateError(f"{self.name} is not running")
+            group, self._is_killed = self._group, True
+            group.terminate()
+        self._write_line("sent SIGTERM")
+
+        def kill() -> None:
+            with self._lock:
+                if self._group is group:
+                    group.kill()
+
+        timer = threading.Timer(STOP_SECONDS, kill)
+        timer.name, timer.daemon = "chronik-app-timer", True
+        timer.start()
+
     def stop(self) -> None:
         """Ends the application. Does nothing in the child of a fork, because the application belongs to its parent."""
         if os.getpid() != self._owner:
@@ -180,7 +198,7 @@ class Supervisor:
         if self._is_stopping or (status == 0 and not was_killed):
             return False
         if was_killed:
-            self._write_line("killed")
+            self._write_line("killed" if status else "exited")
             return self.restart
         last_line = self.output().rstrip().rpartition("\n")[2][:_SHOWN_CHARACTERS_MAX]
         self.errors.append(

@@ -96,6 +96,13 @@ def set_paused(cause: object, is_paused: bool) -> None:
             _pauses.state = paused + monotonic() - since, None
 
 
+def skip_wait_time(seconds: float) -> None:
+    """Moves :func:`wait_time` forward, so that the waits in progress time out."""
+    with _pauses.lock:
+        paused, since = _pauses.state
+        _pauses.state = paused - seconds, since
+
+
 def monotonic_ns() -> int:
     """Returns the real ``time.perf_counter_ns()``, which is monotonic and the same in all processes."""
     return int(_time.perf_counter_ns())

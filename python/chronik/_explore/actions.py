@@ -83,14 +83,36 @@ class Kill:
 
 
 @dataclass
-class AppendMarker:
-    """Appends a transaction marker, provided that the partition has this many records."""
+class Terminate:
+    """Sends SIGTERM to an application, which is restarted when it has exited."""
 
+    application: int
+
+
+@dataclass
+class Append:
+    """Appends what a kind of ``catalogue.APPENDS`` names, provided that the partition has this many records."""
+
+    kind: str
     partition: Partition
     records: int
 
 
-type Change = Evict | Rebalance | Join | Move | Stop | Kill | AppendMarker
+@dataclass
+class AddPartition:
+    """Adds a partition to a topic."""
+
+    topic: str
+
+
+@dataclass
+class DeleteGroup:
+    """Deletes a group without members, and its offsets."""
+
+    group: str
+
+
+type Change = Evict | Rebalance | Join | Move | Stop | Kill | Terminate | Append | AddPartition | DeleteGroup
 
 
 @dataclass

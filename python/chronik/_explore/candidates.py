@@ -7,13 +7,13 @@ from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 from typing import Final, NamedTuple
 
-from .catalogue import KINDS, KINDS_WITH_ERROR, Kind
+from .catalogue import APPENDS, KINDS, KINDS_WITH_ERROR, Kind
 from .roles import ERRORS, JOINS
 from .tokens import Fault, Point, Schedule
 from .trace import StableNames, Step, Trace, namespace_of
 
 # These kinds are tried at several records of a fetch, and all others once per request.
-_AT_A_RECORD: Final = ("evict", "rebalance", "lag", "move_leader", "kill_busy")
+_AT_A_RECORD: Final = ("evict", "rebalance", "lag", "move_leader", "kill_busy", "terminate")
 # How often a client repeats these requests depends on timing.
 _STARTUP_APIS: Final = ("FindCoordinator", "SyncGroup", *JOINS)
 _PAIR_SEED: Final = 0
@@ -127,8 +127,7 @@ def _faults_of_kind(kind: Kind, rounds: Iterable[Sequence[tuple[_Subject, int]]]
     for chosen, api in itertools.product(rounds, kind.apis):
         for subject, number in chosen:
             step = subject.step_of(number)
-            # A marker belongs after the last record of the input.
-            if step.api != api or kind.needs not in step.traits or (kind.name == "marker" and number < subject.count):
+            if step.api != api or kind.needs not in step.traits or (kind.name in APPENDS and number < subject.count):
                 continue
             identity = (subject.point, number if api == "Fetch" and kind.name in _AT_A_RECORD else -1 - step.request)
             if identity not in seen:

@@ -18,6 +18,7 @@ class Kind(NamedTuple):
         error: The error that the client receives, unless the token names one.
         part_of: A kind that this one includes. The option ``without`` excludes both together.
         varies_with_state: Whether the result depends on what the application has done, so that each point is new.
+        repeats_input: Whether even a correct application may then handle a record twice.
         is_optional: Whether the search tries it only on request.
     """
 
@@ -29,7 +30,13 @@ class Kind(NamedTuple):
     error: str = ""
     part_of: str = ""
     varies_with_state: bool = False
+    repeats_input: bool = False
     is_optional: bool = False
+
+    @property
+    def ends_process(self) -> bool:
+        """Whether it ends the process of an application."""
+        return Trait.APPLICATION in self.needs
 
 
 _KILLED_APIS: Final = (*COMMITS, "Produce")
@@ -41,6 +48,8 @@ _NODE_FAILS: Final = "Kafka continues with the other brokers."
 # The token of these kinds names an error, as in `error.NOT_COORDINATOR`.
 KINDS_WITH_ERROR: Final = ("error", "burst", "outage", "long_outage")
 OUTAGES: Final = ("outage", "long_outage")
+# These append to a partition, so they fall only at the last record of the input.
+APPENDS: Final = ("marker", "aborted", "repeat")
 
 # In the order of the search: the kinds that find the most come first.
 KINDS: Final = {
@@ -104,6 +113,14 @@ KINDS: Final = {
             varies_with_state=True,
         ),
         Kind(
+            "terminate",
+            ("Produce", "Fetch"),
+            Trait.APPLICATION,
+            "The application received SIGTERM at {event}, and was restarted.",
+            "Every deployment does this.",
+            varies_with_state=True,
+        ),
+        Kind(
             "too_few_replicas",
             ("Produce",),
             Trait.ACKS_ALL,
@@ -164,6 +181,39 @@ KINDS: Final = {
             "The broker delayed {event} until an automatic commit was due, and the application was then killed.",
             "A record can arrive, and a host can fail, at any moment.",
             part_of="kill_before",
+        ),
+        Kind(
+            "aborted",
+            ("Fetch",),
+            Trait.NONE,
+            "An aborted transaction with a copy of the last record was appended before {event}.",
+            "Kafka keeps the records of an upstream producer that aborts.",
+            repeats_input=True,
+        ),
+        Kind(
+            "repeat",
+            ("Fetch",),
+            Trait.NONE,
+            "The last record was written a second time before {event}.",
+            "An upstream producer does this if it restarts, or retries without idempotence.",
+            repeats_input=True,
+        ),
+        Kind(
+            "add_partitions",
+            ("Fetch",),
+            Trait.MEMBER,
+            "The topic got another partition just before {event}, and group {group} rebalanced.",
+            "Operators do this to scale a topic.",
+            "NOT_LEADER_OR_FOLLOWER",
+            part_of="rebalance",
+        ),
+        Kind(
+            "expire_offsets",
+            ("Fetch",),
+            Trait.MEMBER,
+            "Group {group} lost its members and its committed offsets before {event}.",
+            "Kafka does this if a group is down for longer than offsets.retention.minutes.",
+            repeats_input=True,
         ),
         Kind("error", POINT_APIS, Trait.NONE, "The broker returned {error} once, at {event}."),
         Kind(

@@ -2,14 +2,21 @@
 
 import contextlib
 import functools
+import itertools
 import struct
 from typing import Final
 
 from .. import _chronik
+from .._cluster.fault_table import Kind, Part
 from .._cluster.internal_client import WAIT_RESPONSE_SECONDS
 from .._cluster.runtime import Runtime
 from .._cluster.summaries import offset_ranges
 from .._kafka.client.brokers import Brokers
+from .._kafka.client.coordinator import delete_group
+from .._kafka.client.producer import NewRecord
+from .._kafka.client.reader import TopicReader
+from .._kafka.client.transaction_writer import TransactionWriter
+from .._kafka.client.writer import TopicWriter
 from .._kafka.exceptions import raise_for_error
 from .._kafka.protocol.messages import FieldDict
 from ..errors import ChronikError, ClusterStateError
@@ -21,16 +28,20 @@ _TRANSACTION_TOPIC: Final = "__transaction_state"
 # No broker allocates a producer ID this high.
 _MARKER_PRODUCER_ID: Final = 2**62
 _REBALANCE_TIMEOUT_MS: Final = 60_000
+# The last record of a partition is looked for among this many offsets, which may also hold markers.
+_TAIL_OFFSETS: Final = 100
 
 
 class Changes:
-    """The changes to one cluster. They bypass its public methods, which would count as the test's own faults."""
+    """The changes to one cluster. They bypass its methods for faults, which would count as the test's own."""
 
     def __init__(self, runtime: Runtime) -> None:
         """The cluster is running."""
         self._runtime, self._engine = runtime, runtime.running_engine()
         self._stopped: int | None = None
         self._followers: dict[str | None, int] = {}
+        self.pinned_nodes: set[int] = set()
+        """The nodes whose pinned addresses have clients. Such a client could not continue without its node."""
 
     def make(self, change: actions.Change | None) -> None:
         """Raises ``ChronikError`` if the cluster cannot make the change."""
@@ -47,8 +58,15 @@ class Changes:
                 self._stop(self._engine.leader(*self._partition_of(server)))
             case actions.Kill(application):
                 self._runtime.applications[application].kill()
-            case actions.AppendMarker():
-                self._append_marker(change)
+            case actions.Terminate(application):
+                self._runtime.applications[application].terminate()
+            case actions.Append():
+                self._append(change)
+            case actions.AddPartition(topic):
+                self._runtime.owner.add_partitions(topic)
+            case actions.DeleteGroup(group):
+                with self._connect() as brokers:
+                    delete_group(brokers, group)
 
     def undo(self) -> None:
         """Restarts the node that a fault has stopped, because later tests may share the cluster."""
@@ -87,7 +105,11 @@ class Changes:
         followers = set(self._engine.followers(*partition)) - {self._stopped}
         if not followers:
             raise ClusterStateError(f"{partition[0]} has no follower")
-        self._engine.transfer_leader(*partition, min(followers))
+        # The follower that a test reads from, or has made lag, remains a follower.
+        links = [Part(Kind.DELAY, link) for link in itertools.combinations(sorted(self._runtime.nodes), 2)]
+        delayed = [node for link, delay in self._runtime.faults.settings(links).items() if delay for node in link.key]
+        leader = min(followers, key=lambda node: (node in self.pinned_nodes, delayed.count(node), node))
+        self._engine.transfer_leader(*partition, leader)
 
     def _stop(self, node: int) -> None:
         with self._connect() as brokers:
@@ -95,8 +117,9 @@ class Changes:
             for key_type in (0, 1):
                 brokers.request_any("FindCoordinator", key="chronik", key_type=key_type)
         topics = {entry.topic for entry in self._engine.leaders()}
-        if self._stopped is not None or any(self.count_followers(topic) < 2 for topic in topics):
-            raise ClusterStateError(f"a partition may have no majority without node {node}")
+        is_needed = self._stopped is not None or node in self.pinned_nodes or self._runtime.faults.texts()
+        if is_needed or any(self.count_followers(topic) < 2 for topic in topics):
+            raise ClusterStateError(f"a client or a partition may be unable to continue without node {node}")
         self._engine.kill(node)
         self._stopped = node
 
@@ -111,11 +134,21 @@ class Changes:
         response = self._send(self._engine.coordinator(change.group), "ConsumerGroupHeartbeat", 1, request)
         raise_for_error(response["error_code"], f"joining group {change.group!r}")
 
-    def _append_marker(self, change: actions.AppendMarker) -> None:
+    def _append(self, change: actions.Append) -> None:
         topic, number = change.partition
         with self._connect() as brokers:
-            if len(offset_ranges(brokers, [change.partition])[topic][number]) < change.records:
+            offsets = offset_ranges(brokers, [change.partition])[topic][number]
+            reader = TopicReader(brokers, topic, partition=number, starts={number: offsets[-_TAIL_OFFSETS:].start})
+            brokers.retry(reader.read)
+            if len(offsets) < change.records or not (records := reader.all_records()):
                 raise ClusterStateError(f"{topic}/{number} does not have all its records yet")
+            if change.kind != "marker":
+                last = records[-1]
+                writer = (TopicWriter if change.kind == "repeat" else TransactionWriter)(brokers, topic)
+                writer.write([NewRecord(0, last.timestamp_ms, last.key, last.value, list(last.headers), number)])
+                if isinstance(writer, TransactionWriter):
+                    writer.end(commits=False)
+                return
         marker = {
             "producer_id": _MARKER_PRODUCER_ID,
             "transaction_result": True,

@@ -33,7 +33,8 @@ class Conductor:
         self.schedule, self._is_exact = schedule, is_exact
         self._progress = Progress(schedule)
         self._on_fault = on_fault
-        self._lock = threading.RLock()
+        self.lock = threading.RLock()
+        """Keeps the trace from changing."""
         self._clusters: list[_ConductedCluster] = []
         self._began = clock.monotonic()
         self._is_closed = False
@@ -51,7 +52,7 @@ class Conductor:
     def attach(self, cluster: Cluster) -> None:
         """Holds the requests of a running cluster from now on."""
         if not self._is_closed:
-            self._clusters.append(conducted := _ConductedCluster(cluster, self._progress, self._lock, self._on_fault))
+            self._clusters.append(conducted := _ConductedCluster(cluster, self._progress, self.lock, self._on_fault))
             if conducted.had_clients and self._is_exact:
                 # A fetch that is already waiting for records is not held, and would deliver them uncounted.
                 clock.sleep(limits.EARLIER_FETCH_SECONDS)
@@ -77,6 +78,9 @@ class Conductor:
             outcome.application_errors += [error for running in runtime.applications for error in running.errors]
             if runtime.first_fault is not None:
                 outcome.obstacle = f"it injects a fault itself ({runtime.first_fault})"
+        outcome.has_raised = bool(outcome.application_errors) or (
+            failure is not None and failure.kind == "error" and not failure.is_unhandled
+        )
         is_writing = self.trace.is_held_back and any(fired.step.api == "Produce" for fired in self.trace.fired)
         if is_writing and failure is not None and failure.kind in ("check", "timeout"):
             outcome.has_late_write = self._wait_for_late_write()
@@ -167,6 +171,7 @@ class _ConductedCluster:
             held.release()
             return
         message = read_message(held)
+        self._changes.pinned_nodes.update([held.connection[0]] if held.is_pinned else [])
         if held.connection not in self._senders:
             drop_oldest_if_full(self._senders)
             application = self._application_of(held.client_port)

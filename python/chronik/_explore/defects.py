@@ -4,6 +4,7 @@ import re
 from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple
 
+from .catalogue import KINDS
 from .trace import Failure, Outcome, Step
 
 
@@ -141,7 +142,7 @@ def find_defect(outcome: Outcome, kind: str) -> Defect | None:
     """Returns the defect that explains a failed run with this diagnosis."""
     assert outcome.failure is not None, "only a failed run has a defect"
     # A killed client also stops in the middle of its work.
-    if any(fired.fault.kind.startswith("kill_") for fired in outcome.trace.fired):
+    if any(KINDS[fired.fault.kind].ends_process for fired in outcome.trace.fired):
         return None
     for defect in DEFECTS:
         steps = [step for step in outcome.trace.steps if re.fullmatch(defect.library, step.library)]

@@ -1,17 +1,17 @@
 """Collects the evidence about a failed run, and names its cause."""
 
 import re
-from collections.abc import Collection
 from typing import Final, NamedTuple
 from urllib.parse import quote
 
-from .catalogue import OUTAGES
+from .catalogue import KINDS as KINDS_OF_FAULTS
 from .differences import Baseline, Difference, compare
-from .trace import Failure, Outcome, Trace, namespace_of
+from .trace import Failure, Outcome, Step, Trace, namespace_of
 
 # The gravest first. `other` is a failure for which the evidence proves none of the others.
 KINDS: Final = ("loss", "stall", "reordering", "crash", "duplicates", "other")
 NAME: Final = re.compile(r"[\w.]+@[^,#]+")
+_DIRECTIONS: Final = {"missing": "fewer", "repeats": "more", "order": "order"}
 
 
 class Diagnosis(NamedTuple):
@@ -20,12 +20,24 @@ class Diagnosis(NamedTuple):
     Attributes:
         kind: One of ``KINDS``.
         evidence: The differences from the runs without faults, as sentences without their full stops.
-        cause: The name of the finding. Failures with the same name are reported and accepted together.
+        cause: The kind and what the client saw, or for a crash the exception and its place.
+        direction: ``more``, ``fewer``, ``order``, ``changed`` or ``""``.
+        assertion: As in ``Failure``.
     """
 
     kind: str
     evidence: list[str]
     cause: str
+    direction: str = ""
+    assertion: str = ""
+
+    @property
+    def name(self) -> str:
+        """The name of the finding, such as ``failure@redelivery:orders/more-1f3a9c``."""
+        # Without an assertion, the other kinds already tell the direction.
+        direction = self.direction if self.assertion or self.kind == "other" else ""
+        detail = "-".join(filter(None, (direction, self.assertion)))
+        return f"{self.cause}/{detail}" if detail else self.cause
 
 
 def diagnose(baseline: Baseline, outcome: Outcome) -> Diagnosis:
@@ -39,7 +51,9 @@ def diagnose(baseline: Baseline, outcome: Outcome) -> Diagnosis:
     shapes = {difference.shape for difference in differences}
     missing = [text for shape, text in topics if shape == "missing"]
     behind = baseline.fewer_deliveries(trace) or baseline.fewer_commits(trace)
-    if missing and baseline.has_committed_input(trace) and not (behind or trace.is_held_back):
+    if skipped := baseline.skipped_records(trace):
+        kind, evidence = "loss", [f"a consumer has moved past a record of {skipped[0]!r} that it never received"]
+    elif missing and baseline.has_committed_input(trace) and not (behind or trace.is_held_back):
         kind, evidence = "loss", [missing[0], "the consumer has committed its whole input"]
     elif failure.kind == "check" and shapes and shapes <= {"order", "repeats"}:
         kind = "reordering" if "order" in shapes else "duplicates"
@@ -48,78 +62,10 @@ def diagnose(baseline: Baseline, outcome: Outcome) -> Diagnosis:
         kind = "stall" if failure.kind == "hang" or (failure.kind == "timeout" and behind) else "other"
         results = missing if kind == "stall" else [text for _, text in topics]
         evidence = [*results[:1], *behind[:1], *outcome.application_errors[-1:]]
-    return Diagnosis(kind, evidence, _name_cause(kind, baseline, trace))
-
-
-def is_accepted(name: str, accepted: Collection[str]) -> bool:
-    """Whether a finding is among the accepted ones. The name of a crash without its error code matches every code."""
-    return name in accepted or re.sub(r"^(\w+)\.\w+@", r"\1@", name) in accepted
-
-
-def unused(accepted: Collection[str], names: Collection[str]) -> list[str]:
-    """Returns the accepted names that match none of the names that have occurred."""
-    return [entry for entry in accepted if not any(is_accepted(name, [entry]) for name in names)]
-
-
-def has_given_up(baseline: Baseline, outcome: Outcome, *, is_application: bool) -> bool:
-    """Whether the test ended while a fault held a client back, and the application had not finished its input."""
-    failure, trace = outcome.failure, outcome.trace
-    if failure is None or failure.kind not in ("check", "timeout") or not trace.is_held_back:
-        return False
-    if outcome.has_late_write:
-        return True
-    if failure.kind == "check" and has_abandoned_write(baseline, outcome, is_application=is_application):
-        return False
-    if baseline.fewer_deliveries(trace):
-        return True
-    is_waiting = failure.kind == "timeout" or baseline.has_fewer_writes(trace) or trace.fired[-1].fault.kind == "slow"
-    return is_waiting and not baseline.has_committed_input(trace)
-
-
-def is_refusal(baseline: Baseline, outcome: Outcome) -> bool:
-    """Whether a fault has made a write fail permanently. An application may then give up."""
-    # A process that has died has no origin, and its trace ends at the fault.
-    if outcome.failure is not None and outcome.failure.kind == "error" and not outcome.failure.origin:
-        return False
-    is_unwritten = baseline.has_fewer_writes(outcome.trace)
-    return any(
-        fault.kind == "refuse" or (fault.kind in OUTAGES and step.api == "Produce" and is_unwritten)
-        for fault, step, *_ in outcome.trace.fired
-    )
-
-
-def awaits_refused_commit(baseline: Baseline, outcome: Outcome) -> bool:
-    """Whether the test lacks only a commit that an outage or a rebalance has rejected.
-
-    Clients do not retry such a commit, and a consumer may leave the offsets to its next one.
-    """
-    failure, trace = outcome.failure, outcome.trace
-    commits = [step for step in trace.steps_since_fault() if step.api == "OffsetCommit"]
-    is_rejected = any(step.error == "REBALANCE_IN_PROGRESS" for step in commits[-1:]) or any(
-        fired.fault.kind in ("burst", "outage") and fired.step.api == "OffsetCommit" for fired in trace.fired
-    )
-    is_behind = baseline.fewer_deliveries(trace) or baseline.has_fewer_writes(trace)
-    return is_rejected and failure is not None and failure.awaits_commits and not is_behind
-
-
-def has_abandoned_write(baseline: Baseline, outcome: Outcome, *, is_application: bool) -> bool:
-    """Whether the application has continued as if a write had succeeded that no broker has acknowledged.
-
-    ``is_application`` is whether the writer is known to be the code under test, and not the writer of its input.
-    """
-    trace = outcome.trace
-    if not baseline.has_fewer_writes(trace):
-        return False
-    if baseline.has_committed_input(trace):
-        return True
-    topics = {fired.step.name for fired in trace.fired if fired.step.api == "Produce"}
-    is_consumer = any(step.api == "Fetch" and step.name not in topics for step in trace.steps)
-    has_raised = outcome.application_errors or (outcome.failure is not None and outcome.failure.kind == "error")
-    if has_raised or (is_consumer and baseline.fewer_commits(trace)):
-        return False
-    # The test has got as far as looking for the record.
-    has_reader = any(step.api in ("Fetch", "ListOffsets") and step.name in topics for step in trace.steps)
-    return bool(topics & outcome.topics_read) or (is_application and has_reader)
+    direction = failure.direction
+    if direction in ("", "changed") and kind != "stall":
+        direction = "fewer" if skipped else _DIRECTIONS.get(min(shapes - {"other"}, default=""), direction)
+    return Diagnosis(kind, evidence, _name_cause(kind, baseline, trace), direction, failure.assertion)
 
 
 def find_test_client(trace: Trace) -> tuple[str, str, list[str]] | None:
@@ -147,13 +93,15 @@ def _name_cause(kind: str, baseline: Baseline, trace: Trace) -> str:
     """Names a failure by what the client saw, because many faults look the same to it."""
     steps = trace.steps_since_fault()
     repeat = next((step for step in steps if step.repeated), None)
-    if repeat is not None and kind in ("duplicates", "other") and baseline.has_more_redelivery(trace):
+    if kind == "loss" and (skipped := baseline.skipped_records(trace)):
+        event, step = "skip", Step(0, "Fetch", skipped[0], None, "")
+    elif repeat is not None and kind in ("duplicates", "other") and baseline.has_more_redelivery(trace):
         event, step = "redelivery", repeat
     else:
         step = next((step for step in steps if step.error or step.is_lost), trace.fired[0].step)
         # It matters little which request was in flight when a node or the application failed.
         fault = trace.fired[0].fault.kind
-        event = fault if fault.startswith("stop_") else "kill" if fault.startswith("kill_") else step.api
+        event = fault if fault.startswith("stop_") else "kill" if KINDS_OF_FAULTS[fault].ends_process else step.api
     name = baseline.names.of(trace, namespace_of(step.api), step.name)
     subject = f":{quote(name, safe='')}" if isinstance(name, str) and event != "kill" else ""
     return f"{'failure' if kind == 'other' else kind}@{event}{subject}"

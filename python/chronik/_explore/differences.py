@@ -6,9 +6,11 @@ from typing import Literal, NamedTuple
 
 from .._common.counts import format_count
 from .roles import COMMITS
+from .tokens import Name
 from .trace import Failure, Outcome, StableNames, Trace
 
 type Shape = Literal["missing", "order", "repeats", "other"]
+type _Measure = Callable[[Trace], Mapping[str, int]]
 
 
 class Difference(NamedTuple):
@@ -39,6 +41,7 @@ class Baseline:
         """Both recordings have passed."""
         self.names = StableNames(first.trace, second.trace)
         self.crashes = {crash.signature: crash for crash in (*first.crashes, *second.crashes)}
+        self.seconds = max(first.seconds, second.seconds)
         self._recordings = (first, second)
 
     def new_crashes(self, outcome: Outcome) -> list[Failure]:
@@ -76,6 +79,19 @@ class Baseline:
             if count < usual
         ]
 
+    def skipped_records(self, trace: Trace) -> list[str]:
+        """Returns the topics in which a consumer's position has passed a record that it lacks."""
+        first, second, run = (
+            self._by_stable_name(each, _skipped) for each in (*(outcome.trace for outcome in self._recordings), trace)
+        )
+        delivered, usual = self._by_stable_name(trace, lambda each: each.delivered), self._usual(lambda e: e.delivered)
+        return [
+            topic
+            for topic in trace.names.get("topic", ())
+            if run[name := self.names.of(trace, "topic", topic)] > max(first[name], second[name])
+            and delivered[name] < usual[name]
+        ]
+
     def fewer_commits(self, trace: Trace) -> list[str]:
         """Returns a sentence for each topic of which the groups have committed less."""
         return [
@@ -101,20 +117,31 @@ class Baseline:
         )
         return run > max(first, second)
 
-    def _totals(self, trace: Trace, measure: Callable[[Trace], Mapping[str, int]]) -> list[tuple[str, int, int]]:
+    def _totals(self, trace: Trace, measure: _Measure) -> list[tuple[str, int, int]]:
         """Returns the label of each topic of the recordings, its total in the run, and the smaller of theirs.
 
         Records without a key go to other partitions in every run, so the partitions of a topic are added up.
         """
-        first, second, run = (
-            Counter({self.names.of(each, "topic", topic): total for topic, total in measure(each).items()})
-            for each in (*(outcome.trace for outcome in self._recordings), trace)
-        )
+        run = self._by_stable_name(trace, measure)
         own = {self.names.of(trace, "topic", topic): repr(topic) for topic in trace.names.get("topic", ())}
         return [
             (repr(name) if isinstance(name, str) else own.get(name, "a topic"), run[name], usual)
-            for name, usual in (first & second).items()
+            for name, usual in self._usual(measure).items()
         ]
+
+    def _usual(self, measure: _Measure) -> Counter[Name]:
+        first, second = (self._by_stable_name(outcome.trace, measure) for outcome in self._recordings)
+        return first & second
+
+    def _by_stable_name(self, trace: Trace, measure: _Measure) -> Counter[Name]:
+        return Counter({self.names.of(trace, "topic", topic): total for topic, total in measure(trace).items()})
+
+
+def _skipped(trace: Trace) -> Counter[str]:
+    totals = Counter[str]()
+    for (_, (topic, _)), count in trace.skipped.items():
+        totals[topic] += count
+    return totals
 
 
 def _acknowledged(trace: Trace) -> Counter[str]:

@@ -4,6 +4,7 @@ from typing import Final, NamedTuple
 
 from . import actions, limits
 from .actions import Change, Server
+from .catalogue import APPENDS
 from .groups import Groups, Member
 from .messages import Message
 from .pauses import AutoCommit, Busy, Pause, Rebalancing, Recovery, Rejoining, Takeover
@@ -11,7 +12,7 @@ from .roles import HEARTBEATS, Trait
 from .tokens import Fault
 from .trace import Partition, Step, namespace_of
 
-_OTHER_MEMBER: Final = "chronik-explore"
+OTHER_MEMBER: Final = "chronik-explore"
 
 
 class Effect(NamedTuple):
@@ -41,14 +42,30 @@ def effect_of(fault: Fault, step: Step, message: Message, groups: Groups, now: f
         return _rebalance(fault, member, step, groups, now)._replace(error=fault.error)
     if message.application is not None and fault.kind.startswith("kill_"):
         return _kill(fault, step, message.application, now)
+    if member is not None and fault.kind == "expire_offsets":
+        return _expire_offsets(member, groups, now)
+    if message.application is not None and fault.kind == "terminate":
+        # The application has records to handle or a write in flight when the signal arrives.
+        terminate = actions.Terminate(message.application)
+        if step.api == "Fetch":
+            return Effect(pause=Pause(now + limits.DELIVERY_SECONDS, then=[terminate]))
+        return Effect(terminate, Pause(now + limits.DELAY_SECONDS), holds_request=True)
     if fault.kind in ("lag", "slow"):
         pause = Pause(now + limits.DELAY_SECONDS, partitions=_fetched(step), clients=frozenset([step.client]))
         return Effect(pause=pause, holds_request=True)
     if fault.kind == "lose_response":
         return Effect(drops_response=True)
-    if fault.kind == "marker" and step.partition_key is not None:
-        return Effect(actions.AppendMarker(step.partition_key, 0))
-    return _fail_server(fault, step, message, now)
+    if fault.kind in APPENDS and step.partition_key is not None:
+        # The next fetch has the last record together with what follows it.
+        pause = Pause(now + limits.DELIVERY_SECONDS, partitions=_fetched(step), clients=frozenset([step.client]))
+        return Effect(actions.Append(fault.kind, step.partition_key, 0), pause)
+    effect = _fail_server(fault, step, message, now)
+    if member is not None and effect.pause is not None and fault.kind == "add_partitions":
+        # The error makes the client refresh its metadata, but librdkafka only assigns the partition in a rebalance.
+        effect.pause.then.append(actions.Rebalance(member.group))
+        effect.pause.next = _rejoining(member, groups, effect.pause.until)
+        return effect._replace(change=actions.AddPartition(step.name))
+    return effect
 
 
 def _fail_server(fault: Fault, step: Step, message: Message, now: float) -> Effect:
@@ -86,6 +103,21 @@ def _evict(member: Member, groups: Groups, now: float) -> Effect:
     return Effect(actions.Evict(member.group, member.id), _withholding(pause, members) if member.partitions else None)
 
 
+def _expire_offsets(member: Member, groups: Groups, now: float) -> Effect:
+    """Withholds records until the group has committed, and again until it has rejoined without its offsets."""
+    members, until = groups.members_of(member.group), now + limits.BUSY_SECONDS
+    then: list[actions.Action] = [actions.Evict(other.group, other.id) for other in members]
+    pause = Busy(until, then=[*then, actions.DeleteGroup(member.group)], application=member.application)
+    pause.next = _rejoining(member, groups, until)
+    return Effect(pause=_withholding(pause, members))
+
+
+def _rejoining(member: Member, groups: Groups, begins_by: float) -> Pause:
+    members, until = groups.members_of(member.group), begins_by + limits.REJOIN_SECONDS_MAX
+    awaited = frozenset(partition for other in members for partition in other.partitions)
+    return _withholding(Rejoining(until, group=member.group, awaited=awaited, is_alone=len(members) == 1), members)
+
+
 def _rebalance(fault: Fault, member: Member, step: Step, groups: Groups, now: float) -> Effect:
     members, change = groups.members_of(member.group), actions.Rebalance(member.group)
     if not member.partitions:
@@ -108,9 +140,9 @@ def _rebalance(fault: Fault, member: Member, step: Step, groups: Groups, now: fl
     # Under KIP-848, a new member gets partitions only if there are enough. A forced rebalance revokes all of them.
     if member.is_classic or len(topics) == len(member.partitions):
         return Effect(change, pause)
-    pause.give_back = actions.Evict(member.group, _OTHER_MEMBER)
+    pause.give_back = actions.Evict(member.group, OTHER_MEMBER)
     pause.then.append(pause.give_back)
-    return Effect(actions.Join(member.group, _OTHER_MEMBER, topics), pause)
+    return Effect(actions.Join(member.group, OTHER_MEMBER, topics), pause)
 
 
 def _kill(fault: Fault, step: Step, application: int, now: float) -> Effect:

@@ -11,8 +11,9 @@ from typing import Any
 
 from . import actions, limits
 from .actions import Action, Inject, Release
+from .catalogue import APPENDS
 from .counting import Progress
-from .effects import Effect, effect_of
+from .effects import OTHER_MEMBER, Effect, effect_of
 from .groups import Groups
 from .messages import Message
 from .pauses import Pause, Restart
@@ -46,6 +47,8 @@ class Injector:
         self._positions: dict[tuple[int, int], dict[Partition, int]] = {}
         self._committed: dict[tuple[str, Partition], int] = {}
         self._delivered_ends: dict[tuple[str, Partition], int] = {}
+        self._delivered_counts = Counter[tuple[str, Partition]]()
+        self._member_clients: set[str] = set()
 
     @property
     def is_pausing(self) -> bool:
@@ -86,7 +89,7 @@ class Injector:
         waiting = [action for pause in self._pauses for action in pause.then]
         self._trace.is_held_back |= now < self._waiting_until or any(isinstance(each, Release) for each in waiting)
         self._pauses = []
-        return [action for action in waiting if isinstance(action, actions.Evict)]
+        return [action for action in waiting if isinstance(action, actions.Evict) and action.member == OTHER_MEMBER]
 
     def _note_names(self, message: Message) -> None:
         """Numbers the names. Tokens rely on which requests take part."""
@@ -108,7 +111,7 @@ class Injector:
         holder = next((pause for pause in self._pauses if pause.holds(message)), None)
         for step in served.steps:
             if step.api == "ListOffsets":
-                result += self._append_markers_early(step)
+                result += self._append_early(step)
             for _, fault in self._progress.due(step, step.points):
                 inject, effect = self._fire(fault, step, message)
                 if fault.kind == "kill_after":
@@ -146,13 +149,15 @@ class Injector:
         elif message.api not in HEARTBEATS or message.joins:
             yield dataclasses.replace(self._step(message), points=1, aborts=message.aborts)
 
-    def _append_markers_early(self, lookup: Step) -> list[Action]:
-        """Appends a marker before a client looks up the end offset, if the input is complete by then."""
+    def _append_early(self, lookup: Step) -> list[Action]:
+        """Appends to the input before a client looks up the end offset, if the input is complete by then."""
         fetch = dataclasses.replace(lookup, api="Fetch")
         return [
-            Inject(self._progress.fire(fault, lookup), actions.AppendMarker(lookup.partition_key, fault.point.number))
+            Inject(
+                self._progress.fire(fault, lookup), actions.Append(fault.kind, lookup.partition_key, fault.point.number)
+            )
             for fault in self._progress.pending_at(fetch)
-            if fault.kind == "marker" and lookup.partition_key is not None
+            if fault.kind in APPENDS and lookup.partition_key is not None
         ]
 
     # Responses.
@@ -180,6 +185,7 @@ class Injector:
         # A request of a fetch session lists only the offsets that have changed.
         positions = self._positions.setdefault(message.connection, {})
         positions.update(message.offsets)
+        self._note_positions(message)
         release, result = Release(message.id), list[Action]()
         fetched = {}
         for partition in sorted({*message.partitions, *filter(None, message.errors)}):
@@ -204,7 +210,7 @@ class Injector:
                 release.drops_response = effect.drops_response
                 if fault.kind == "kill_busy":
                     release.fetch_ends[partition] = offsets[index] + 1
-                elif effect.pause is not None and not effect.drops_response:
+                elif effect.pause is not None and partition in effect.pause.partitions and not effect.drops_response:
                     release.fetch_ends[partition] = offsets[index] if index else 0
         has_content = bool(message.errors)
         for partition, (step, offsets) in fetched.items():
@@ -218,6 +224,15 @@ class Injector:
         self._denied.append((self._now + limits.DENIAL_SECONDS, release))
         return result
 
+    def _note_positions(self, message: Message) -> None:
+        for partition, position in message.offsets.items():
+            member = self._groups.member_of(message, partition)
+            self._member_clients.update([message.client] if member else [])
+            # A member that has lost its partition still fetches, but the position is no longer that of its group.
+            if member is not None or message.client not in self._member_clients:
+                reader = (member.group if member else message.client, partition)
+                self._trace.skipped[reader] = max(0, position - self._delivered_counts[reader])
+
     def _deliver(self, step: Step, partition: Partition, offsets: Sequence[int]) -> None:
         if offsets:
             reader = (step.group or step.client, partition)
@@ -225,7 +240,9 @@ class Injector:
             step.points, step.offsets = len(offsets), _span(offsets)
             step.repeated = range(offsets[0], min(known_end, offsets[-1] + 1))
             self._delivered_ends[reader] = max(known_end, offsets[-1] + 1)
-            self._trace.delivered[step.name] += sum(offset >= known_end for offset in offsets)
+            new = sum(offset >= known_end for offset in offsets)
+            self._trace.delivered[step.name] += new
+            self._delivered_counts[reader] += new
         if offsets or step.error or step.is_lost:
             self._progress.add(step)
 
@@ -261,12 +278,14 @@ class Injector:
     def _follow(self, due: list[Action]) -> list[Action]:
         """Applies the changes among the actions to the state that is kept here, and returns the actions."""
         for change in (action.change if isinstance(action, Inject) else action for action in due):
-            self._trace.is_noticed |= isinstance(change, (actions.Kill, actions.Stop, actions.AppendMarker))
+            self._trace.is_noticed |= isinstance(
+                change, (actions.Kill, actions.Terminate, actions.Stop, actions.Append)
+            )
             if isinstance(change, actions.Evict):
                 self._groups.remove(change.group, change.member)
             elif isinstance(change, actions.Stop):
                 self._keep_waiting(limits.DISCOVERY_SECONDS)
-            elif isinstance(change, actions.Kill):
+            elif isinstance(change, (actions.Kill, actions.Terminate)):
                 for member in self._groups.members_in(change.application):
                     self._groups.remove(member.group, member.id)
                 self._begin(Restart(self._now + limits.REJOIN_SECONDS_MAX, application=change.application))
@@ -277,7 +296,10 @@ class Injector:
         due = [action for pause in self._pauses for action in pause.on_time(now)]
         due += [action for pause in self._pauses if pause.until <= now for action in pause.then]
         due += [release for at, release in self._denied if at <= now]
+        following = [pause.next for pause in self._pauses if pause.until <= now and pause.next is not None]
         self._pauses = [pause for pause in self._pauses if pause.until > now]
+        for pause in following:
+            self._begin(pause)
         self._denied = [entry for entry in self._denied if entry[0] > now]
         return due
 

@@ -8,7 +8,9 @@ from typing import Final
 from .._cluster.summaries import printable
 from ..errors import InvalidValueError
 from . import diagnosis
-from .search import Search, Settings
+from .acceptance import identity
+from .search import Search
+from .settings import Settings
 from .tokens import Schedule, format_token, parse_token
 
 _HEADER: Final = "# Known findings of chronik's exploration. Each line has a test, a finding's name and a token.\n"
@@ -34,9 +36,10 @@ class KnownFindings:
 
     def extend(self, test: str, settings: Settings) -> Settings:
         """Returns settings that also accept the known findings of a test. An update needs the whole search."""
-        accept = [*settings.accept, *self._entries.get(printable(test), ())]
         stops_at_first = settings.stops_at_first and not self._updates
-        return dataclasses.replace(settings, accept=accept, stops_at_first=stops_at_first)
+        return dataclasses.replace(
+            settings, known=list(self._entries.get(printable(test), ())), stops_at_first=stops_at_first
+        )
 
     def schedules_of(self, test: str) -> list[Schedule]:
         """Returns the tokens of a test. The search tries them first, to see whether their findings still occur."""
@@ -45,14 +48,14 @@ class KnownFindings:
     def review(self, test: str, search: Search) -> None:
         """Notes the entries that a search has disproved. An update removes them, and adds and accepts the findings."""
         result, entries = search.result, self._entries.setdefault(test := printable(test), {})
-        for name in diagnosis.unused(entries, result.names):
+        for name in [name for name in entries if identity(name) not in result.names]:
             # An update that removed an intermittent finding would make a later exploration fail.
             if entries[name] in result.verdicts and not (self._updates and search.recurs(name, entries[name])):
                 self._remove(test, name)
         while self._updates and result.findings:
             finding = result.findings.pop(0)
-            entries.update(finding.names)
-            finding.reason, finding.is_accepted = f"{', '.join(finding.names)} was added to the baseline", True
+            entries[finding.diagnosis.name] = finding.schedule
+            finding.reason = f"{finding.diagnosis.name} was added to the baseline"
             result.uncounted.append(finding)
         self._write()
 

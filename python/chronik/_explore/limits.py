@@ -4,7 +4,12 @@ from typing import Final
 
 RUNS_DEFAULT: Final = 100
 RUNS_MAX: Final = 10_000
+JOBS_DEFAULT: Final = 16
 JOBS_MAX: Final = 64
+# Concurrent runs start so slowly that the CPUs could do this many times their work.
+CPU_HEADROOM_FACTOR: Final = 1.5
+# How many schedules every exploration with a time budget tries, before it continues with those of the longest wait.
+REPEATED_SCHEDULES: Final = 5
 BUDGET_SECONDS_MAX: Final = 1_000_000
 FAULTS_PER_TOKEN_MAX: Final = 16
 
@@ -34,6 +39,10 @@ REJOIN_SECONDS_MAX: Final = 10.0
 DENIAL_SECONDS: Final = 0.1
 # How long a producer gets to repeat a write after the faults have ended.
 LATE_WRITE_SECONDS: Final = 3.0
+# How long the clients must be idle before a run ends early.
+IDLE_SECONDS: Final = 1.0
+# Lets a response reach its client before the next change.
+DELIVERY_SECONDS: Final = 0.02
 # Just above the default `fetch.max.wait.ms` of all clients.
 EARLIER_FETCH_SECONDS: Final = 0.6
 
@@ -56,5 +65,6 @@ CONFIRMED_SCHEDULES_MAX: Final = 2
 
 TRACE_STEPS_MAX: Final = 100_000
 TRACKED_CONNECTIONS_MAX: Final = 10_000
+RESOURCES_MAX: Final = 10_000
 COMPARED_TOPICS_MAX: Final = 100
 COMPARED_RECORDS_MAX: Final = 20_000

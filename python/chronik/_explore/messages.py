@@ -125,6 +125,7 @@ def _read_produce(message: Message, request: FieldDict, response: FieldDict, hel
 def _read_fetch(message: Message, request: FieldDict, response: FieldDict, held: _chronik.HeldRequest) -> None:
     for partition, requested in _partitions(request["topics"], "partitions", "partition", held):
         message.offsets[partition] = requested["fetch_offset"]
+    message.traits |= Trait.READ_COMMITTED if request.get("isolation_level") else Trait.NONE
     _note_leader_epochs(message, request)
     for partition, result in _partitions(response.get("responses"), "partitions", "partition_index", held):
         _note_error(message, partition, result)

@@ -1,7 +1,7 @@
 """Orders single faults so that each run shows the client something that earlier runs have not."""
 
 from collections import Counter
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from typing import Final, NamedTuple
 
 from .catalogue import KINDS
@@ -26,17 +26,24 @@ class _Symptom(NamedTuple):
 class Novelty:
     """Remembers what the runs of a test have shown."""
 
-    def __init__(self, names: StableNames, deferred: Collection[str] = ()) -> None:
-        """Nothing has been shown yet. The ``deferred`` kinds come after all others that show something new."""
+    def __init__(self, names: StableNames, deferred: Collection[str], earlier: Sequence[Schedule]) -> None:
+        """The ``deferred`` kinds come late. ``earlier`` are the runs of earlier explorations, the oldest first."""
+        self._recency = {_predict(schedule[-1]): number for number, schedule in enumerate(earlier, start=1)}
         self._names, self._deferred = names, deferred
         self._shown: set[_Symptom] = set()
         self._runs: Counter[tuple[str, str]] = Counter()
 
-    def order(self, schedules: Sequence[Schedule], *, only_new: bool) -> Iterator[Schedule]:
-        """Yields the schedules. Each choice takes the runs into account that have ended by then."""
+    def order(
+        self, schedules: Sequence[Schedule], rotates: Callable[[], bool], *, only_new: bool
+    ) -> Iterator[Schedule]:
+        """Yields the schedules. Each choice takes the runs into account that have ended by then.
+
+        While ``rotates`` returns true, the schedules come first that earlier explorations have tried least recently.
+        """
         symptoms = {schedule: _predict(schedule[-1]) for schedule in schedules}
         while symptoms:
-            schedule = min(symptoms, key=lambda schedule: self._rank(schedule[-1], symptoms[schedule]))
+            recency = self._recency if rotates() else {}
+            schedule = min(symptoms, key=lambda each: self._rank(each[-1], symptoms[each], recency))
             symptom = symptoms.pop(schedule)
             if only_new and symptom in self._shown:
                 return
@@ -56,10 +63,10 @@ class Novelty:
         """Lets another point show what a schedule has not."""
         self._shown.discard(_predict(schedule[-1]))
 
-    def _rank(self, fault: Fault, symptom: _Symptom) -> tuple[bool, bool, int]:
+    def _rank(self, fault: Fault, symptom: _Symptom, recency: dict[_Symptom, int]) -> tuple[bool, int, bool, int]:
         per_turn = _POINTS_PER_TURN if KINDS[fault.kind].varies_with_state else 1
         turn = self._runs[symptom.event, symptom.point.api] // per_turn
-        return symptom in self._shown, fault.kind in self._deferred, turn
+        return symptom in self._shown, recency.get(symptom, 0), fault.kind in self._deferred, turn
 
 
 def _predict(fault: Fault) -> _Symptom:

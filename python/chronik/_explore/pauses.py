@@ -29,6 +29,7 @@ class Pause:
         partitions: The partitions whose records are withheld.
         clients: The client IDs from which they are withheld.
         then: What happens when it ends.
+        next: The pause that begins then.
     """
 
     until: float
@@ -36,6 +37,7 @@ class Pause:
     partitions: frozenset[Partition] = frozenset()
     clients: frozenset[str] = frozenset()
     then: list[Action] = field(default_factory=list)
+    next: Pause | None = None
 
     def holds(self, message: Message) -> bool:
         """Whether a request that has arrived must wait for the end of the pause."""
@@ -186,7 +188,7 @@ class Rebalancing(Rejoining):
 class Busy(Pause):
     """Lasts until an application commits, although it has not finished its work."""
 
-    application: int
+    application: int | None
 
     def on_served(self, message: Message, revoked: frozenset[Partition], now: float) -> None:
         """Ends the pause at the commit."""

@@ -1,6 +1,5 @@
 """The texts of an exploration. They state only what the trace shows."""
 
-import os
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Sequence
 from pathlib import Path
@@ -9,8 +8,10 @@ from typing import Final, NamedTuple
 from .._cluster.summaries import printable
 from .._common.counts import format_count
 from .._common.suggestions import did_you_mean
+from .acceptance import key_of
 from .catalogue import KINDS
-from .diagnosis import find_test_client, unused
+from .diagnosis import NAME, find_test_client
+from .limits import JOBS_DEFAULT
 from .roles import COMMITS, ERRORS, TRAIT_TEXTS
 from .search import Finding, Phase, Result, Verdict
 from .tokens import ANY_PARTITION, Fault, Schedule, format_token
@@ -30,14 +31,8 @@ _VERDICTS: Final[dict[Verdict, tuple[str, str]]] = {
     "passed": (".", "passed"),
     "failed": ("F", "failed"),
     "accepted": ("a", "failed in an accepted way"),
-    "gave up": ("t", "outlasted the test's wait"),
-    "refused": ("r", "failed only by a rejected write or commit"),
-    "client defect": ("w", "failed by a known defect of the client"),
-    "not reached": ("-", "did not reach the point"),
-    "not noticed": ("-", "had no effect on the client"),
+    "no effect": ("-", "had no effect on a client"),
 }
-_SUGGESTED_JOBS: Final = 8
-_SUGGESTED_SAVING_SECONDS_MIN: Final = 5
 
 
 class Wording(NamedTuple):
@@ -45,12 +40,12 @@ class Wording(NamedTuple):
 
     Attributes:
         replay: Returns the command that replays a token.
-        accept: Returns the option that accepts a finding by its names.
+        accept: Returns the option that accepts a finding by its name.
         clients: Returns the option that limits the faults to some clients.
     """
 
     replay: Callable[[str], str]
-    accept: Callable[[list[str]], str]
+    accept: Callable[[str], str]
     clients: Callable[[list[str]], str]
 
 
@@ -89,8 +84,8 @@ def describe_finding(finding: Finding, title: str, wording: Wording) -> list[str
     """Returns a headline and the indented lines that explain a confirmed finding."""
     faults = format_count(len(finding.schedule), "fault")
     them = "it" if len(finding.schedule) == 1 else "them"
-    counts = f"run {finding.run}; {_count_failures(finding)}"
-    kind, evidence, cause = finding.diagnosis
+    counts = f"run {finding.run}; failed {finding.failures} of {format_count(finding.attempts, 'time')}"
+    kind, evidence, *_ = finding.diagnosis
     lines = [
         *describe_faults(finding.outcome.trace),
         f"{'Crash' if kind == 'crash' else 'Failure'}: {describe_failure(finding)}",
@@ -99,15 +94,11 @@ def describe_finding(finding: Finding, title: str, wording: Wording) -> list[str
         lines.append(f"{'Difference' if kind == 'other' else kind.capitalize()}: {'; '.join(evidence)}.")
     if finding.similar:
         lines.append(f"Also under: {_join_some(map(format_token, finding.similar))}")
-    lines += [f"Also fails with: {summary}" for summary in finding.other_failures[:_LISTED_MAX]]
-    lines += [
-        f"Also named: {name}, under {format_token(each)}" for name, each in finding.names.items() if name != cause
-    ]
     if found := find_test_client(finding.outcome.trace):
         client, role, others = found
         lines.append(f"The client {client!r} only {role}. If it belongs to the test: {wording.clients(others)}")
     lines.append(f"Replay: {wording.replay(format_token(finding.schedule))}")
-    lines.append(f"Accept: {wording.accept(list(finding.names))}")
+    lines.append(f"Accept: {wording.accept(finding.diagnosis.name)}")
     headline = f"FAILED {title} under {faults} ({counts}; passes without {them})"
     return [printable(headline), *(f"  {printable(line)}" for line in lines)]
 
@@ -148,21 +139,23 @@ def summarize(result: Result) -> str:
     counts = Counter(result.verdicts.values())
     parts = [f"{format_count(counts.pop('passed', 0), 'schedule')} passed"]
     parts += [f"{counts[verdict]:,} {label}" for verdict, (_, label) in _VERDICTS.items() if counts[verdict]]
+    parts += [f"{result.left:,} left for lack of time"] if result.left else []
     return ", ".join(parts) + (f"; not tried: {', '.join(result.not_tried)}" if result.not_tried else "")
 
 
-def describe_uncounted(result: Result, wording: Wording, timelines: Callable[[int, Outcome], list[Path]]) -> list[str]:
+def describe_uncounted(result: Result, timelines: Callable[[int, Outcome], list[Path]]) -> list[str]:
     """Returns a line for each failure that is not a finding. ``timelines`` takes its number and its run."""
-    summaries = list(result.failures_without_fault.values())[:_LISTED_MAX]
-    texts = [f"a run failed without a fault, with {summary}" for summary in summaries]
-    texts += [f"{crash.summary}, but it also does without faults" for crash in result.usual_crashes]
-    for number, finding in enumerate(result.uncounted, start=1):
-        token = format_token(finding.schedule)
-        others = f"; also under {_join_some(map(format_token, finding.similar))}" if finding.similar else ""
-        paths = [] if finding.is_accepted else timelines(number, finding.outcome)
-        links = "".join(f"; timeline: {path.as_uri()}" for path in paths)
-        text = f"{token} {_count_failures(finding)} ({describe_failure(finding)}), but {finding.reason}{others}"
-        texts.append(f"{text}; replay: {wording.replay(token)}{links}")
+    runs = [
+        (outcome, f"a run failed without a fault ({_summary(outcome)}); {cause}")
+        for outcome, cause in list(result.failures_without_fault.values())[:_LISTED_MAX]
+    ]
+    for finding in result.uncounted:
+        others = f" and {len(finding.similar)} more" if finding.similar else ""
+        text = f"{format_token(finding.schedule)}{others} failed ({_summary(finding.outcome)}), but {finding.reason}"
+        runs.append((finding.outcome, text))
+    texts = [f"{crash.summary}, but it also does without faults" for crash in result.usual_crashes]
+    for number, (outcome, text) in enumerate(runs, start=1):
+        texts.append(text + "".join(f"; timeline: {path.as_uri()}" for path in timelines(number, outcome)))
     return list(map(printable, texts))
 
 
@@ -171,7 +164,7 @@ def describe_interruption(title: str, result: Result, wording: Wording) -> list[
     return [
         f"{title}: interrupted after {format_count(len(result.verdicts), 'schedule')}",
         *(
-            f"  {suspect.diagnosis.cause}, not confirmed yet: {wording.replay(format_token(suspect.schedule))}"
+            f"  {suspect.diagnosis.name}, not confirmed yet: {wording.replay(format_token(suspect.schedule))}"
             for suspect in result.suspects
         ),
     ]
@@ -180,34 +173,28 @@ def describe_interruption(title: str, result: Result, wording: Wording) -> list[
 def describe_unused(accepted: Collection[str], names: Collection[str]) -> list[str]:
     """Returns a line for each accepted name that matches none of the names of the failures."""
     return [
-        printable(f"the accepted finding {name} did not occur{did_you_mean(name, sorted(names))}")
-        for name in unused(accepted, names)
+        printable(
+            f"the accepted finding {name} did not occur{did_you_mean(name, sorted(filter(NAME.fullmatch, names)))}"
+        )
+        for name in accepted
+        if key_of(name) not in names
     ]
 
 
-def describe_left(schedules: int, tests: int = 0) -> str:
-    """Returns the line about what a time budget has left out."""
-    if not (schedules or tests):
-        return "time budget: the search is complete"
-    unexplored = f", and {format_count(tests, 'test')} without a turn" if tests else ""
-    return f"time budget: {format_count(schedules, 'schedule')} left{unexplored}"
-
-
-def suggest_jobs(option: str, seconds: float, cpu_seconds: float) -> list[str]:
-    """Returns a line about what concurrent runs would save of this serial time, unless that is little."""
-    saved = seconds - max(seconds / _SUGGESTED_JOBS, cpu_seconds / (os.cpu_count() or 1))
-    text = f"{option} {_SUGGESTED_JOBS} would save up to {saved:,.0f} s, if the runs share no port, file or database"
-    return [text] if saved >= _SUGGESTED_SAVING_SECONDS_MIN else []
+def describe_serial(result: Result, option: str) -> str | None:
+    """Returns a line if the search has chosen to start one run at a time."""
+    advice = f"if the runs cannot disturb each other, {option} {JOBS_DEFAULT} is many times as fast"
+    return result.shared and printable(f"one run at a time, because {result.shared}; {advice}")
 
 
 def describe_failure(finding: Finding) -> str:
     """Returns one line about how the run ended."""
-    assert finding.outcome.failure is not None
-    return finding.outcome.failure.summary
+    return _summary(finding.outcome)
 
 
-def _count_failures(finding: Finding) -> str:
-    return f"failed {finding.failures} of {format_count(finding.attempts, 'time')}"
+def _summary(outcome: Outcome) -> str:
+    assert outcome.failure is not None
+    return outcome.failure.summary
 
 
 def _describe_cause(fault: Fault) -> str:

@@ -31,6 +31,7 @@ class Trait(enum.Flag):
     ACKS_ALL = enum.auto()
     LEADER_EPOCH = enum.auto()
     STABLE_OFFSETS = enum.auto()
+    READ_COMMITTED = enum.auto()
 
 
 TRAIT_TEXTS: Final = {

@@ -1,79 +1,77 @@
 """The search for the schedules under which a test fails. It does no I/O itself: a ``Runner`` carries out the runs."""
 
+import contextlib
 import itertools
 import math
-from collections.abc import Collection, Iterable, Iterator, Sequence
+import os
+from collections import deque
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Final, Literal, NamedTuple, Protocol
 
 from .._common import clock
 from .._common.counts import format_count
 from . import candidates, diagnosis, limits
+from .acceptance import Evaluator, identity
 from .catalogue import KINDS, OUTAGES
 from .defects import find_defect
-from .diagnosis import Diagnosis
+from .diagnosis import Diagnosis, diagnose
 from .differences import Baseline
 from .novelty import Novelty
 from .roles import LEADER_APIS, Trait
-from .tokens import Schedule, shortest_form
+from .settings import Settings
+from .tokens import Schedule
 from .trace import Failure, Outcome, Trace
 
-type Phase = Literal["faults", "pairs", "shortening", "confirming"]
-type Verdict = Literal[
-    "passed", "failed", "not reached", "not noticed", "accepted", "gave up", "refused", "client defect"
-]
+type Phase = Literal["faults", "pairs", "confirming"]
+type Verdict = Literal["passed", "failed", "accepted", "no effect"]
 
-_NOT_TRIED: Final = ("not reached", "not noticed")
 # Bounds the runs of a test whose faults mostly do not count.
 _RUNS_PER_COUNTED_MAX: Final = 2
-_GAVE_UP: Final = "the test ended while the fault held a client back, before the application had finished its input"
 _FLAKY: Final = "the test is flaky, or its runs share a port or state that was not cleaned up"
-_DEFECT: Final = "this is a known defect: "
 NO_REQUESTS: Final = "no Kafka client sent a request to a chronik cluster"
-
-
-@dataclass(frozen=True)
-class Settings:
-    """The options of a search.
-
-    Attributes:
-        depth: The number of faults per schedule, 1 or 2.
-        runs: The most schedules to try, or None for those that show a client something new.
-        without: Kinds of faults to leave out.
-        also: Optional kinds to include. With ``refuse``, any failure after a refused write is a finding.
-        clients: Shell patterns for the IDs of the clients that faults may hit, or None for all clients.
-        duplicates: Whether a failed check is accepted if the data differs only by repeats.
-        accept: The names of the findings that are accepted.
-        stops_at_first: Whether the search ends at its first finding.
-    """
-
-    depth: int = 1
-    runs: int | None = None
-    without: Sequence[str] = ()
-    also: Sequence[str] = ()
-    clients: Sequence[str] | None = None
-    duplicates: bool = False
-    accept: Sequence[str] = ()
-    stops_at_first: bool = False
+NO_TIME: Final = "the time budget ended before its first schedule did"
 
 
 class Share(NamedTuple):
-    """A test's part of a time budget.
+    """A test's part of a time budget. The times are those of ``clock.monotonic``.
 
     Attributes:
-        deadline: The time of ``clock.monotonic`` after which no further schedule starts. The first one always does.
-        done: The schedules that earlier explorations have tried.
+        deadline: When the search ends, once it has the result of one schedule.
+        end: When the whole budget ends. The first schedule and the confirmations can take until then.
+        earlier: The schedules that earlier explorations have tried, the most recent last.
+        is_first: Whether the first schedule must finish even after ``end``, because no other has.
     """
 
-    deadline: float
-    done: Collection[Schedule] = ()
+    deadline: float = math.inf
+    end: float = math.inf
+    earlier: Sequence[Schedule] = ()
+    is_first: bool = True
+
+
+class Terms(NamedTuple):
+    """How a runner carries out runs.
+
+    Attributes:
+        seconds: A run that takes longer hangs.
+        jobs: The most concurrent runs.
+        pace: The seconds between the starts of concurrent runs, which keep the CPUs from being overloaded.
+        evaluator: Lets a run end as soon as its result is certain.
+        is_over: Returns whether to abandon the runs in flight, and to start no more.
+    """
+
+    seconds: float = limits.FIRST_RUN_SECONDS_MAX
+    jobs: int = 1
+    pace: float = 0
+    evaluator: Evaluator | None = None
+    is_over: Callable[[], bool] = lambda: False
 
 
 class Runner(Protocol):
     """Runs the test."""
 
-    def run_all(self, schedules: Iterable[Schedule], seconds: float) -> Iterator[tuple[Schedule, Outcome]]:
-        """Runs each schedule, possibly several at a time. A run that takes longer than ``seconds`` hangs."""
+    def run_all(self, schedules: Iterable[Schedule], terms: Terms) -> Generator[tuple[Schedule, Outcome]]:
+        """Runs each schedule, and yields the outcomes as the runs end."""
 
 
 class Observer(Protocol):
@@ -94,14 +92,11 @@ class Finding:
         schedule: The schedule.
         outcome: The failed run.
         diagnosis: What went wrong in it.
-        run: Its position among the schedules that were tried, from 1.
+        run: Its position among the schedules that were started, from 1.
         attempts: How often the schedule has run.
         failures: How many of those runs failed in the same way.
-        names: Each name that the failure has had, with a schedule. What a client sees first can differ between runs.
-        similar: The other schedules whose failures have the same name.
-        other_failures: The summaries of those that ended in other places.
+        similar: The other schedules with the same failure.
         reason: Why the failure does not count.
-        is_accepted: Whether the user has accepted it.
     """
 
     schedule: Schedule
@@ -110,11 +105,15 @@ class Finding:
     run: int
     attempts: int = 1
     failures: int = 1
-    names: dict[str, Schedule] = field(default_factory=dict)
     similar: list[Schedule] = field(default_factory=list)
-    other_failures: list[str] = field(default_factory=list)
     reason: str = ""
-    is_accepted: bool = False
+
+    @property
+    def runs_needed(self) -> int:
+        """How many more runs can decide whether the failure repeats."""
+        is_hang = self.outcome.failure is not None and self.outcome.failure.kind == "hang"
+        enough = limits.HANGS_MAX if is_hang else limits.FAILURES_MAX
+        return max(0, min(enough - self.failures, limits.PASSES_MAX - (self.attempts - self.failures)))
 
 
 @dataclass
@@ -124,30 +123,32 @@ class Result:
     Attributes:
         recording: The test's ordinary run.
         skipped: Why the test was not explored.
-        verdicts: The verdict of each schedule that was tried.
+        started: The schedules that were started, each with its position.
+        verdicts: The verdict of each of those that has ended.
         suspects: The failures that have not been confirmed or rejected yet.
-        findings: The confirmed failures, the gravest first.
-        uncounted: The failures that are not findings.
-        failures_without_fault: How and why runs failed before any fault, by signature or known defect.
+        findings: The failures that count, the gravest first.
+        uncounted: The other failures.
+        failures_without_fault: The runs that failed before any fault and why, by signature or known defect.
         names: The names of all failures, whether or not they count.
         usual_crashes: The crashes of the recordings.
-        left: How many single faults a search with a time budget has still to try.
-        not_tried: What the search left out.
-        seconds: How long the schedules took, without the recordings and confirmations, which are always serial.
+        left: How many schedules a time budget has left out.
+        not_tried: What else the search left out.
+        shared: Why the runs were not concurrent, if the search chose that.
     """
 
     recording: Outcome
     skipped: str | None = None
+    started: dict[Schedule, int] = field(default_factory=dict)
     verdicts: dict[Schedule, Verdict] = field(default_factory=dict)
     suspects: list[Finding] = field(default_factory=list)
     findings: list[Finding] = field(default_factory=list)
     uncounted: list[Finding] = field(default_factory=list)
-    failures_without_fault: dict[str, str] = field(default_factory=dict)
+    failures_without_fault: dict[str, tuple[Outcome, str]] = field(default_factory=dict)
     names: set[str] = field(default_factory=set)
     usual_crashes: list[Failure] = field(default_factory=list)
     left: int = 0
     not_tried: list[str] = field(default_factory=list)
-    seconds: float = 0
+    shared: str | None = None
 
 
 def obstacle_of(recording: Outcome) -> str | None:
@@ -160,177 +161,195 @@ def obstacle_of(recording: Outcome) -> str | None:
 class Search:
     """Explores one test. ``result`` is meaningful even if :meth:`run` is interrupted."""
 
-    def __init__(self, runner: Runner, observer: Observer, settings: Settings, ordinary: Outcome) -> None:
+    def __init__(
+        self, runner: Runner, observer: Observer, settings: Settings, ordinary: Outcome, share: Share | None = None
+    ) -> None:
         """``ordinary`` is a run of the test without faults."""
         self.result = Result(ordinary, obstacle_of(ordinary))
-        self._runner, self._observer, self._settings = runner, observer, settings
-        self._seconds = limits.FIRST_RUN_SECONDS_MAX
-        self._deadline = math.inf
+        self._runner, self._observer, self._settings, self._share = runner, observer, settings, share or Share()
+        self._terms = Terms(is_over=self._is_out_of_time)
         self._passed: dict[Schedule, Trace] = {}
-        self._started: set[Schedule] = set()
+        self._abandoned = deque[Schedule]()
         kinds = [kind for kind in KINDS.values() if not kind.is_optional or kind.name in settings.also]
         self._selection = candidates.Selection(
             [kind for kind in kinds if kind.name not in settings.without], settings.clients, settings.without
         )
 
-    def run(
-        self, earlier_failures: Sequence[Schedule] = (), share: Share | None = None, *, is_recorded: bool = True
-    ) -> Result:
+    def run(self, earlier_failures: Sequence[Schedule] = (), *, is_recorded: bool = True) -> Result:
         """Records the test, tries the schedules and confirms the failures.
 
         ``earlier_failures`` are tried first. ``is_recorded`` is whether the ordinary run began in a new process.
         """
-        result, settings = self.result, self._settings
+        result, settings, share = self.result, self._settings, self._share
         recordings = self._record([result.recording] if is_recorded else [])
         if result.skipped is not None:
             return result
-        self._baseline = baseline = Baseline(*recordings)
-        result.usual_crashes = list(baseline.crashes.values())
-        # Outages take the longest and find the least, so a search with a time budget tries them last.
-        self._novelty, trace = Novelty(baseline.names, OUTAGES if share else ()), recordings[0].trace
+        baseline, trace, has_budget = Baseline(*recordings), recordings[0].trace, share.end < math.inf
+        self._evaluator, result.usual_crashes = Evaluator(baseline, settings), list(baseline.crashes.values())
         singles = candidates.single_faults(trace, baseline.names, self._selection)
         if not singles:
             result.skipped = self._why_no_points(trace)
             return result
+        self._choose_terms(*recordings)
         earlier = [
             schedule
             for schedule in earlier_failures
             if schedule in singles or (settings.clients is None and all(map(self._selection.allows, schedule)))
         ]
-        runs, pairs = settings.runs or limits.RUNS_DEFAULT, []
-        deadline, done = share or Share(math.inf)
-        novel = self._novelty.order(singles, only_new=settings.runs is None)
-        ordered = (schedule for schedule in itertools.chain(earlier, novel) if schedule not in done)
-        # Pairs get at least a third of the runs and of the time.
-        self._deadline = deadline if settings.depth == 1 else (2 * deadline + clock.monotonic()) / 3
-        self._try("faults", ordered, runs if settings.depth == 1 else runs - runs // 3)
-        self._deadline = deadline
-        if settings.depth > 1:
+        # Outages take the longest and find the least, so a search with a time budget tries them last.
+        self._novelty = Novelty(baseline.names, OUTAGES if has_budget else (), share.earlier)
+        runs, pairs, began = settings.runs or limits.RUNS_DEFAULT, [], clock.monotonic()
+
+        def rotates() -> bool:
+            """A pass holds only for the code that earned it, so each exploration begins with the same schedules."""
+            is_late = clock.monotonic() > (began + share.deadline) / 2
+            return len(result.started) >= (1 if is_late else limits.REPEATED_SCHEDULES)
+
+        ordered = itertools.chain(earlier, self._novelty.order(singles, rotates, only_new=settings.runs is None))
+        if settings.depth == 1:
+            self._try("faults", ordered, runs, share.deadline)
+        else:
+            # Pairs get at least a third of the runs and of the time.
+            self._try("faults", ordered, runs - runs // 3, (2 * share.deadline + began) / 3)
             passed = [(schedule, self._passed[schedule]) for schedule in singles if schedule in self._passed]
             pairs = candidates.pairs(passed, baseline.names, self._selection)
-            self._try("pairs", iter(pairs), runs)
-        self._try_shortest_forms()
-        result.left = len(set(ordered) - self._started) if share else 0
-        result.not_tried = self._describe_not_tried(trace, len({*singles, *pairs} - {*self._started, *done}))
+            self._try("pairs", iter(pairs), runs, share.deadline)
+        result.left = len({*result.started, *ordered} - result.verdicts.keys()) if has_budget else 0
+        left_out = 0 if has_budget else len({*singles, *pairs} - result.verdicts.keys())
+        result.not_tried = self._describe_not_tried(trace, left_out)
         self._confirm()
-        if not (result.left or done) and all(verdict in _NOT_TRIED for verdict in result.verdicts.values()):
+        if not result.verdicts:
+            result.skipped = NO_TIME
+        elif not result.left and set(result.verdicts.values()) == {"no effect"}:
             result.skipped = f"no fault reached a client in {format_count(len(result.verdicts), 'run')}"
         return result
 
     def recurs(self, name: str, schedule: Schedule) -> bool:
-        """Whether further runs of a schedule fail with a name that the search has not seen."""
+        """Whether further runs of a schedule have the finding of this name, or the time is too short to tell."""
         self._observer.begin_phase("confirming")
-        outcomes = (self._run_again(schedule) for _ in range(limits.PASSES_MAX))
-        failed = (outcome for outcome in outcomes if outcome.failure is not None and outcome.trace.fired)
-        return any(diagnosis.is_accepted(diagnosis.diagnose(self._baseline, each).cause, [name]) for each in failed)
+        outcomes = self._run_again([schedule] * limits.PASSES_MAX)
+        return identity(name) in self.result.names or len(outcomes) < limits.PASSES_MAX
+
+    def _is_out_of_time(self) -> bool:
+        is_exempt = self._share.is_first and not self.result.verdicts
+        return not is_exempt and clock.monotonic() >= self._share.end
 
     def _record(self, recordings: list[Outcome]) -> list[Outcome]:
         while len(recordings) < 2 and self.result.skipped is None:
             if recordings:
-                self._seconds = limits.HANG_SECONDS_BASE + limits.HANG_DURATION_FACTOR * recordings[0].seconds
-            recordings.append(outcome := self._run_one(()))
-            self.result.skipped = obstacle_of(outcome)
-            if outcome.failure is not None:
-                self.result.skipped = (
-                    f"its second run without faults failed ({outcome.failure.summary}); it is flaky, needs another "
-                    "test, or leaves state behind, such as rows in a database"
-                )
+                seconds = limits.HANG_SECONDS_BASE + limits.HANG_DURATION_FACTOR * recordings[0].seconds
+                self._terms = self._terms._replace(seconds=seconds)
+            self.result.skipped = NO_TIME
+            for _, outcome in self._runner.run_all([()], self._terms):
+                recordings.append(outcome)
+                self.result.skipped = obstacle_of(outcome)
+                if outcome.failure is not None:
+                    self.result.skipped = (
+                        f"its second run without faults failed ({outcome.failure.summary}); it is flaky, needs another "
+                        "test, or leaves state behind, such as rows in a database"
+                    )
         return recordings
 
-    def _try(self, phase: Phase, schedules: Iterator[Schedule], budget: int) -> None:
+    def _choose_terms(self, first: Outcome, second: Outcome) -> None:
+        """Makes the runs concurrent, unless the recordings share a resource, or concurrent runs without faults fail."""
+        jobs = self._settings.jobs
+        if jobs is None and (shared := first.resources & second.resources):
+            self.result.shared = f"each run uses {min(shared)}"
+        elif jobs is None and clock.monotonic() + 2 * second.seconds < self._share.deadline:
+            probes = self._runner.run_all([()] * limits.CONTROL_RUNS, self._terms._replace(jobs=limits.CONTROL_RUNS))
+            if failures := [outcome.failure for _, outcome in probes if outcome.failure is not None]:
+                self.result.shared = f"concurrent runs fail with {failures[0].summary}"
+            else:
+                jobs = limits.JOBS_DEFAULT
+        pace = limits.CPU_HEADROOM_FACTOR * second.cpu_seconds / (os.process_cpu_count() or 1)
+        self._terms = self._terms._replace(jobs=jobs or 1, pace=pace, evaluator=self._evaluator)
+
+    def _try(self, phase: Phase, schedules: Iterator[Schedule], budget: int, deadline: float) -> None:
         """Runs schedules until ``budget`` of all runs have counted."""
-        result, is_announced = self.result, False
+        result, stops_at_first, is_announced = self.result, self._settings.stops_at_first, False
+
+        def is_over() -> bool:
+            if not result.verdicts:
+                return self._is_out_of_time()
+            return (stops_at_first and bool(result.suspects)) or clock.monotonic() >= self._reserve(deadline)
+
         # Runs that did not count, and a first failure that was not confirmed, leave room for another batch.
-        while not result.findings and (first := next(batch := self._take(schedules, budget), None)):
+        while not (result.findings or is_over()) and (first := next(batch := self._take(schedules, budget), None)):
             if not is_announced:
                 self._observer.begin_phase(phase)
-            began, is_announced = clock.monotonic(), True
-            for schedule, outcome in self._runner.run_all(itertools.chain([first], batch), self._seconds):
-                self._end_run(schedule, outcome)
-            result.seconds += clock.monotonic() - began
-            if self._settings.stops_at_first and result.suspects:
+            is_announced = True
+            runs = self._runner.run_all(itertools.chain([first], batch), self._terms._replace(is_over=is_over))
+            with contextlib.closing(runs):
+                for schedule, outcome in runs:
+                    self._end_run(schedule, outcome)
+            self._abandoned = deque(schedule for schedule in result.started if schedule not in result.verdicts)
+            if stops_at_first and result.suspects:
                 self._confirm()
                 is_announced = False
 
+    def _reserve(self, deadline: float) -> float:
+        """Returns when the search must end, so that the confirmations fit into the budget."""
+        slowest = {identity(each.diagnosis.name): each.outcome.seconds for each in self.result.suspects}
+        controls = [self._evaluator.baseline.seconds] * limits.CONTROL_RUNS if slowest else []
+        stages = ([*slowest.values()] * (limits.FAILURES_MAX - 1), controls)
+        needed = sum(max([sum(runs) / self._terms.jobs, *runs]) + self._terms.pace * len(runs) for runs in stages)
+        return min(deadline, self._share.end - needed)
+
     def _take(self, schedules: Iterator[Schedule], budget: int) -> Iterator[Schedule]:
-        while len(self._started) < budget * _RUNS_PER_COUNTED_MAX:
-            counted = sum(self.result.verdicts.get(schedule) not in _NOT_TRIED for schedule in self._started)
-            if counted >= budget or (self._settings.stops_at_first and self.result.suspects):
+        started, verdicts = self.result.started, self.result.verdicts
+        while self._abandoned:
+            yield self._abandoned.popleft()
+        while len(started) < budget * _RUNS_PER_COUNTED_MAX:
+            if sum(verdicts.get(schedule) != "no effect" for schedule in started) >= budget:
                 return
-            if self._started and clock.monotonic() >= self._deadline:
+            if (schedule := next((each for each in schedules if each not in started), None)) is None:
                 return
-            if (schedule := next((each for each in schedules if each not in self._started), None)) is None:
-                return
-            self._started.add(schedule)
+            started[schedule] = len(started) + 1
             yield schedule
 
     def _end_run(self, schedule: Schedule, outcome: Outcome) -> None:
         verdict = self.result.verdicts[schedule] = self._evaluate(schedule, outcome)
-        if verdict in _NOT_TRIED:
+        if verdict == "no effect":
             self._novelty.forget(schedule)
         self._observer.end_run(schedule, verdict)
 
     def _evaluate(self, schedule: Schedule, outcome: Outcome) -> Verdict:
-        trace = outcome.trace
-        self._note_failure(outcome)
+        trace, reason = outcome.trace, self._select_failure(outcome)
         unreached = trace.unreached(schedule)
         # The first fault of a pair can end a run before the second.
         if outcome.failure is not None and (reached := tuple(each for each in schedule if each not in unreached)):
-            found = diagnosis.diagnose(self._baseline, outcome)
-            return self._classify(Finding(reached, outcome, found, len(self.result.verdicts) + 1))
-        if unreached or outcome.obstacle is not None:
-            return "not reached"
-        if not trace.is_noticed:
-            return "not noticed"
+            found = diagnose(self._evaluator.baseline, outcome)
+            failed = Finding(reached, outcome, found, self.result.started[schedule])
+            if reason is not None:
+                self._discount(failed, reason)
+                return "accepted"
+            self.result.suspects.append(failed)
+            return "failed"
+        if unreached or outcome.obstacle is not None or not trace.is_noticed:
+            return "no effect"
         self._passed[schedule] = trace
         self._novelty.observe(trace)
         return "passed"
 
-    def _note_failure(self, outcome: Outcome) -> None:
-        """Selects the first failure that is not accepted. Crashes replace the test's own, because they explain it."""
-        first = self._baseline.new_crashes(outcome) or ([outcome.failure] if outcome.failure else [])
+    def _select_failure(self, outcome: Outcome) -> str | None:
+        """Selects the first failure that counts, or else returns why the last does not.
+
+        Crashes replace the test's own failure, because they explain it.
+        """
+        first = self._evaluator.baseline.new_crashes(outcome) or ([outcome.failure] if outcome.failure else [])
+        reason = None
         for failure in [*first, *outcome.later_failures]:
             outcome.failure = failure
             if not outcome.trace.fired:
-                self._note_failure_without_fault(outcome, failure)
-                return
-            if not self._is_accepted(found := diagnosis.diagnose(self._baseline, outcome)):
-                return
-            self.result.names.add(found.cause)
-
-    def _note_failure_without_fault(self, outcome: Outcome, failure: Failure) -> None:
-        # A defect of the client does not show that the test is flaky, so it must not match a finding's signature.
-        defect = find_defect(outcome, "crash" if failure.kind == "error" else "other")
-        key, reason = (defect.text, _DEFECT + defect.text) if defect else (failure.signature, _FLAKY)
-        self.result.failures_without_fault.setdefault(key, f"{failure.summary}; {reason}")
-
-    def _is_accepted(self, found: Diagnosis) -> bool:
-        is_permitted_repeat = found.kind == "duplicates" and self._settings.duplicates
-        return is_permitted_repeat or diagnosis.is_accepted(found.cause, self._settings.accept)
-
-    def _classify(self, failed: Finding) -> Verdict:
-        baseline, settings, outcome, found = self._baseline, self._settings, failed.outcome, failed.diagnosis
-        is_application = bool(settings.clients)
-        self.result.names.add(found.cause)
-        if self._is_accepted(found):
-            failed.is_accepted = True
-            self._discount(failed, f"{found.cause} is accepted")
-            return "accepted"
-        if diagnosis.has_given_up(baseline, outcome, is_application=is_application):
-            self._discount(failed, _GAVE_UP)
-            return "gave up"
-        may_give_up = "refuse" not in settings.also and diagnosis.is_refusal(baseline, outcome)
-        if may_give_up and not diagnosis.has_abandoned_write(baseline, outcome, is_application=is_application):
-            self._discount(failed, "nothing shows that the application took the rejected write for a success")
-            return "refused"
-        if diagnosis.awaits_refused_commit(baseline, outcome):
-            self._discount(failed, "the application had finished its input, and the test lacked only a rejected commit")
-            return "refused"
-        if defect := find_defect(outcome, found.kind):
-            self._discount(failed, _DEFECT + defect.text)
-            return "client defect"
-        self.result.suspects.append(failed)
-        return "failed"
+                # A defect of the client does not show that the test is flaky, so it must not match a signature.
+                defect = find_defect(outcome, "crash" if failure.kind == "error" else "other")
+                key, cause = (defect.text, defect.text) if defect else (failure.signature, _FLAKY)
+                self.result.failures_without_fault.setdefault(key, (outcome, cause))
+                return None
+            self.result.names.update(self._evaluator.names(outcome))
+            if (reason := self._evaluator.reason_to_accept(outcome)) is None:
+                break
+        return reason
 
     def _discount(self, failed: Finding, reason: str) -> None:
         """Lists a failure that is not a finding, together with those of the same reason and place."""
@@ -341,48 +360,32 @@ class Search:
         failed.reason = reason
         self.result.uncounted.append(failed)
 
-    def _try_shortest_forms(self) -> None:
-        """Finds out whether a test that has given up also fails if its fault ends as early as possible."""
-        early = [each for each, verdict in self.result.verdicts.items() if verdict == "gave up"]
-        untried = [each for each in dict.fromkeys(map(shortest_form, early)) if each not in self._started]
-        if untried and not self.result.findings:
-            self._observer.begin_phase("shortening")
-            self._started.update(untried)
-            for schedule, outcome in self._runner.run_all(untried, self._seconds):
-                self._end_run(schedule, outcome)
-
     def _confirm(self) -> None:
-        """Confirms one schedule for each cause and assertion. The runs are serial, because load causes timeouts."""
+        """Confirms one schedule of each failure, after the search, because its load can cause timeouts.
+
+        A failure that the time budget leaves undecided counts, because the exploration must not pass then.
+        """
         result = self.result
         if not result.suspects:
             return
         self._observer.begin_phase("confirming")
-        groups: dict[str, list[Finding]] = {}
+        by_identity: dict[str, list[Finding]] = {}
         for suspect in sorted(result.suspects, key=lambda suspect: (len(suspect.schedule), suspect.run)):
-            groups.setdefault(suspect.diagnosis.cause, []).append(suspect)
-        confirmed: list[Finding] = []
-        for group in sorted(groups.values(), key=lambda group: _gravity(group[0])):
-            if same := next((finding for finding in confirmed if _shares_assertion(finding, group)), None):
-                same.names.setdefault(group[0].diagnosis.cause, group[0].schedule)
-                same.similar += [suspect.schedule for suspect in group]
-                continue
-            tried = group[: limits.CONFIRMED_SCHEDULES_MAX]
-            finding = next((suspect for suspect in tried if self._repeats(self._shrink(suspect))), None)
-            chosen = finding or group[0]
-            chosen.similar = [other.schedule for other in group if other is not chosen]
-            places = {each.signature: each.summary for other in group if (each := other.outcome.failure)}
-            chosen.other_failures = [text for place, text in places.items() if place != _signature(chosen.outcome)]
-            if finding is None:
-                self._discount(chosen, "the failure did not repeat")
-                continue
-            confirmed.append(chosen)
-            if self._settings.stops_at_first:
-                break
+            by_identity.setdefault(identity(suspect.diagnosis.name), []).append(suspect)
+        groups, confirmed = list(by_identity.values()), list[Finding]()
+        for group in groups:
+            for suspect in group:
+                suspect.similar = [other.schedule for other in group if other is not suspect]
+        for index in range(limits.CONFIRMED_SCHEDULES_MAX):
+            tried = [self._shrink(group[index]) for group in groups if index < len(group)]
+            confirmed += self._repeat(tried)
+            groups = [group for group in groups if not any(each is other for each in confirmed for other in group)]
+        for group in groups:
+            self._discount(group[0], "the failure did not repeat")
         is_intermittent = any(finding.attempts > finding.failures + 1 for finding in confirmed)
         controls = limits.INTERMITTENT_CONTROL_RUNS if is_intermittent else limits.CONTROL_RUNS
-        for _ in range(controls if confirmed else 0):
-            self._run_again(())
-        for finding in sorted(confirmed, key=_gravity):
+        self._run_again([()] * (controls if confirmed else 0))
+        for finding in sorted(confirmed, key=lambda each: (diagnosis.KINDS.index(each.diagnosis.kind), each.run)):
             if _signature(finding.outcome) in result.failures_without_fault:
                 self._discount(finding, "the test also fails in this way without faults, so it is flaky")
             else:
@@ -391,50 +394,37 @@ class Search:
 
     def _shrink(self, suspect: Finding) -> Finding:
         """Drops a fault of the suspect's schedule, if the failure stays the same without it."""
-        for smaller in itertools.combinations(suspect.schedule, len(suspect.schedule) - 1):
-            if (
-                smaller
-                and smaller not in self._passed
-                and _reproduces(outcome := self._run_again(smaller), smaller, suspect)
-            ):
+        shorter = filter(None, itertools.combinations(suspect.schedule, len(suspect.schedule) - 1))
+        for smaller, outcome, counts in self._run_again([each for each in shorter if each not in self._passed]):
+            if counts and _reproduces(outcome, smaller, suspect):
                 suspect.schedule, suspect.outcome = smaller, outcome
-                suspect.diagnosis = diagnosis.diagnose(self._baseline, outcome)
+                suspect.diagnosis = diagnose(self._evaluator.baseline, outcome)
                 break
         return suspect
 
-    def _repeats(self, suspect: Finding) -> bool:
-        """Whether the failure happens a second time."""
-        is_hang = suspect.outcome.failure is not None and suspect.outcome.failure.kind == "hang"
-        enough = limits.HANGS_MAX if is_hang else limits.FAILURES_MAX
-        others: list[Outcome] = []
-        suspect.names[suspect.diagnosis.cause] = suspect.schedule
-        while suspect.failures < enough and len(others) < limits.PASSES_MAX:
-            suspect.attempts += 1
-            outcome = self._run_again(suspect.schedule)
-            is_same = _reproduces(outcome, suspect.schedule, suspect)
-            name = diagnosis.diagnose(self._baseline, outcome).cause if is_same else None
-            # An accepted failure does not confirm one that timing has given another name.
-            if name is not None and not diagnosis.is_accepted(name, self._settings.accept):
-                suspect.failures += 1
-                suspect.names[name] = suspect.schedule
-            else:
-                others.append(outcome)
-        # The failure may have left state behind with which no run gets as far as the fault.
-        if len(others) > 1 and all(other.failure is not None and not other.trace.fired for other in others):
+    def _repeat(self, suspects: list[Finding]) -> list[Finding]:
+        """Returns the suspects whose failure happens a second time, or that the time budget leaves undecided."""
+        reached = set[Schedule]()
+        while runs := self._run_again([each.schedule for each in suspects for _ in range(each.runs_needed)]):
+            for schedule, outcome, counts in runs:
+                reached.update([schedule] if outcome.failure is None or outcome.trace.fired else [])
+                for suspect in (suspect for suspect in suspects if suspect.schedule == schedule):
+                    suspect.attempts += 1
+                    suspect.failures += counts and _reproduces(outcome, schedule, suspect)
+        for suspect in (suspect for suspect in suspects if suspect.schedule not in reached):
+            # The failure may have left state behind with which no run gets as far as the fault.
             suspect.attempts = suspect.failures
-            return True
-        return suspect.failures > 1
+        return [suspect for suspect in suspects if suspect.failures > 1 or suspect.runs_needed]
 
-    def _run_again(self, schedule: Schedule) -> Outcome:
-        outcome = self._run_one(schedule)
-        self._note_failure(outcome)
-        is_reached = not outcome.trace.unreached(schedule)
-        self._observer.end_run(schedule, "failed" if outcome.failure else "passed" if is_reached else "not reached")
-        return outcome
-
-    def _run_one(self, schedule: Schedule) -> Outcome:
-        ((_, outcome),) = self._runner.run_all([schedule], self._seconds)
-        return outcome
+    def _run_again(self, schedules: list[Schedule]) -> list[tuple[Schedule, Outcome, bool]]:
+        """Returns the runs that have ended in time, each with whether it has a failure that counts."""
+        runs = []
+        for schedule, outcome in self._runner.run_all(schedules, self._terms):
+            is_accepted, has_failed = self._select_failure(outcome) is not None, outcome.failure is not None
+            passed: Verdict = "no effect" if outcome.trace.unreached(schedule) else "passed"
+            self._observer.end_run(schedule, "accepted" if is_accepted else "failed" if has_failed else passed)
+            runs.append((schedule, outcome, has_failed and not is_accepted))
+        return runs
 
     def _why_no_points(self, trace: Trace) -> str:
         clients = sorted({step.client for step in trace.steps if step.points})
@@ -455,20 +445,6 @@ class Search:
         texts += ["share groups"] if trace.has_share_groups else []
         texts += ["pairs"] if self._settings.depth == 1 else []
         return texts + ([format_count(left_out, "more schedule")] if left_out else [])
-
-
-def _gravity(finding: Finding) -> tuple[int, int]:
-    return diagnosis.KINDS.index(finding.diagnosis.kind), finding.run
-
-
-def _shares_assertion(finding: Finding, others: Iterable[Finding]) -> bool:
-    """Whether all other failures are at the finding's line. An exit status does not identify a line."""
-    failure = finding.outcome.failure
-    return (
-        failure is not None
-        and failure.is_located
-        and all(_signature(each.outcome) == failure.signature for each in others)
-    )
 
 
 def _reproduces(outcome: Outcome, schedule: Schedule, suspect: Finding) -> bool:

@@ -81,18 +81,6 @@ def format_token(schedule: Schedule) -> str:
     return "+".join(map(str, schedule))
 
 
-def shortest_form(schedule: Schedule) -> Schedule:
-    """Returns the schedule with one error instead of each outage, and a move instead of each node's failure."""
-    shorter = {
-        "long_outage": "error",
-        "outage": "error",
-        "burst": "error",
-        "stop_leader": "move_leader",
-        "stop_coordinator": "move_coordinator",
-    }
-    return tuple(dict.fromkeys(fault._replace(kind=shorter.get(fault.kind, fault.kind)) for fault in schedule))
-
-
 def parse_token(origin: str, token: object) -> Schedule:
     """Returns the schedule of a token. ``origin`` is the option as the user wrote it, for error messages."""
     if not isinstance(token, str):

@@ -101,6 +101,7 @@ class Trace:
         fired: The faults that have happened.
         names: The names that the clients have used, each with its position in the order of first use.
         delivered: The number of records of each topic that a group or client received for the first time.
+        skipped: For each reader of each topic's partitions, how many offsets before its position it has not received.
         has_requests: Whether any client has connected.
         has_applications: Whether any request came from an application that can be killed.
         has_share_groups: Whether a client has used a share group, which has no points.
@@ -112,6 +113,7 @@ class Trace:
     fired: list[Fired] = field(default_factory=list)
     names: dict[Namespace, dict[str, int]] = field(default_factory=dict)
     delivered: Counter[str] = field(default_factory=Counter)
+    skipped: dict[tuple[str, Partition], int] = field(default_factory=dict)
     has_requests: bool = False
     has_applications: bool = False
     has_share_groups: bool = False
@@ -183,7 +185,9 @@ class Failure(NamedTuple):
         operands: The two collections of the comparison that failed, with their items as text.
         origin: For an error, its type, its Kafka error code and the function that raised it.
         awaits_commits: Whether the test timed out waiting for the commits of a group.
-        is_located: Whether the signature names a line of the test.
+        assertion: A digest of the text of the test's line that failed, or ``""``.
+        direction: How the left side of the failed comparison differs from the right, or ``""``.
+        is_unhandled: Whether the exception ended a thread, a task or a future, and so reached no caller.
         stacks: Where the threads and tasks of a run were when it hung.
     """
 
@@ -193,7 +197,9 @@ class Failure(NamedTuple):
     operands: tuple[list[str], list[str]] | None = None
     origin: str = ""
     awaits_commits: bool = False
-    is_located: bool = False
+    assertion: str = ""
+    direction: str = ""
+    is_unhandled: bool = False
     stacks: str = ""
 
 
@@ -207,11 +213,14 @@ class Outcome:
         failure: None if the run passed.
         topics: The partition and a digest of each committed record, for the topics that clients wrote to.
         topics_read: The topics that the test has read with the methods of its cluster.
+        has_raised: Whether an error reached the test or ended an application.
         has_late_write: Whether a write that a fault was holding back arrived after the test had failed.
         later_failures: The failures after the first, such as those of further subtests or of the teardown.
         crashes: The exceptions that ended threads or asyncio tasks.
         application_errors: One line for each application that exited with an error.
         obstacle: Why the test cannot be explored, such as a fault that it injects itself.
+        resources: The files, addresses and programs outside its clusters that a run without faults has used.
+        cpu_seconds: The CPU time of the run.
         details: Whatever the caller needs to show the run.
     """
 
@@ -220,9 +229,12 @@ class Outcome:
     failure: Failure | None = None
     topics: dict[str, list[tuple[int, bytes]]] = field(default_factory=dict)
     topics_read: set[str] = field(default_factory=set)
+    has_raised: bool = False
     has_late_write: bool = False
     later_failures: list[Failure] = field(default_factory=list)
     crashes: list[Failure] = field(default_factory=list)
     application_errors: list[str] = field(default_factory=list)
     obstacle: str | None = None
+    resources: set[str] = field(default_factory=set)
+    cpu_seconds: float = 0
     details: object = None

@@ -3,7 +3,8 @@
 - ``replay``: runs a test under a schedule, in the current process;
 - ``session``: explores the tests. Its process runs none of them, so that it can fork and holds none of their resources;
 - ``runner``, ``forking`` and ``jobs``: start the processes of the runs, and wait for them;
-- ``child``: runs tests in such a process, with the help of ``crashes``, ``interruption`` and ``coverage_data``;
+- ``child``: runs tests in such a process, with the help of ``crashes``, ``interruption``, ``resources`` and
+  ``coverage_data``;
 - ``exclusion``: keeps the clients of the exploring process away from a run's clusters;
 - ``presentation``: turns the result of a search into reports;
 - ``memory``: keeps failed and tried schedules in pytest's cache;

@@ -21,8 +21,10 @@ from _pytest.runner import runtestprotocol
 
 from ..._cluster import timeline
 from ..._cluster.base import runtime_of
+from ..._cluster.options import TIMEOUT_SECONDS_MAX
 from ..._cluster.summaries import output_lines
 from ..._common import clock, hooks
+from ..._explore import limits
 from ..._explore.conductor import Conductor
 from ..._explore.trace import Failure, Outcome
 from ..timelines import file_stem
@@ -30,6 +32,7 @@ from . import coverage_data, failures, jobs
 from .interruption import Interrupter
 from .jobs import Details, Job
 from .replay import ReplayPlugin
+from .resources import Resources
 
 _WARNINGS_MAX: Final = 100
 _FAILURES_MAX: Final = 100
@@ -110,13 +113,11 @@ class _Run:
         self._item, self._job, self._details = item, job, details
         self._replay, self._interrupter = replay, interrupter
         replay.run = self._conductor = Conductor(job.schedule, self._save_trace, is_exact=details.is_first)
-        # A cluster that the tests share still has the faults of the earlier ones on record.
-        for cluster in () if details.is_first else list(hooks.started):
-            runtime_of(cluster).first_fault = None
+        self._resources = Resources() if details.is_first and not job.schedule else None
         self._began = clock.monotonic()
         self._outcome: Outcome | None = None
         self._failures: list[Failure] = []
-        self._operands: failures.Operands = None
+        self._comparison = failures.Comparison()
         # Taken, and never released, by the thread that ends the run.
         self._ending = threading.Lock()
 
@@ -140,13 +141,19 @@ class _Run:
         runtestprotocol(item, nextitem=nextitem)
         return True
 
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_runtest_call(self) -> None:
+        """What the fixtures and earlier tests have done only arranges this test."""
+        for cluster in list(hooks.started):
+            runtime_of(cluster).first_fault = None
+
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         config = self._item.config
         data = config.hook.pytest_report_to_serializable(config=config, report=report)
         self._details.reports.append(json.loads(json.dumps(data, default=repr)))
 
     def pytest_assertrepr_compare(self, op: str, left: object, right: object) -> None:
-        self._operands = failures.reduce_operands(left, right) if op == "==" else None
+        self._comparison = failures.describe_comparison(left, right) if op == "==" else failures.Comparison()
 
     @pytest.hookimpl(hookwrapper=True, tryfirst=True)
     def pytest_runtest_makereport(
@@ -155,11 +162,11 @@ class _Run:
         """Takes the outcome while the cluster still has the test's data. This wrapper encloses those of all plugins."""
         raised, report = call.excinfo, (yield).get_result()
         if report.failed and len(self._failures) < _FAILURES_MAX:
-            self._failures.append(failures.describe_report(item, report, call.excinfo, self._operands))
-            self._operands = None
+            self._failures.append(failures.describe_report(item, report, call.excinfo, self._comparison))
+            self._comparison = failures.Comparison()
             # pytest-check replaces the test's exception with one of its own.
             if raised is not None and raised is not call.excinfo:
-                self._failures.append(failures.describe_report(item, report, raised, None))
+                self._failures.append(failures.describe_report(item, report, raised, self._comparison))
         first = next(iter(self._failures), None)
         if self._replay.is_in_phase:
             return
@@ -184,15 +191,12 @@ class _Run:
         jobs.write(self._job.trace_file, self._conductor.trace)
 
     def _watch(self, stop_file: Path) -> None:
-        deadline = clock.wait_time() + self._job.seconds
-        clock.sleep(_POLL_SECONDS)
-        while not (self._ending.locked() or clock.wait_time() >= deadline or _access(stop_file, os.F_OK)):
-            clock.sleep(_POLL_SECONDS)
+        has_crashed = self._wait_for_end(stop_file)
         if not self._ending.acquire(blocking=False):
             return
-        hang = failures.describe_hang(self._item, self._job.seconds)
+        hang = None if has_crashed else failures.describe_hang(self._item, self._job.seconds)
         self._details.is_last = True
-        self._details.sections.append(("chronik threads and tasks", hang.stacks))
+        self._details.sections += [] if hang is None else [("chronik threads and tasks", hang.stacks)]
         # A test that hangs in its teardown may have failed before.
         self._outcome = outcome = self._outcome or self._conductor.finish(hang)
         outcome.failure = outcome.failure or hang
@@ -202,6 +206,24 @@ class _Run:
         # What the interruption has caused is no evidence.
         self._details.reports = []
         self._finish(outcome, *crashes)
+
+    def _wait_for_end(self, stop_file: Path) -> bool:
+        """Returns whether a crash ends the run. Makes chronik's waits time out when the test waits in vain."""
+        evaluator, trace = self._job.evaluator, self._conductor.trace
+        deadline, steps, idle_since = clock.wait_time() + self._job.seconds, 0, clock.wait_time()
+        clock.sleep(_POLL_SECONDS)
+        while not (self._ending.locked() or (now := clock.wait_time()) >= deadline or _access(stop_file, os.F_OK)):
+            if steps != len(trace.steps):
+                steps, idle_since = len(trace.steps), now
+            if evaluator and self._outcome is None and now - idle_since >= limits.IDLE_SECONDS:
+                with self._conductor.lock:
+                    if evaluator.has_fatal_crash(Outcome(trace, 0, crashes=self._replay.watch.crashes)):
+                        return True
+                    if now - idle_since >= evaluator.idle_seconds_max(trace):
+                        clock.skip_wait_time(TIMEOUT_SECONDS_MAX)
+                        deadline, evaluator = deadline + TIMEOUT_SECONDS_MAX, None
+            clock.sleep(_POLL_SECONDS)
+        return False
 
     def _save_clusters(self) -> None:
         for number, cluster in enumerate(self._conductor.clusters, start=1):
@@ -217,6 +239,8 @@ class _Run:
 
     def _finish(self, outcome: Outcome, crashes: list[Failure], sections: list[tuple[str, str]]) -> None:
         outcome.seconds, outcome.crashes = clock.monotonic() - self._began, crashes
+        outcome.cpu_seconds = clock.cpu_seconds()
+        outcome.resources = self._resources.outside(self._conductor.clusters) if self._resources else set()
         outcome.details = details = self._details
         details.sections += sections
         if details.is_last and self._job.is_ordinary:

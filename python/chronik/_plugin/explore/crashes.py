@@ -20,7 +20,8 @@ class CrashWatch:
 
     def __init__(self) -> None:
         """Watches nothing yet."""
-        self._crashes: list[Failure] = []
+        self.crashes: list[Failure] = []
+        """The crashes so far, without the tasks whose exceptions the application may still retrieve."""
         self._sections: list[tuple[str, str]] = []
         self._failed_tasks: list[Any] = []
 
@@ -28,12 +29,12 @@ class CrashWatch:
         """Returns the crashes. They now include each task whose exception has not been retrieved."""
         while self._failed_tasks:
             self._check_task(self._failed_tasks.pop(0))
-        return self._crashes
+        return self.crashes
 
     def take(self) -> tuple[list[Failure], list[tuple[str, str]]]:
         """Returns the crashes and their sections, and forgets them."""
         taken = self.check(), self._sections
-        self._crashes, self._sections = [], []
+        self.crashes, self._sections = [], []
         return taken
 
     @contextlib.contextmanager
@@ -85,10 +86,10 @@ class CrashWatch:
         return True
 
     def _add(self, what: str, error: BaseException | None) -> None:
-        if isinstance(error, Exception) and len(self._crashes) < _CRASHES_MAX:
+        if isinstance(error, Exception) and len(self.crashes) < _CRASHES_MAX:
             crash = failures.describe_crash(error)
-            if all(known.signature != crash.signature for known in self._crashes):
-                self._crashes.append(crash._replace(summary=f"a {what} ended with {crash.summary}"))
+            if all(known.signature != crash.signature for known in self.crashes):
+                self.crashes.append(crash._replace(summary=f"a {what} ended with {crash.summary}", is_unhandled=True))
                 self._sections.append((f"chronik exception in a {what}", "".join(traceback.format_exception(error))))
 
 

@@ -1,16 +1,21 @@
 """Reduces the exception of a test, or its hang, to a ``Failure``."""
 
 import gc
+import hashlib
 import io
 import itertools
+import linecache
 import os
 import re
 import sys
 import threading
 import traceback
+from collections import Counter
 from collections.abc import Collection, Mapping, Set
+from decimal import Decimal
+from numbers import Real
 from types import CodeType, FrameType
-from typing import Final
+from typing import Final, NamedTuple
 
 import pytest
 
@@ -24,32 +29,39 @@ _SUMMARY_CHARACTERS_MAX: Final = 120
 _TIMED_OUT: Final = re.compile(r"^\w*Timeout|^Empty:|^Failed: Timeout|code=_TIMED_OUT")
 _ERROR_CODE: Final = re.compile(r"KafkaError\{(?:\w+,)?code=(\w+)")
 
-Operands = tuple[list[str], list[str]] | None
+
+class Comparison(NamedTuple):
+    """A comparison that has failed. The fields are those of ``Failure``."""
+
+    operands: tuple[list[str], list[str]] | None = None
+    direction: str = ""
 
 
 def describe_report(
     item: pytest.Item,
     report: pytest.TestReport,
     excinfo: pytest.ExceptionInfo[BaseException] | None,
-    operands: Operands,
+    comparison: Comparison,
 ) -> Failure:
-    """Describes a failed report. ``operands`` are those of the last comparison that failed."""
+    """Describes a failed report. ``comparison`` is the last one that failed."""
     if excinfo is None:
         # A plugin has failed the test. Its text may contain values that differ between runs.
         return Failure("check", f"failed {report.when}", summarize(report.longreprtext) or "a plugin failed the test")
     error = _unwrap(excinfo.value)
     name, text = type(error).__name__, _text_of(error)
-    location = _location(item, [(frame.f_code, line) for frame, line in traceback.walk_tb(excinfo.tb)])
+    location, assertion = _location(item, [(frame.f_code, line) for frame, line in traceback.walk_tb(excinfo.tb)])
     signature, summary = f"{name} at {location}", f"{summarize(text)} ({location})"
     if isinstance(error, TimeoutError) or _TIMED_OUT.search(text):
         awaits_commits = any(frame.f_globals is vars(group_waits) for frame, _ in traceback.walk_tb(excinfo.tb))
-        return Failure("timeout", signature, summary, awaits_commits=awaits_commits, is_located=True)
+        return Failure("timeout", signature, summary, awaits_commits=awaits_commits, assertion=assertion)
     code = _raised_at(error)[0].f_code if error.__traceback__ else None
     # A test also checks its result by using it, as in `consumer.poll(5).value()`.
     is_in_body = code is not None and code.co_name == getattr(item, "originalname", None)
     is_builtin = type(error).__module__ == "builtins"
     if (is_in_body and is_builtin) or isinstance(error, (AssertionError, pytest.fail.Exception, StopIteration)):
-        return Failure("check", signature, summary, operands, is_located=True)
+        return Failure(
+            "check", signature, summary, comparison.operands, assertion=assertion, direction=comparison.direction
+        )
     return describe_crash(error)
 
 
@@ -61,7 +73,7 @@ def describe_crash(error: BaseException) -> Failure:
     name += "".join(f".{code}" for code in _ERROR_CODE.findall(str(error))[:1])
     if error.__traceback__ is None:
         summary = f"{summarize(_text_of(error))} (in a future that was not awaited)"
-        return Failure("error", f"{name} in a future", summary, origin=f"{name}@future")
+        return Failure("error", f"{name} in a future", summary, origin=f"{name}@future", is_unhandled=True)
     frame, line = _raised_at(error)
     file = os.path.basename(frame.f_code.co_filename)
     summary = f"{summarize(_text_of(error))} ({file}:{line})"
@@ -74,7 +86,7 @@ def describe_hang(item: pytest.Item, seconds: float) -> Failure:
     threads = stacks.of_all_threads()
     # Under gevent, the main thread has the ID of its greenlet.
     calls = threads.get(threading.main_thread().ident or 0) or next(iter(threads.values()))
-    location = _location(item, [(code, line) for code, line, _ in reversed(calls)])
+    location, _ = _location(item, [(code, line) for code, line, _ in reversed(calls)])
     summary = f"the test hung at {location}, and was ended after {seconds:.0f} s"
     return Failure("hang", f"hang at {location}", summary, stacks=dump_stacks())
 
@@ -85,10 +97,29 @@ def summarize(text: str) -> str:
     return line if len(line) <= _SUMMARY_CHARACTERS_MAX else f"{line[:_SUMMARY_CHARACTERS_MAX]} [...]"
 
 
-def reduce_operands(left: object, right: object) -> Operands:
-    """Returns the items of two collections as text, or None for anything else."""
-    first, second = _items(left), _items(right)
-    return None if first is None or second is None else (first, second)
+def describe_comparison(left: object, right: object) -> Comparison:
+    """Reduces the sides of a failed ``==``."""
+    first, second, amounts, expected = _items(left), _items(right), _amounts(left), _amounts(right)
+    signs = {amounts[key] > expected[key] for key in {*amounts, *expected} if amounts[key] != expected[key]}
+    direction = "changed" if len(signs) == 2 else "order" if not signs else "more" if True in signs else "fewer"
+    return Comparison(None if first is None or second is None else (first, second), direction)
+
+
+def _amounts(value: object) -> Counter[str]:
+    """Returns how much a value has of each thing: a number of one, a mapping of each key, and a list of each item."""
+    is_small = not isinstance(value, Collection) or len(value) <= limits.COMPARED_RECORDS_MAX
+    entries = value if isinstance(value, Mapping) and is_small else {None: value}
+    amounts = Counter[str]()
+    for key, entry in entries.items():
+        if isinstance(entry, (Real, Decimal)):
+            amounts[repr(key)] = entry  # type: ignore[assignment]
+        elif (items := _items(entry)) is not None:
+            amounts.update(f"{key!r} {item}" for item in items)
+        elif isinstance(entry, (list, tuple, Set, Mapping)):
+            amounts[repr(key)] = len(entry)
+        else:
+            amounts[f"{key!r} {entry!r}"] = 1
+    return amounts
 
 
 def _text_of(error: BaseException) -> str:
@@ -149,12 +180,16 @@ def _items(value: object) -> list[str] | None:
     return texts if isinstance(value, (list, tuple)) else sorted(texts)
 
 
-def _location(item: pytest.Item, frames: list[tuple[CodeType, int]]) -> str:
-    """Returns the innermost line in the test's file. Lines in libraries depend on the moment of the failure."""
+def _location(item: pytest.Item, frames: list[tuple[CodeType, int]]) -> tuple[str, str]:
+    """Returns the innermost line in the test's file, and a digest of its text, which survives edits of other lines.
+
+    Lines in libraries depend on the moment of the failure.
+    """
     path = str(item.reportinfo()[0])
     own = [entry for entry in frames if entry[0].co_filename == path]
     code, line = (own or frames)[-1]
-    return f"{os.path.basename(code.co_filename)}:{line}"
+    text = linecache.getline(code.co_filename, line).strip()
+    return f"{os.path.basename(code.co_filename)}:{line}", hashlib.blake2b(text.encode(), digest_size=3).hexdigest()
 
 
 def failure_of_lost_process(status: int | None) -> Failure:

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
+from ..._explore.acceptance import Evaluator
 from ..._explore.tokens import Schedule
 from ..._explore.trace import Outcome
 from .coverage_data import CoverageData
@@ -23,6 +24,7 @@ class Job(NamedTuple):
         schedule: The faults.
         seconds: When the run counts as hanging.
         directory: An empty directory for the run's files.
+        evaluator: Lets the run end as soon as its result is certain.
         is_ordinary: Whether the run is the test's ordinary result.
         coverage: The options of coverage.py, if it measures the run.
         outcome_name: The name of ``outcome_file``.
@@ -33,6 +35,7 @@ class Job(NamedTuple):
     schedule: Schedule
     seconds: float
     directory: Path
+    evaluator: Evaluator | None = None
     is_ordinary: bool = False
     coverage: dict[str, Any] | None = None
     outcome_name: str = "outcome"

@@ -9,7 +9,7 @@ import pytest
 from ..._explore.tokens import Schedule, format_token, parse_token
 from ...errors import ChronikError
 
-# The schedules that have failed, and those that a search with a time budget need not try again.
+# The schedules that have failed, and those that searches with a time budget have tried, the most recent last.
 FAILED: Final = "chronik/explore"
 DONE: Final = "chronik/explore-done"
 _TURNS: Final = "chronik/explore-turns"

@@ -7,7 +7,7 @@ import pytest
 from ..._common.suggestions import did_you_mean
 from ..._explore import diagnosis, limits
 from ..._explore.known import KnownFindings
-from ..._explore.search import Settings
+from ..._explore.settings import Settings
 from ..._explore.tokens import Schedule, check_kind, parse_token
 from ...errors import ChronikError
 
@@ -21,7 +21,7 @@ class Options(NamedTuple):
 
     depth: int | None
     runs: int | None
-    jobs: int
+    jobs: int | None
     seconds: int | None
     report: str | None
     replay: Schedule | None
@@ -49,7 +49,7 @@ def read_options(config: pytest.Config) -> Options:
     except ChronikError as error:
         raise pytest.UsageError(str(error)) from None
     runs = _count(config, "runs", limits.RUNS_MAX)
-    jobs = _count(config, "jobs", limits.JOBS_MAX) or 1
+    jobs = _count(config, "jobs", limits.JOBS_MAX)
     return Options(
         depth, runs, jobs, _read_seconds(config) if depth else None, config.getoption("chronik_explore_report"), replay
     )
@@ -85,7 +85,8 @@ def read_settings(item: pytest.Item, options: Options) -> Settings:
                 remedy = did_you_mean(name, _KEYWORDS) or f"; expected one of {', '.join(_KEYWORDS)}"
                 raise pytest.UsageError(f"{item.nodeid}: {_MARKER} has no option {name!r}{remedy}")
             add(f"{item.nodeid}: {_MARKER}({name}=...)", name, value)
-    return Settings(options.depth or 1, options.runs, stops_at_first=item.config.getoption("maxfail") == 1, **keywords)
+    stops_at_first = item.config.getoption("maxfail") == 1
+    return Settings(options.depth or 1, options.runs, jobs=options.jobs, stops_at_first=stops_at_first, **keywords)
 
 
 def _validate(origin: str, name: str, value: Any) -> None:

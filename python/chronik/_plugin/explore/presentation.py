@@ -64,29 +64,29 @@ class Presentation:
     def describe_uncounted(self) -> list[str]:
         """Returns a line for each failure that is not a finding, with its reason."""
         return report.describe_uncounted(
-            self._result, self.wording, lambda number, outcome: self._keep_timelines(outcome, f"-warning-{number}")
+            self._result, lambda number, outcome: self._keep_timelines(outcome, f"-warning-{number}")
         )
 
     def _failed_call(self, passed: pytest.TestReport) -> pytest.TestReport:
         """Explains every finding. Only the first has its full details, and a replay shows those of the others."""
         findings, blocks = self._result.findings, []
-        new = [finding for finding in findings if finding.diagnosis.cause not in self._earlier]
+        new = [finding for finding in findings if finding.diagnosis.name not in self._earlier]
         for number, finding in enumerate(new, start=1):
             lines = report.describe_finding(finding, title_of(self._item), self.wording)
             paths = self._keep_timelines(finding.outcome, f"-finding-{number}")
             blocks.append("\n".join([*lines, *(f"  Timeline: {path.as_uri()}" for path in paths)]))
         for finding in findings:
-            if tests := self._earlier.get(cause := finding.diagnosis.cause):
+            if tests := self._earlier.get(cause := finding.diagnosis.name):
                 replay = self.wording.replay(format_token(finding.schedule))
                 headline = f"The finding {cause} of {tests[0]} also fails this test."
-                accept = self.wording.accept(list(finding.names))
+                accept = self.wording.accept(cause)
                 failure = printable(report.describe_failure(finding))
                 blocks.append(f"{headline}\n  Failure: {failure}\n  Replay: {replay}\n  Accept: {accept}")
         sections: list[Section] = []
         if new:
             text, sections = self._describe_run(new[0].outcome, "-finding-1")
             blocks.append(f"Under {format_token(new[0].schedule)}:\n{text}")
-        message = f"{findings[0].diagnosis.cause} under {format_token(findings[0].schedule)}"
+        message = f"{findings[0].diagnosis.name} under {format_token(findings[0].schedule)}"
         failed = self._new_report("call", _Explanation("\n\n".join(blocks), message), sections)
         failed.duration = passed.duration
         failed.user_properties = list(passed.user_properties)
@@ -172,7 +172,7 @@ def wording_for(item: pytest.Item) -> report.Wording:
         replay=lambda token: quote(
             [*_program(), title_of(item), *_kept_options(item.config), "--chronik-replay", token]
         ),
-        accept=lambda names: f"@pytest.mark.chronik_explore(accept={json.dumps(names)})",
+        accept=lambda name: f"@pytest.mark.chronik_explore(accept={json.dumps([name])})",
         clients=lambda ids: f"@pytest.mark.chronik_explore(clients={json.dumps(ids)})",
     )
 

@@ -10,7 +10,7 @@ import os
 import shutil
 import sys
 from collections import deque
-from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterable, Sequence
 from pathlib import Path
 from typing import Final, NamedTuple, NoReturn
 
@@ -19,6 +19,7 @@ import pytest
 from ..._cluster.summaries import output_lines
 from ..._common import clock, hooks
 from ..._explore import limits
+from ..._explore.search import Terms
 from ..._explore.tokens import Schedule
 from ..._explore.trace import Outcome, Trace
 from ..._platform import processes
@@ -114,14 +115,17 @@ class Launcher:
             waiting = batch.waiting
 
     def run_all(
-        self, item: pytest.Item, concurrency: int, schedules: Iterable[Schedule], seconds: float
-    ) -> Iterator[tuple[Schedule, Outcome]]:
+        self, item: pytest.Item, schedules: Iterable[Schedule], terms: Terms
+    ) -> Generator[tuple[Schedule, Outcome]]:
         """Yields the outcomes as the runs end. Only the directories of failed runs are kept."""
-        waiting, running = iter(schedules), dict[int, _Batch]()
+        waiting, running, next_start = iter(schedules), dict[int, _Batch](), 0.0
         try:
-            while True:
-                for slot, schedule in zip(sorted(range(concurrency) - running.keys()), waiting, strict=False):
-                    running[slot] = self.start([self._job(item, schedule, seconds)], slot)
+            while not terms.is_over():
+                slot = min(range(terms.jobs) - running.keys(), default=None)
+                is_due = not running or clock.monotonic() >= next_start
+                if slot is not None and is_due and (schedule := next(waiting, None)) is not None:
+                    job = self._job(item, schedule, terms.seconds)._replace(evaluator=terms.evaluator)
+                    running[slot], next_start = self.start([job], slot), clock.monotonic() + terms.pace
                 if not running:
                     return
                 clock.sleep(_POLL_SECONDS)
@@ -214,11 +218,10 @@ class ItemRunner(NamedTuple):
 
     launcher: Launcher
     item: pytest.Item
-    concurrency: int
 
-    def run_all(self, schedules: Iterable[Schedule], seconds: float) -> Iterator[tuple[Schedule, Outcome]]:
+    def run_all(self, schedules: Iterable[Schedule], terms: Terms) -> Generator[tuple[Schedule, Outcome]]:
         """Yields the outcomes as the runs end."""
-        return self.launcher.run_all(self.item, self.concurrency, schedules, seconds)
+        return self.launcher.run_all(self.item, schedules, terms)
 
 
 class SpawnedPytest:

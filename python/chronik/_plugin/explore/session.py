@@ -12,7 +12,7 @@ from ..._cluster.summaries import printable
 from ..._common import clock
 from ..._common.counts import format_count
 from ..._explore import report
-from ..._explore.search import NO_REQUESTS, Phase, Result, Search, Share, Verdict, obstacle_of
+from ..._explore.search import NO_REQUESTS, NO_TIME, Phase, Result, Search, Share, Verdict, obstacle_of
 from ..._explore.tokens import Schedule, format_token
 from ..._explore.trace import Outcome
 from ...errors import InvalidValueError
@@ -25,9 +25,9 @@ from .replay import ReplayPlugin, schedule_of_marker
 from .runner import ItemRunner, Launcher
 
 _CACHED_TOKENS_MAX: Final = 10
+_CACHED_TRIED_MAX: Final = 1000
 # The summary only counts the tests without Kafka if there are more.
 _LISTED_WITHOUT_KAFKA_MAX: Final = 5
-_NO_TIME: Final = "the time budget ended before its turn"
 _NOTHING_EXPLORED: Final = "--chronik-explore has explored no test; the section 'chronik explore' has the reasons"
 
 
@@ -86,7 +86,6 @@ class ExplorePlugin:
         self._accepted: set[str] = set()
         self._names: set[str] = set()
         self._has_explored = False
-        self._search_seconds, self._left = 0.0, 0
         self._collected: set[str] = set()
         with _as_usage_error():
             self._known = read_baseline(config)
@@ -110,22 +109,20 @@ class ExplorePlugin:
         directory = timelines.temporary_directory(self._config) / "chronik-explore"
         with contextlib.ExitStack() as stack:
             how = stack.enter_context(forking.suspend_clusters(self._config))
-            if how.fixed_ports and self._options.jobs > 1:
+            if how.fixed_ports and (self._options.jobs or 1) > 1:
                 raise pytest.UsageError(
                     f"concurrent runs cannot share the fixed ports {how.fixed_ports}; omit --chronik-explore-jobs, or "
                     "use auto ports with chronik_env"
                 )
+            if how.fixed_ports:
+                self._options = self._options._replace(jobs=1)
             if how.obstacle is not None:
                 self._lines.append(f"each run starts a new pytest, which is slower than a fork: {how.obstacle}")
             launcher = stack.enter_context(contextlib.closing(Launcher(session, self._replay, how, directory)))
-            explorable, cpu_before = self._run_ordinarily(session, launcher, stack), clock.cpu_seconds()
-            for item, outcome, share in self._take_turns(explorable):
+            for item, outcome, share in self._take_turns(self._run_ordinarily(session, launcher, stack)):
                 self._explore(item, outcome, share, launcher, is_quiet=bool(how.fixed_ports and how.obstacle))
         with _as_usage_error():
             self._known.review_tests(self._is_deleted)
-        if self._options.jobs == 1 and not how.fixed_ports:
-            cpu_seconds = clock.cpu_seconds() - cpu_before
-            self._lines += report.suggest_jobs("--chronik-explore-jobs", self._search_seconds, cpu_seconds)
         if session.items and not self._has_explored:
             session.shouldfail = _NOTHING_EXPLORED
             raise session.Failed(_NOTHING_EXPLORED)
@@ -173,50 +170,49 @@ class ExplorePlugin:
     def _take_turns(
         self, explorable: list[tuple[pytest.Item, Outcome]]
     ) -> Iterator[tuple[pytest.Item, Outcome, Share | None]]:
-        """Gives each test an equal share of the time that is left. A test that failed before always gets a turn."""
+        """Gives each test an equal share of the time that is left. The tests that failed before come first."""
         if self._options.seconds is None:
             yield from ((item, outcome, None) for item, outcome in explorable)
             return
-        turns, end, without_turn = memory.Turns(self._config), clock.monotonic() + self._options.seconds, 0
-        explorable.sort(key=lambda entry: turns.position(entry[0]))
+        turns, end = memory.Turns(self._config), clock.monotonic() + self._options.seconds
+        explorable.sort(key=lambda entry: (not self._failed.get(entry[0]), turns.position(entry[0])))
         for index, (item, outcome) in enumerate(explorable):
-            now, failed = clock.monotonic(), self._failed.get(item)
-            if now < end or failed or not self._has_explored:
+            if (now := clock.monotonic()) < end or not self._has_explored:
                 turns.take(item)
                 deadline = now + (end - now) / (len(explorable) - index)
-                yield item, outcome, Share(deadline, set(self._done.get(item)).difference(failed))
+                yield item, outcome, Share(deadline, end, self._done.get(item), not self._has_explored)
             else:
-                without_turn += 1
-                self._report(item, Result(outcome, _NO_TIME), _Observer(item, is_quiet=False))
-        self._lines.append(report.describe_left(self._left, without_turn))
+                self._report(item, Result(outcome, NO_TIME), _Observer(item, is_quiet=False))
 
     def _explore(
         self, item: pytest.Item, ordinary: Outcome, share: Share | None, launcher: Launcher, *, is_quiet: bool
     ) -> None:
-        observer, runner = _Observer(item, is_quiet=is_quiet), ItemRunner(launcher, item, self._options.jobs)
+        observer, runner = _Observer(item, is_quiet=is_quiet), ItemRunner(launcher, item)
         settings = read_settings(item, self._options)
-        search = Search(runner, observer, self._known.extend(item.nodeid, settings), ordinary)
-        earlier = [*self._failed.get(item), *self._known.schedules_of(item.nodeid)]
+        search = Search(runner, observer, self._known.extend(item.nodeid, settings), ordinary, share)
+        tried = [] if share is None else share.earlier
+        earlier = [
+            *self._failed.get(item),
+            *(each for each in self._known.schedules_of(item.nodeid) if each not in tried),
+        ]
         try:
             with contextlib.closing(observer):
-                result = search.run(earlier, share, is_recorded=details_of(ordinary).is_first)
+                result = search.run(earlier, is_recorded=details_of(ordinary).is_first)
                 with _as_usage_error():
                     self._known.review(item.nodeid, search)
         except KeyboardInterrupt:
             self._note_interruption(item, search.result)
             raise
         self._has_explored |= result.skipped is None
-        self._search_seconds += result.seconds
         self._accepted.update(() if result.skipped else settings.accept)
         self._names |= result.names
         failed = [finding.schedule for finding in (*result.findings, *result.uncounted)]
         failed = [each for each in failed if result.verdicts.get(each, "failed") == "failed"]
         self._failed.set(item, failed[:_CACHED_TOKENS_MAX])
-        if share is not None and result.skipped is None:
-            self._left += result.left
-            done = [each for each, verdict in result.verdicts.items() if verdict != "failed"]
-            # A search that is complete starts again.
-            self._done.set(item, [*share.done, *done] if result.left else [])
+        if share is not None:
+            # A run that was cut off counts too. Otherwise one that is longer than the share would come first each time.
+            older = [each for each in tried if each not in result.started]
+            self._done.set(item, [*older, *result.started][-_CACHED_TRIED_MAX:])
         self._report(item, result, observer)
 
     def _report(self, item: pytest.Item, result: Result, observer: _Observer) -> None:
@@ -235,8 +231,9 @@ class ExplorePlugin:
         else:
             self._lines.append(f"{item.nodeid}: {report.summarize(result)}")
             self._lines += [f"  not counted: {text}" for text in texts]
+            self._lines += [f"  {line}" for line in [report.describe_serial(result, "--chronik-explore-jobs")] if line]
         for finding in result.findings:
-            self._tests_by_finding.setdefault(finding.diagnosis.cause, []).append(item.nodeid)
+            self._tests_by_finding.setdefault(finding.diagnosis.name, []).append(item.nodeid)
         self._write_report(json.dumps(_as_json(item, result, observer, texts)) + "\n", "a")
         if item.session.shouldfail:
             raise item.session.Failed(item.session.shouldfail)
@@ -279,11 +276,11 @@ def _as_json(item: pytest.Item, result: Result, observer: _Observer, texts: list
         {
             "token": format_token(finding.schedule),
             "kind": finding.diagnosis.kind,
-            "name": finding.diagnosis.cause,
-            "names": list(finding.names),
+            "name": finding.diagnosis.name,
+            "names": [finding.diagnosis.name],
             "same": list(map(format_token, finding.similar)),
             "run": finding.run,
-            "seconds": round(observer.failed_after[finding.schedule], 3),
+            "seconds": round(observer.failed_after.get(finding.schedule, 0), 3),
         }
         for finding in result.findings
     ]
