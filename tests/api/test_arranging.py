@@ -144,3 +144,8 @@ def test_the_control_api_arranges_the_same(chronik_cluster):
         with Connection(chronik_cluster.leader("orders").bootstrap_servers) as connection:
             assert [connection.produce("orders", [value]).error_code for value in (b"bad", b"good")] == [10, 0]
         assert [record["value"] for record in control("records", topic="orders", where={"key": None})] == ["good"]
+
+
+def test_the_error_for_a_wrong_argument_names_the_class_of_the_manual(chronik_cluster):
+    with pytest.raises(TypeError, match=r"^Cluster\.transfer_leader\(\)"):
+        chronik_cluster.transfer_leader("orders", leader=1)

@@ -2,6 +2,7 @@
 
 from contextlib import AbstractContextManager
 from datetime import timedelta
+from types import FunctionType
 from typing import TYPE_CHECKING, Any
 
 from ..fault import Fault
@@ -13,6 +14,12 @@ from .fault_table import Kind
 
 class ClusterBase(RuntimeHandle):
     """The base of ``Cluster``'s mixins. It declares, for type checkers, the members of ``Cluster`` that they use."""
+
+    def __init_subclass__(cls) -> None:
+        """Makes Python's error for a wrong argument name ``Cluster``, because the manual does not have the mixins."""
+        for name, member in vars(cls).items():
+            if isinstance(member, FunctionType) and not name.startswith("_"):
+                member.__qualname__ = f"Cluster.{name}"
 
     def _inject(self, description: str, kind: Kind, settings: dict[tuple[Any, ...], Any]) -> Fault:
         return Fault(self._runtime, faults.inject(self._runtime, description, kind, settings))
