@@ -288,13 +288,14 @@ def test_the_node_of_a_pinned_client_neither_stops_nor_becomes_the_leader(chroni
 @needs_socket_owners
 @pytest.mark.skipif(IS_WINDOWS, reason="Windows has no SIGTERM")
 def test_an_application_can_finish_its_write_after_sigterm_and_is_restarted(chronik_cluster, inject, monkeypatch):
-    monkeypatch.setattr(limits, "DELAY_SECONDS", 0)
+    monkeypatch.setattr(limits, "TERMINATION_SECONDS", 0)
     inject("terminate@Produce:orders/0#1")
     code = """
 import signal, sys, chronik.testing
 signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
 connection = chronik.testing.Connection(sys.argv[1])
-connection.produce("orders", [b"started"])
+while connection.produce("orders", [b"started"]).error_code:
+    pass
 signal.sigwait([signal.SIGTERM])
 connection.produce("orders", [b"stopping"])
 """

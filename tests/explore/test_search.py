@@ -443,6 +443,12 @@ def test_a_failure_is_a_finding_if_it_repeats_at_all(second, found, controls):
     assert model.runs[2:].count("") == controls
 
 
+@pytest.mark.parametrize(("failure", "count"), [(CRASH, 1), (TIMEOUT, 0)])
+def test_a_race_that_no_schedule_repeats_is_a_finding_if_three_have_the_same_crash(failure, count):
+    model = Model(lambda token: failure if token.startswith("lag") and model.runs.count(token) == 1 else None)
+    assert len(model.explore().findings) == count
+
+
 def test_a_test_that_later_fails_without_faults_has_no_findings():
     model = Model(lambda token: WRONG_TOTAL if len(model.runs) > 2 else None)
     result = model.explore()

@@ -45,11 +45,12 @@ def effect_of(fault: Fault, step: Step, message: Message, groups: Groups, now: f
     if member is not None and fault.kind == "expire_offsets":
         return _expire_offsets(member, groups, now)
     if message.application is not None and fault.kind == "terminate":
-        # The application has records to handle or a write in flight when the signal arrives.
+        # The application has records to handle or a write that needs a retry, when the signal arrives.
         terminate = actions.Terminate(message.application)
         if step.api == "Fetch":
             return Effect(pause=Pause(now + limits.DELIVERY_SECONDS, then=[terminate]))
-        return Effect(terminate, Pause(now + limits.DELAY_SECONDS), holds_request=True)
+        pause = Pause(now + limits.TERMINATION_SECONDS)
+        return Effect(terminate, pause, holds_request=True, error="NOT_LEADER_OR_FOLLOWER")
     if fault.kind in ("lag", "slow"):
         pause = Pause(now + limits.DELAY_SECONDS, partitions=_fetched(step), clients=frozenset([step.client]))
         return Effect(pause=pause, holds_request=True)

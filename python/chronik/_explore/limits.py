@@ -7,7 +7,7 @@ RUNS_MAX: Final = 10_000
 JOBS_DEFAULT: Final = 16
 JOBS_MAX: Final = 64
 # Concurrent runs start so slowly that the CPUs could do this many times their work.
-CPU_HEADROOM_FACTOR: Final = 1.5
+CPU_HEADROOM_FACTOR: Final = 1.25
 # How many schedules every exploration with a time budget tries, before it continues with those of the longest wait.
 REPEATED_SCHEDULES: Final = 5
 BUDGET_SECONDS_MAX: Final = 1_000_000
@@ -21,6 +21,8 @@ BURST_REQUESTS: Final = 3
 OUTAGE_SECONDS: Final = 7.0
 # Outlasts the common `flush(10)`, and ends before the 15 s that the manual requires of a test's own waits.
 LONG_OUTAGE_SECONDS: Final = 12.0
+# How long `terminate` holds a write. An application that does not flush has exited by then.
+TERMINATION_SECONDS: Final = 1.0
 # How long a rebalance keeps the partitions that it has taken away.
 AWAY_SECONDS: Final = 0.5
 # How long a kill waits for a commit. The first is longer than the default `auto.commit.interval.ms`.

@@ -81,6 +81,7 @@ def read_message(held: _chronik.HeldRequest) -> Message:
     message.subject = next(filter(None, map(request.get, names)), "")
     if member := response.get("member_id") or request.get("member_id"):
         message.members = [member]
+    message.traits |= Trait.READ_COMMITTED if request.get("isolation_level") else Trait.NONE
     _note_error(message, None, response)
     if held.api in _READERS:
         _READERS[held.api](message, request, response, held)
@@ -125,7 +126,6 @@ def _read_produce(message: Message, request: FieldDict, response: FieldDict, hel
 def _read_fetch(message: Message, request: FieldDict, response: FieldDict, held: _chronik.HeldRequest) -> None:
     for partition, requested in _partitions(request["topics"], "partitions", "partition", held):
         message.offsets[partition] = requested["fetch_offset"]
-    message.traits |= Trait.READ_COMMITTED if request.get("isolation_level") else Trait.NONE
     _note_leader_epochs(message, request)
     for partition, result in _partitions(response.get("responses"), "partitions", "partition_index", held):
         _note_error(message, partition, result)

@@ -1,10 +1,10 @@
 """Orders single faults so that each run shows the client something that earlier runs have not."""
 
 from collections import Counter
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Final, NamedTuple
 
-from .catalogue import KINDS
+from .catalogue import KINDS, OUTAGES
 from .roles import COMMITS
 from .tokens import Fault, Point, Schedule
 from .trace import StableNames, Trace, namespace_of
@@ -26,10 +26,10 @@ class _Symptom(NamedTuple):
 class Novelty:
     """Remembers what the runs of a test have shown."""
 
-    def __init__(self, names: StableNames, deferred: Collection[str], earlier: Sequence[Schedule]) -> None:
-        """The ``deferred`` kinds come late. ``earlier`` are the runs of earlier explorations, the oldest first."""
+    def __init__(self, names: StableNames, outage_rank: int, earlier: Sequence[Schedule]) -> None:
+        """Other faults have the rank 0. ``earlier`` are the runs of earlier explorations, the oldest first."""
         self._recency = {_predict(schedule[-1]): number for number, schedule in enumerate(earlier, start=1)}
-        self._names, self._deferred = names, deferred
+        self._names, self._outage_rank = names, outage_rank
         self._shown: set[_Symptom] = set()
         self._runs: Counter[tuple[str, str]] = Counter()
 
@@ -42,8 +42,8 @@ class Novelty:
         """
         symptoms = {schedule: _predict(schedule[-1]) for schedule in schedules}
         while symptoms:
-            recency = self._recency if rotates() else {}
-            schedule = min(symptoms, key=lambda each: self._rank(each[-1], symptoms[each], recency))
+            is_rotating = rotates()
+            schedule = min(symptoms, key=lambda each: self._rank(each[-1], symptoms[each], is_rotating=is_rotating))
             symptom = symptoms.pop(schedule)
             if only_new and symptom in self._shown:
                 return
@@ -63,10 +63,12 @@ class Novelty:
         """Lets another point show what a schedule has not."""
         self._shown.discard(_predict(schedule[-1]))
 
-    def _rank(self, fault: Fault, symptom: _Symptom, recency: dict[_Symptom, int]) -> tuple[bool, int, bool, int]:
+    def _rank(self, fault: Fault, symptom: _Symptom, *, is_rotating: bool) -> tuple[bool, int, int, int]:
         per_turn = _POINTS_PER_TURN if KINDS[fault.kind].varies_with_state else 1
         turn = self._runs[symptom.event, symptom.point.api] // per_turn
-        return symptom in self._shown, recency.get(symptom, 0), fault.kind in self._deferred, turn
+        if not is_rotating:
+            return symptom in self._shown, 0, 0, turn
+        return symptom in self._shown, self._recency.get(symptom, 0), self._outage_rank * (fault.kind in OUTAGES), turn
 
 
 def _predict(fault: Fault) -> _Symptom:

@@ -13,7 +13,7 @@ from .._common import clock
 from .._common.counts import format_count
 from . import candidates, diagnosis, limits
 from .acceptance import Evaluator, identity
-from .catalogue import KINDS, OUTAGES
+from .catalogue import KINDS
 from .defects import find_defect
 from .diagnosis import Diagnosis, diagnose
 from .differences import Baseline
@@ -196,8 +196,10 @@ class Search:
             for schedule in earlier_failures
             if schedule in singles or (settings.clients is None and all(map(self._selection.allows, schedule)))
         ]
-        # Outages take the longest and find the least, so a search with a time budget tries them last.
-        self._novelty = Novelty(baseline.names, OUTAGES if has_budget else (), share.earlier)
+        # Outages take the longest and find the least. They come last if the search may end before them, and otherwise
+        # early, so that other runs overlap with them.
+        is_whole = not (has_budget or settings.stops_at_first or settings.runs) and self._terms.jobs > 1
+        self._novelty = Novelty(baseline.names, -1 if is_whole else int(has_budget), share.earlier)
         runs, pairs, began = settings.runs or limits.RUNS_DEFAULT, [], clock.monotonic()
 
         def rotates() -> bool:
@@ -381,7 +383,11 @@ class Search:
             confirmed += self._repeat(tried)
             groups = [group for group in groups if not any(each is other for each in confirmed for other in group)]
         for group in groups:
-            self._discount(group[0], "the failure did not repeat")
+            # Load can cause timeouts in several runs, but not the same exception.
+            if group[0].diagnosis.kind == "crash" and len(group) >= limits.FAILURES_MAX:
+                confirmed.append(group[0])
+            else:
+                self._discount(group[0], "the failure did not repeat")
         is_intermittent = any(finding.attempts > finding.failures + 1 for finding in confirmed)
         controls = limits.INTERMITTENT_CONTROL_RUNS if is_intermittent else limits.CONTROL_RUNS
         self._run_again([()] * (controls if confirmed else 0))
