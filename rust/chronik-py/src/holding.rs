@@ -155,7 +155,7 @@ impl HeldRequest {
         });
         let fetch_ends =
             fetch_ends.into_iter().map(|(topic, partition, end)| (topic, partition, Offset(end))).collect();
-        let selection = selection.map(|(rule, selected)| (rule.0.clone(), selected));
+        let selection = selection.map(|(rule, selected)| (rule.0.id(), selected));
         held.release(Decision { error, selection, drops_response, fetch_ends });
     }
 }

@@ -69,8 +69,8 @@ impl Hold {
             if let Some(error) = decision.error {
                 faults.add_error(error);
             }
-            if let Some((rule, selected)) = decision.selection {
-                rule.apply_to_selected(envelope, subject, &selected, faults);
+            if let Some(selection) = &decision.selection {
+                self.broker.node.config.interceptions.apply_to_selected(envelope, subject, selection, faults);
             }
             if decision.drops_response {
                 faults.closes_connection = true;

@@ -17,7 +17,6 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use super::faults::InjectedError;
-use super::registry::Interception;
 use crate::limits;
 
 /// A client's request, as holders see it at both stages.
@@ -57,8 +56,8 @@ pub enum Stage {
 pub struct Decision {
     /// At [`Stage::Arrived`], an error for the response.
     pub error: Option<InjectedError>,
-    /// At [`Stage::Arrived`], a rule that needs a selection, and the topics and partitions that are selected for it.
-    pub selection: Option<(Interception, Vec<(String, i32)>)>,
+    /// At [`Stage::Arrived`], the id of a rule that needs a selection, and the topics and partitions that are selected for it.
+    pub selection: Option<(u64, Vec<(String, i32)>)>,
     /// Whether the connection closes instead of delivering the response. Later holders do not see the request. At
     /// [`Stage::Arrived`], the request is still served unless `error` prevents that.
     pub drops_response: bool,

@@ -36,6 +36,7 @@ pub struct InterceptedRequest {
 /// A rule and its progress.
 #[derive(Debug)]
 struct ActiveRule {
+    id: u64,
     rule: InterceptionRule,
     /// The number of requests that passed the filters, including those that `skip` or `chance` exempted.
     candidates: AtomicU64,
@@ -129,19 +130,9 @@ impl Interception {
         self.registry.drop_removed_rules();
     }
 
-    /// Applies the rule to a request in which a holder has selected these partitions.
-    pub(crate) fn apply_to_selected(
-        &self,
-        envelope: &Envelope<'_>,
-        subject: &Subject,
-        selected: &[(String, i32)],
-        faults: &mut Faults,
-    ) {
-        // The lock keeps two shards from both using the last of the rule's `times`.
-        let _rules = self.registry.rules.lock();
-        if !self.active.removal.is_removed() && self.active.try_intercept(envelope, subject) {
-            faults.add_from_rule(&self.active.rule, &self.active.removal, selected);
-        }
+    /// Identifies the rule in the decision of a holder.
+    pub fn id(&self) -> u64 {
+        self.active.id
     }
 }
 
@@ -151,6 +142,7 @@ pub struct Interceptions {
     /// Whether `rules` is non-empty. While it is empty, requests read only this flag and take no lock.
     has_rules: AtomicBool,
     rules: Mutex<Vec<Arc<ActiveRule>>>,
+    next_rule_id: AtomicU64,
     /// Client ids in the order of their first connection, kept to detect a misspelt `client_id` filter.
     client_ids: Mutex<IndexSet<String>>,
     /// The holders of requests, which [`Interceptions::clear`] leaves in place.
@@ -170,6 +162,7 @@ impl Interceptions {
             return Err(InterceptionError::TooManyRules);
         }
         let active = Arc::new(ActiveRule {
+            id: self.next_rule_id.fetch_add(1, Ordering::Relaxed),
             rule,
             candidates: AtomicU64::new(0),
             count: AtomicU64::new(0),
@@ -225,6 +218,22 @@ impl Interceptions {
     /// Applies all rules except the `Close` rules to a decoded request, and returns the resulting faults.
     pub(crate) fn apply_rules(&self, envelope: &Envelope<'_>, subject: &Subject) -> Faults {
         self.apply_rules_by_action(envelope, subject, |action| action != InterceptionAction::Close)
+    }
+
+    /// Applies one rule to a request in which a holder has selected these partitions for it.
+    pub(crate) fn apply_to_selected(
+        &self,
+        envelope: &Envelope<'_>,
+        subject: &Subject,
+        (id, selected): &(u64, Vec<(String, i32)>),
+        faults: &mut Faults,
+    ) {
+        let rules = self.rules.lock();
+        if let Some(active) = rules.iter().find(|active| active.id == *id)
+            && active.try_intercept(envelope, subject)
+        {
+            faults.add_from_rule(&active.rule, &active.removal, selected);
+        }
     }
 
     fn apply_rules_by_action(
