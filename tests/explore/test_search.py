@@ -5,6 +5,7 @@ import itertools
 from collections import Counter
 from pathlib import Path
 from types import SimpleNamespace
+from unittest import mock
 
 import pytest
 from confluent_kafka import KafkaError, KafkaException
@@ -165,8 +166,19 @@ def test_each_search_with_a_time_budget_repeats_the_first_schedules_and_rotates_
 
 def test_the_confirmation_of_a_failure_fits_into_the_time_budget(timed):
     model = timed(lambda token: WRONG_TOTAL if token.startswith("evict") else None)
-    (finding,) = model.explore(share=Share(12, 12)).findings
-    assert (finding.failures, model.runs[-3:], len(model.runs)) == (3, ["", "", ""], 12)
+    (finding,) = model.explore(share=Share(3, 8)).findings
+    assert (finding.failures, model.runs[-3:], len(model.runs)) == (3, ["", "", ""], 8)
+
+
+def test_the_first_schedule_outlasts_the_time_budget_although_a_later_one_has_ended():
+    class Overtaking(Model):
+        def run_all(self, schedules, terms):
+            for schedule in reversed(list(itertools.islice(schedules, 2))):
+                yield from super().run_all([schedule], terms)
+
+    model, now = Overtaking(lambda token: WRONG_TOTAL if token.startswith("evict") else None), lambda: len(model.runs)
+    with mock.patch.object(search, "clock", SimpleNamespace(monotonic=now)):
+        assert tokens(model.explore(share=Share(3, 3)).findings) == ["evict@OffsetCommit:g#2"]
 
 
 def test_a_failure_counts_if_the_time_budget_cannot_confirm_it(timed):

@@ -37,7 +37,7 @@ class Share(NamedTuple):
     """A test's part of a time budget. The times are those of ``clock.monotonic``.
 
     Attributes:
-        deadline: When the search ends, once it has the result of one schedule.
+        deadline: When the search ends, once it has the result of its first schedule.
         end: When the whole budget ends. The first schedule and the confirmations can take until then.
         earlier: The schedules that earlier explorations have tried, the most recent last.
         is_first: Whether the first schedule must finish even after ``end``, because no other has.
@@ -232,8 +232,11 @@ class Search:
         outcomes = self._run_again([schedule] * limits.PASSES_MAX)
         return identity(name) in self.result.names or len(outcomes) < limits.PASSES_MAX
 
+    def _has_first_verdict(self) -> bool:
+        return next(iter(self.result.started), None) in self.result.verdicts
+
     def _is_out_of_time(self) -> bool:
-        is_exempt = self._share.is_first and not self.result.verdicts
+        is_exempt = self._share.is_first and not (self._has_first_verdict() or self.result.suspects)
         return not is_exempt and clock.monotonic() >= self._share.end
 
     def _record(self, recordings: list[Outcome]) -> list[Outcome]:
@@ -268,15 +271,19 @@ class Search:
 
     def _try(self, phase: Phase, schedules: Iterator[Schedule], budget: int, deadline: float) -> None:
         """Runs schedules until ``budget`` of all runs have counted."""
-        result, stops_at_first, is_announced = self.result, self._settings.stops_at_first, False
+        result, is_announced = self.result, False
+        # With a time budget, a failure is confirmed while there is time, and one finding is enough to fail the test.
+        stops_at_first = self._settings.stops_at_first or self._share.end < math.inf
 
         def is_over() -> bool:
-            if not result.verdicts:
-                return self._is_out_of_time()
-            return (stops_at_first and bool(result.suspects)) or clock.monotonic() >= self._reserve(deadline)
+            if stops_at_first and result.suspects:
+                return True
+            return clock.monotonic() >= deadline if self._has_first_verdict() else self._is_out_of_time()
 
         # Runs that did not count, and a first failure that was not confirmed, leave room for another batch.
-        while not (result.findings or is_over()) and (first := next(batch := self._take(schedules, budget), None)):
+        while not (result.findings or is_over()) and (
+            first := next(batch := self._take(schedules, budget, deadline), None)
+        ):
             if not is_announced:
                 self._observer.begin_phase(phase)
             is_announced = True
@@ -289,19 +296,11 @@ class Search:
                 self._confirm()
                 is_announced = False
 
-    def _reserve(self, deadline: float) -> float:
-        """Returns when the search must end, so that the confirmations fit into the budget."""
-        slowest = {identity(each.diagnosis.name): each.outcome.seconds for each in self.result.suspects}
-        controls = [self._evaluator.baseline.seconds] * limits.CONTROL_RUNS if slowest else []
-        stages = ([*slowest.values()] * (limits.FAILURES_MAX - 1), controls)
-        needed = sum(max([sum(runs) / self._terms.jobs, *runs]) + self._terms.pace * len(runs) for runs in stages)
-        return min(deadline, self._share.end - needed)
-
-    def _take(self, schedules: Iterator[Schedule], budget: int) -> Iterator[Schedule]:
+    def _take(self, schedules: Iterator[Schedule], budget: int, deadline: float) -> Iterator[Schedule]:
         started, verdicts = self.result.started, self.result.verdicts
         while self._abandoned:
             yield self._abandoned.popleft()
-        while len(started) < budget * _RUNS_PER_COUNTED_MAX:
+        while len(started) < budget * _RUNS_PER_COUNTED_MAX and not (started and clock.monotonic() >= deadline):
             if sum(verdicts.get(schedule) != "no effect" for schedule in started) >= budget:
                 return
             if (schedule := next((each for each in schedules if each not in started), None)) is None:
