@@ -183,6 +183,7 @@ class Interception(Fault):
         if was_accounted_for or os.getpid() != self._pid or self._engine.count():
             return None
         remedy = "check its filters" if self._seed is None else "check its filters and its probability"
+        remedy += ", send the requests with a Kafka client"
         unknown = self._describe_unknown_client()
         return (
             f"a fault never fired, because it intercepted no {self._filters.describe()}; "

@@ -61,7 +61,7 @@ def test_an_open_transaction_hides_later_records_until_it_ends(chronik_cluster, 
     chronik_cluster.produce_many("orders", [], transaction=end)
     assert texts(chronik_cluster.records("orders")) == visible
     with pytest.raises(chronik.InvalidValueError, match="no open transaction"):
-        chronik_cluster.produce_many("orders", [], transaction=end)
+        chronik_cluster.produce_many("orders", [], transaction="committed")
 
 
 def test_aborted_records_at_the_end_are_no_lag(chronik_cluster):
@@ -122,7 +122,8 @@ def test_pipelined_writes_are_stored_while_their_responses_are_delayed(chronik_c
 
 def test_the_async_cluster_arranges_the_same(chronik_cluster):
     async def main(cluster):
-        await cluster.add_partitions("orders")
+        await asyncio.gather(*(cluster.add_partitions("orders") for _ in range(4)))
+        assert len(await cluster.end_offsets("orders")) == 5
         await cluster.produce_many("orders", ["a"], transaction="aborted")
         await cluster.commit("billing", {("orders", 1): 0})
         async with cluster.intercept(where=bool) as seen:
@@ -149,3 +150,21 @@ def test_the_control_api_arranges_the_same(chronik_cluster):
 def test_the_error_for_a_wrong_argument_names_the_class_of_the_manual(chronik_cluster):
     with pytest.raises(TypeError, match=r"^Cluster\.transfer_leader\(\)"):
         chronik_cluster.transfer_leader("orders", leader=1)
+
+
+def test_no_transaction_stays_open_after_a_rejected_record_a_restore_or_its_scope(chronik_cluster):
+    def assert_none_is_open():
+        written = chronik_cluster.produce("orders", "plain")
+        assert chronik_cluster.records("orders")[-1].offset == written.offset
+
+    chronik_cluster.produce_many("orders", ["a"], transaction="open")
+    snapshot = chronik_cluster.snapshot()
+    with pytest.raises(chronik.KafkaError):
+        chronik_cluster.produce_many("orders", [bytes(3_000_000)], transaction="open")
+    assert_none_is_open()
+    chronik_cluster.restore(snapshot)
+    chronik_cluster.produce_many("orders", [], transaction="aborted")
+    assert_none_is_open()
+    with chronik_cluster.scope() as scoped:
+        scoped.produce_many("orders", ["a"], transaction="open")
+    assert_none_is_open()

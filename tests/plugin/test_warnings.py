@@ -139,7 +139,12 @@ def test_only_writes(subscribed, chronik_cluster):
 def test_close():
     consumer().close()
 """
-SESSION_FLAGS = ("--chronik-env=BROKERS", "--chronik-topic=orders", "--chronik-topic=heartbeats")
+SESSION_FLAGS = (
+    "--chronik-env=BROKERS",
+    "--chronik-listen=auto",
+    "--chronik-topic=orders",
+    "--chronik-topic=heartbeats",
+)
 
 
 @pytest.mark.parametrize(

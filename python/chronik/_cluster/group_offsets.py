@@ -19,10 +19,10 @@ def write_offsets(brokers: Brokers, group: str, offsets: Mapping[tuple[str, int]
     """Implements ``Cluster.commit``."""
     if not (isinstance(offsets, Mapping) and offsets and all(type(key) is tuple and len(key) == 2 for key in offsets)):
         raise InvalidTypeError(f"offsets={offsets!r} names no partitions; expected a dict such as {{('orders', 0): 2}}")
-    counts = {topic: len(brokers.partitions(options.text("a topic", topic))) for topic in {key[0] for key in offsets}}
+    counts = {topic: len(brokers.partitions(options.text("topic", topic))) for topic in {key[0] for key in offsets}}
     for (topic, partition), offset in offsets.items():
-        require_partitions(topic, [options.integer("a partition", partition, 0, _PARTITION_MAX)], counts[topic])
-        options.integer("an offset", offset, 0, _OFFSET_MAX)
+        require_partitions(topic, [options.integer("partition", partition, 0, _PARTITION_MAX)], counts[topic])
+        options.integer("offset", offset, 0, _OFFSET_MAX)
     if (found := read_group(brokers, group).group).members:
         raise ClusterStateError(f"group {group!r} has members, which would overwrite its offsets; close them first")
     commit(brokers, found, dict(offsets))

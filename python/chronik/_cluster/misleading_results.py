@@ -32,7 +32,7 @@ def reject_withheld_records(reader: TopicReader, topic: str) -> None:
     if count:
         raise FalsePassError(
             f"records({topic!r}) would omit {format_count(count, 'committed record')} behind an open transaction; wait "
-            'until the transaction has ended, or pass isolation="read_uncommitted"'
+            'until the transaction has ended, end it if the test has opened it, or pass isolation="read_uncommitted"'
         )
 
 
@@ -75,7 +75,7 @@ def reject_unread_records(brokers: Brokers, state: GroupState, progress: dict[To
         if committed is not None and committed > end:
             raise FalsePassError(
                 f"group {group!r} has committed offset {committed} of {topic}/{number}, which ends at {end}, so it "
-                "will skip records; restart its consumers after restore() or reset(), or use scope() instead"
+                "will skip records; commit a lower offset, or after restore() or reset() restart its consumers"
             )
     # A group that has committed elsewhere may have joined after the records of this partition were deleted.
     behind = {

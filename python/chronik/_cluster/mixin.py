@@ -2,6 +2,7 @@
 
 from contextlib import AbstractContextManager
 from datetime import timedelta
+from functools import cached_property
 from types import FunctionType
 from typing import TYPE_CHECKING, Any
 
@@ -33,6 +34,9 @@ class ClusterBase(RuntimeHandle):
         @property
         def nodes(self) -> list[Node]:
             """All nodes in the order of their IDs."""
+
+        @cached_property
+        def _open_transactions(self) -> dict[str, Any]: ...
 
         def heal(self) -> None:
             """Ends all faults of nodes and links."""

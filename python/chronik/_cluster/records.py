@@ -3,7 +3,7 @@
 import contextlib
 import functools
 import os
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final, Literal, Self
@@ -16,7 +16,14 @@ from .._kafka.client.producer import NewRecord
 from .._kafka.client.writer import TopicWriter
 from .._kafka.exceptions import RetryTimeoutError
 from .._kafka.protocol.messages import LATEST, READ_COMMITTED, READ_UNCOMMITTED
-from ..errors import ClusterStateError, ClusterTimeoutError, InvalidTypeError, InvalidValueError
+from ..errors import (
+    ClusterStateError,
+    ClusterTimeoutError,
+    InvalidTypeError,
+    InvalidValueError,
+    KafkaError,
+    NotFoundError,
+)
 from ..node import Node
 from ..record import DecodeFunction, Record, enable_decoding
 from ..schema import SchemaLike
@@ -72,8 +79,9 @@ class Records:
         report, cover only records that were committed after the block began, also in topics that are created or
         recreated later. Nothing is deleted, so offsets keep rising, and clients stay connected.
 
-        At the end of the block, every :class:`Fault` that the view or its nodes have returned ends. Other faults stay
-        active. Changes to topics, groups, users, ACLs, the set of nodes and the clock remain.
+        At the end of the block, every :class:`Fault` that the view or its nodes have returned ends, and the
+        transactions that :meth:`produce_many` has opened are aborted. Other faults stay active. Changes to topics,
+        groups, users, ACLs, the set of nodes and the clock remain.
 
         Alternative:
             Prefer a new cluster for each test, as the fixture ``chronik_cluster`` provides. Use this method if the
@@ -91,7 +99,8 @@ class Records:
                 scoped.leader("orders").kill()
                 assert scoped.records("orders") == []
         """
-        return open_scope(self, self._take_checkpoint, self._scopes)
+        abort = functools.partial(self._abort_transactions, keeps=set(self._open_transactions))
+        return open_scope(self, self._take_checkpoint, self._scopes, abort)
 
     def as_async(self) -> AsyncCluster:
         """Returns the same cluster or scope with coroutines as methods, which do not block an event loop.
@@ -179,8 +188,8 @@ class Records:
             schema: The schema of the values, as in :meth:`produce`.
             key_schema: The schema of the keys.
             transaction: Writes the records in a transaction, and leaves it in this state. The next such call for the
-                topic continues an open transaction, and can end it without values. Otherwise it times out after 15
-                minutes.
+                topic continues an open transaction, and can end it with ``values=[]``. It is aborted if the broker
+                rejects a record, and after 15 minutes.
 
         Returns:
             The records, in the order of ``values``.
@@ -568,16 +577,26 @@ class Records:
         with self._open_client() as brokers:
             if (writer := self._open_transactions.pop(topic, None)) is not None:
                 writer.resume(brokers)
-            elif values:
+            elif values or state == "aborted":
                 self._before_first_write(brokers, topic)
                 writer = TransactionWriter(brokers, topic)
             else:
                 raise InvalidValueError(f"values is empty, and topic {topic!r} has no open transaction; pass values")
-            yield writer
+            try:
+                yield writer
+            except KafkaError:
+                writer.end(commits=False)
+                raise
             if state == "open":
                 self._open_transactions[topic] = writer
             else:
                 writer.end(commits=state == "committed")
+
+    def _abort_transactions(self, *, keeps: Collection[str]) -> None:
+        for topic in self._open_transactions.keys() - keeps:
+            # The topic may have been deleted.
+            with contextlib.suppress(NotFoundError):
+                self.produce_many(topic, [], transaction="aborted")
 
     def _before_first_write(self, brokers: Brokers, topic: str) -> None:
         """Called before a write that may auto-create the topic."""

@@ -104,8 +104,10 @@ class Scopes:
 
 
 @contextmanager
-def open_scope(cluster: Any, take_checkpoint: Callable[[], Checkpoint], scopes: Scopes) -> Iterator[Any]:
-    """Yields a view of the cluster that begins now, and ends its faults and its applications afterwards."""
+def open_scope(
+    cluster: Any, take_checkpoint: Callable[[], Checkpoint], scopes: Scopes, on_end: Callable[[], None]
+) -> Iterator[Any]:
+    """Yields a view of the cluster that begins now, and ends its faults and its applications before ``on_end``."""
     pid, checkpoint = os.getpid(), take_checkpoint()
     owned: list[Fault | Application] = []
     scopes.failed = None
@@ -121,5 +123,6 @@ def open_scope(cluster: Any, take_checkpoint: Callable[[], Checkpoint], scopes: 
             # A forked child that leaves the block must not control the cluster, which belongs to its parent.
             if os.getpid() == pid and cluster.is_running:
                 # The stack runs in reverse, and continues after an error.
+                endings.callback(on_end)
                 for item in sorted(owned, key=lambda item: -ending_order(item) if isinstance(item, Fault) else 0):
                     endings.push(item)

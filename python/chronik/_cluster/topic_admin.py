@@ -14,6 +14,8 @@ from .initial_topics import PARTITIONS_MAX, REPLICATION_FACTOR_MAX
 from .internal_client import CALL_SECONDS
 from .mixin import ClusterBase
 
+_INVALID_PARTITIONS = 37
+
 
 class TopicAdmin(ClusterBase):
     """Topics and leadership."""
@@ -67,10 +69,13 @@ class TopicAdmin(ClusterBase):
         """
         options.integer("count", count, 1, PARTITIONS_MAX)
         with closing(self._runtime.connect(CALL_SECONDS)) as brokers:
-            total = len(brokers.partitions(options.text("topic", topic))) + count
-            (result,) = brokers.request_controller("CreatePartitions", topics=[{"name": topic, "count": total}])[
-                "results"
-            ]
+            while True:
+                total = len(brokers.partitions(options.text("topic", topic))) + count
+                response = brokers.request_controller("CreatePartitions", topics=[{"name": topic, "count": total}])
+                (result,) = response["results"]
+                # The request names the total, so it fails if another call has just reached that.
+                if result["error_code"] != _INVALID_PARTITIONS or len(brokers.partitions(topic)) < total:
+                    break
         raise_for_error(result["error_code"], f"adding partitions to topic {topic!r}", result["error_message"])
         engine = self._runtime.running_engine()
         wait_for(lambda: len(engine.known_leaders(topic) or ()) >= total, CALL_SECONDS, "the new partitions' leaders")
@@ -89,6 +94,7 @@ class TopicAdmin(ClusterBase):
         """
         with self._suggesting_topic(name):
             self._runtime.running_engine().delete_topic(options.text("name", name))
+        self._open_transactions.pop(name, None)
 
     def leader(self, topic: str, partition: int = 0) -> Node:
         """Finds the leader of a partition. If an election is in progress, waits for its result.
@@ -137,8 +143,8 @@ class TopicAdmin(ClusterBase):
     def lagging_follower(self, topic: str, ms: int | timedelta = 200) -> Node:
         """Makes one node a follower of all partitions of a topic, and delays its links to their leaders.
 
-        The node receives each record later than the other replicas, which acknowledge it without the node. The delays
-        last until the end of the scope or :meth:`recover`.
+        The node receives each record later than the other replicas, which acknowledge it without the node. A read there
+        waits for several messages. The delays last until the end of the scope or :meth:`recover`.
 
         Args:
             topic: The topic name.

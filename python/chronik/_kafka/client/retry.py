@@ -7,6 +7,7 @@ from ..exceptions import RetryTimeoutError, kafka_error_name
 
 _RETRIABLE = {
     "BROKER_NOT_AVAILABLE",
+    "CONCURRENT_TRANSACTIONS",
     "COORDINATOR_LOAD_IN_PROGRESS",
     "COORDINATOR_NOT_AVAILABLE",
     "FENCED_LEADER_EPOCH",

@@ -1,6 +1,5 @@
 """A producer for tests that writes one transaction to one topic."""
 
-import os
 from typing import Final
 
 from ...record import Record
@@ -21,8 +20,8 @@ class TransactionWriter(TopicWriter):
     _outlives_broker_state = False
 
     def __init__(self, brokers: Brokers, topic: str) -> None:
-        """Begins the transaction, under a transactional id of its own."""
-        self._transactional_id = f"chronik-testing-{os.urandom(8).hex()}"
+        """Begins the transaction, and aborts the topic's earlier one if that is still open."""
+        self._transactional_id = f"chronik-testing-{topic}"
         self._added: set[int] = set()
         super().__init__(brokers, topic)
 
@@ -42,10 +41,10 @@ class TransactionWriter(TopicWriter):
 
     def end(self, *, commits: bool) -> None:
         """Commits or aborts the transaction, and returns when its markers are written."""
-        if self._added:
-            self._brokers.retry(lambda: self._request("EndTxn", committed=commits, **self._fields()))
-            # The coordinator rejects this as concurrent until the transaction is complete.
-            self._brokers.retry(self._init_producer_id)
+        if commits:
+            self._brokers.retry(lambda: self._request("EndTxn", committed=True, **self._fields()))
+        # This aborts an open transaction. The coordinator rejects it as concurrent until the transaction is complete.
+        self._brokers.retry(self._init_producer_id)
 
     def _init_producer_id(self) -> tuple[int, int]:
         response = self._request(
