@@ -456,3 +456,24 @@ def test_an_external_cluster_asks_a_cut_off_node_only_once(chronik_cluster):
         before = len(seen.requests)
         assert len(external.records("orders")) == 1
         assert {request.node for request in seen.requests[before:]} in ({2}, {3}, {2, 3})
+
+
+@pytest.mark.parametrize("change", ["none", "deletion", "restore", "recreation"])
+def test_a_second_wait_reads_only_the_new_records_unless_the_old_ones_have_changed(chronik_cluster, change):
+    chronik_cluster.create_topic("many")
+    empty = chronik_cluster.snapshot()
+    chronik_cluster.produce_many("many", ["old"] * 200)
+    first = chronik_cluster.wait_for_records("many", 200)[0]
+    if change == "deletion":
+        topics = [{"name": "many", "partitions": [{"partition_index": 0, "offset": 200}]}]
+        with Connection(chronik_cluster.leader("many").bootstrap_servers) as connection:
+            connection.ask("DeleteRecords", 1, topics=topics, timeout_ms=60_000)
+    elif change == "restore":
+        chronik_cluster.restore(empty)
+    elif change == "recreation":
+        chronik_cluster.delete_topic("many")
+        chronik_cluster.create_topic("many")
+    chronik_cluster.produce_many("many", ["new"] * 201)
+    records = chronik_cluster.wait_for_records("many")
+    assert [record.text for record in records] == ["old"] * (200 if change == "none" else 0) + ["new"] * 201
+    assert (records[0] is first) == (change == "none")

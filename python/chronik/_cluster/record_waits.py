@@ -26,6 +26,8 @@ from .misleading_results import RETENTION_REMEDY
 # The maximum wait time of one Fetch. New partitions are discovered only between fetches.
 _LONG_POLL_SECONDS: Final = 0.5
 _TOPICS_SHOWN_MAX: Final = 10
+# Fewer records are read again faster than `TopicReader.resume` checks them.
+_KEPT_RECORDS_MIN: Final = 100
 
 
 class Selection(NamedTuple):
@@ -70,13 +72,23 @@ class RecordWait:
         decode: DecodeFunction | None = None,
         checkpoint: Checkpoint | None = None,
         faults_in_effect: Callable[[], list[str]] = list,
+        kept: dict[object, TopicReader] | None = None,
     ) -> None:
-        """Takes ownership of ``brokers``. The timeout starts now."""
+        """Takes ownership of ``brokers``. The timeout starts now.
+
+        ``kept`` has the reader of the last wait, so that a loop of writes and waits reads each record only once.
+        """
         self._brokers, self._selection, self._count, self._timeout = brokers, selection, count, timeout
         self._topic, self._decode = selection.topic, decode
         self._deadline = clock.wait_time() + timeout
         self._checkpoint, self._faults_in_effect = checkpoint, faults_in_effect
-        self._reader = selection.reader(brokers, checkpoint)
+        self._kept = {} if kept is None or selection.node is not None else kept
+        # The reader refers to the checkpoint, so no other has its id.
+        self._key = (selection.topic, selection.partition, selection.isolation, id(checkpoint))
+        reader = self._kept.pop(self._key, None)
+        self._reader = (
+            reader if reader is not None and reader.resume(brokers) else selection.reader(brokers, checkpoint)
+        )
         self._filtered: dict[int, _FilteredPartition] = {}
         self._lock = threading.Lock()
 
@@ -89,6 +101,9 @@ class RecordWait:
             failure = _catch_transient_error(self._reader.read)
             self._filter_new_records()
             if failure is None and sum(len(filtered.matches) for filtered in self._filtered.values()) >= self._count:
+                if sum(map(len, self._reader.records.values())) >= _KEPT_RECORDS_MIN:
+                    self._kept.clear()
+                    self._kept[self._key] = self._reader
                 return self._matches()
             remaining = self._deadline - clock.wait_time()
             if remaining <= 0:

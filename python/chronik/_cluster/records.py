@@ -653,7 +653,8 @@ def create_record_wait(cluster: Records, selection: Selection, count: int, timeo
     # A slow leader is replaced by another, but only the chosen node can respond for itself.
     response_seconds = WAIT_RESPONSE_SECONDS if selection.node is None else max(WAIT_RESPONSE_SECONDS, seconds)
     brokers = connect_function(cluster)(response_seconds)
-    return RecordWait(brokers, selection, count, seconds, decode, cluster._checkpoint, cluster._faults_in_effect)  # noqa: SLF001
+    kept = runtime_of(cluster).kept_reader() if isinstance(cluster, RuntimeHandle) else None
+    return RecordWait(brokers, selection, count, seconds, decode, cluster._checkpoint, cluster._faults_in_effect, kept)  # noqa: SLF001
 
 
 def connect_function(cluster: Records) -> Callable[[float], Brokers]:

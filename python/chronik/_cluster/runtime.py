@@ -21,6 +21,7 @@ from .fault_table import FaultTable
 from .kafka_version import SETTING as KAFKA_VERSION
 from .options import Options
 from .steps import StepLog
+lazy from .._kafka.client.reader import TopicReader
 lazy from .._schemas.registry import Registry
 lazy from .client_files import ClientFiles
 lazy from .event_log import EventLog
@@ -102,6 +103,7 @@ class Runtime:
         self.pid = os.getpid()
         self._stopped_engine: _chronik.Cluster | None = None
         self._is_node_list_current = True
+        self._kept_reader: dict[object, TopicReader] = {}
         self._client_files: ClientFiles | None = None
 
     # Lifecycle.
@@ -165,7 +167,7 @@ class Runtime:
 
     def release_engine(self) -> None:
         """Releases everything that belongs to the engine. Threads that still run stop in the background."""
-        engine = self.engine
+        engine, self._kept_reader = self.engine, {}
         if engine is not None:
             self.engine, self._stopped_engine = None, engine
             engine.stop_in_background()
@@ -219,6 +221,10 @@ class Runtime:
             return internal_client.connect_over_sockets(self.bootstrap_servers(), timeout, {})
         return internal_client.connect_in_process(engine, timeout)
 
+    def kept_reader(self) -> dict[object, TopicReader] | None:
+        """Returns where a wait keeps its reader. Any fault discards it, because a fault may replace records."""
+        return self._kept_reader if self.is_in_own_process and not self.is_shared else None
+
     def registry(self) -> Registry | None:
         """Returns the internal client of the Schema Registry, or None if the registry is off. It opens no socket."""
         if self._schema_registry_url is None:
@@ -268,7 +274,7 @@ class Runtime:
 
     def announce_fault(self, description: str, *, prepares: bool = False) -> None:
         """Notifies the active histories. ``prepares`` marks a call that only arranges data, leaders or lag."""
-        self.had_faults = True
+        self.had_faults, self._kept_reader = True, {}
         if not prepares:
             self.first_fault = self.first_fault or description
         for listener in list(self.fault_listeners):

@@ -85,6 +85,16 @@ class TopicReader(Fetcher):
             self._read_partitions(selected)
         return True
 
+    def resume(self, brokers: Brokers) -> bool:
+        """Continues with other connections. Returns false if the brokers may have deleted a record that was read."""
+        self._brokers = brokers
+        with contextlib.suppress(ChronikError):
+            firsts = {(self._topic, number): records[0].offset for number, records in self.records.items() if records}
+            starts = try_list_offsets(brokers, firsts, EARLIEST)
+            is_compacted = "compact" in (brokers.topic_config(self._topic)["cleanup.policy"] or "")
+            return not is_compacted and all(starts[key] <= first for key, first in firsts.items())
+        return False
+
     def wait_for_more(self, seconds: float) -> None:
         """Long-polls the nodes, and returns when the last ``read`` may be out of date, or after ``seconds``."""
         if not self._sources:
