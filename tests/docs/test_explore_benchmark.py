@@ -48,7 +48,7 @@ def test_the_earliest_token_that_passes_after_the_fix_counts(tmp_path, monkeypat
     findings = [{"token": "late", "run": 9}, {"token": "early", "run": 2, "same": ["further"]}]
     report = write_report(tmp_path, {"skipped": None, "findings": findings})
 
-    def search(_stem, _test, environment):
+    def search(_stem, _test, environment, *_options):
         return read_findings(report) if environment["PYTHONPATH"] == "before" else []
 
     def replay(_stem, _test, environment, token):
@@ -65,7 +65,7 @@ def test_the_search_with_a_time_budget_has_its_own_row_and_files(tmp_path, monke
 
     def search(stem, _test, _environment, *options):
         stems.add(stem)
-        return [] if options == ("--chronik-explore-time=30",) else [Finding("token", 40)]
+        return [] if "--chronik-explore-time=30" in options else [Finding("token", 40)]
 
     monkeypatch.setattr(explore, "prepare", Mock())
     monkeypatch.setattr(explore, "search", search)

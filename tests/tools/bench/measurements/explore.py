@@ -27,6 +27,8 @@ CPU_SECONDS_MAX = 0.38
 
 # A run is mostly idle, so more pytest processes than cores can work concurrently.
 PYTEST_PROCESSES_MAX = 10
+# Each of those processes would otherwise start as many runs as the whole machine can carry.
+_SERIAL = "--chronik-explore-jobs=1"
 # The runs of a corrected version share no state, and their order is not reported.
 CORRECTED_JOBS = 2
 
@@ -85,7 +87,7 @@ def tell_apart(
     """
     name, options = (f"{bug.name}-{seconds}s", [f"--chronik-explore-time={seconds}"]) if seconds else (bug.name, [])
     try:
-        findings = search(run.folder / name, bug.file, before, *options)
+        findings = search(run.folder / name, bug.file, before, _SERIAL, *options)
     except NotExploredError as error:
         run.skip(f"the search of {name}", str(error))
         return None
