@@ -159,7 +159,7 @@ def explore_command(options: Namespace, setup: Setup) -> int:
     runner, result = _CommandRunner(options.words, setup, directory), Result(Outcome(Trace(), 0))
     try:
         ((_, ordinary),) = runner.run_all([()], Terms())
-        end = clock.monotonic() + (options.explore_time or math.inf)
+        end = clock.monotonic() + (options.explore_time or math.inf) - limits.ENDING_SECONDS
         search = Search(runner, progress, known.extend(title, settings), ordinary, Share(end, end))
         result = search.result
         with contextlib.closing(progress):

@@ -52,6 +52,8 @@ EARLIER_FETCH_SECONDS: Final = 0.6
 FIRST_RUN_SECONDS_MAX: Final = 300.0
 HANG_SECONDS_BASE: Final = 30.0
 HANG_DURATION_FACTOR: Final = 5
+# The end of a time budget is kept for tearing down the runs in flight, which usually takes about this long.
+ENDING_SECONDS: Final = 1.0
 # How long a run that is ended early gets to tear down its fixtures.
 TEARDOWN_SECONDS_MAX: Final = 30.0
 

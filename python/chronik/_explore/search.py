@@ -369,7 +369,8 @@ class Search:
         result = self.result
         if not result.suspects:
             return
-        self._observer.begin_phase("confirming")
+        if not self._is_out_of_time():
+            self._observer.begin_phase("confirming")
         by_identity: dict[str, list[Finding]] = {}
         for suspect in sorted(result.suspects, key=lambda suspect: (len(suspect.schedule), suspect.run)):
             by_identity.setdefault(identity(suspect.diagnosis.name), []).append(suspect)

@@ -11,7 +11,7 @@ import pytest
 from ..._cluster.summaries import printable
 from ..._common import clock
 from ..._common.counts import format_count
-from ..._explore import report
+from ..._explore import limits, report
 from ..._explore.search import NO_REQUESTS, NO_TIME, Phase, Result, Search, Share, Verdict, obstacle_of
 from ..._explore.tokens import Schedule, format_token
 from ..._explore.trace import Outcome
@@ -174,7 +174,7 @@ class ExplorePlugin:
         if self._options.seconds is None:
             yield from ((item, outcome, None) for item, outcome in explorable)
             return
-        turns, end = memory.Turns(self._config), clock.monotonic() + self._options.seconds
+        turns, end = memory.Turns(self._config), clock.monotonic() + self._options.seconds - limits.ENDING_SECONDS
         explorable.sort(key=lambda entry: (not self._failed.get(entry[0]), turns.position(entry[0])))
         for index, (item, outcome) in enumerate(explorable):
             if (now := clock.monotonic()) < end or not self._has_explored:
