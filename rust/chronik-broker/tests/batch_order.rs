@@ -166,7 +166,7 @@ fn a_lost_batch_or_response_ends_the_wait_long_before_its_timeout() {
 
 #[test]
 fn a_batch_or_response_that_is_lost_with_its_relay_ends_the_wait_after_the_direct_link_has_returned() {
-    for loses_response in [false, true] {
+    for (loses_response, relay_fails) in [(false, true), (true, true), (false, false), (true, false)] {
         let (mut cluster, producer) = (start(), Producer::at(TWO, true));
         cluster.cut_link(ONE, TWO);
         cluster.cut_link(TWO, ONE);
@@ -181,10 +181,13 @@ fn a_batch_or_response_that_is_lost_with_its_relay_ends_the_wait_after_the_direc
         assert!(cluster.run_for_ms(30, Pin::new(&mut lost)).is_none());
         cluster.heal_links();
         assert!(cluster.run_for_ms(100, Pin::new(&mut lost)).is_none());
-        cluster.kill(THREE);
-        let killed_ms = cluster.now_ms();
+        // Otherwise only the relay's link to the receiver stays silent.
+        if relay_fails {
+            cluster.kill(THREE);
+        }
+        let (began_ms, limit_ms) = (cluster.now_ms(), if relay_fails { 2_000 } else { 6_000 });
         assert_eq!(results(&mut cluster, [lost]), [TIMED_OUT]);
-        assert!(cluster.now_ms() - killed_ms < 2_000, "{} ms", cluster.now_ms() - killed_ms);
+        assert!(cluster.now_ms() - began_ms < limit_ms, "{} ms", cluster.now_ms() - began_ms);
     }
 }
 

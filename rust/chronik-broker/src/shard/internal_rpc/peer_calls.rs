@@ -91,6 +91,13 @@ impl Route {
     }
 }
 
+/// The node to which a message went first, and when.
+#[derive(Clone, Copy)]
+pub(crate) struct Departure {
+    via: NodeId,
+    at_ms: u64,
+}
+
 /// Makes the calls of one shard.
 #[derive(Clone)]
 pub(crate) struct PeerCalls {
@@ -241,7 +248,8 @@ impl PeerCalls {
             message
         })?;
         if is_forwarded && self.has_ordered_forwarding() && !is_injected(Mutant::LostCallUnnoticed) {
-            call.probe_ms = self.runtime.now_ms() + limits::CALL_PROBE_MS;
+            call.sent_ms = self.runtime.now_ms();
+            call.probe_ms = call.sent_ms + limits::CALL_PROBE_MS;
         }
         Some(call)
     }
@@ -253,7 +261,8 @@ impl PeerCalls {
             if call.has_ended() || call.probe_ms >= deadline_ms {
                 return response;
             }
-            self.send_behind(Some(call.via), call.to, NodeMessage::CallProbe { call_id: call.id() });
+            let request = Departure { via: call.via, at_ms: call.sent_ms };
+            self.send_behind(Some(request), call.to, NodeMessage::CallProbe { call_id: call.id() });
             call.probe_ms = self.runtime.now_ms() + limits::CALL_PROBE_MS;
         }
     }
@@ -275,34 +284,38 @@ impl PeerCalls {
         }
     }
 
-    /// Sends the reply to a peer's call, or this node's logical time if the call's fence was too old. Returns the node to which
-    /// it goes first.
+    /// Sends the reply to a peer's call, or this node's logical time if the call's fence was too old.
     pub(crate) fn reply(
         &self,
         to: NodeId,
         call_id: u64,
         requester: &Requester,
         reply: NodeMessage,
-    ) -> NodeId {
+    ) -> Departure {
         let reply = match requester.rejection() {
             Some(LateRequest::Stale) => NodeMessage::StaleFence { call_id, time: self.fences.now() },
             Some(LateRequest::Superseded) => NodeMessage::Superseded { call_id, time: self.fences.now() },
             Some(LateRequest::Unproven) => NodeMessage::Unproven { call_id, time: self.fences.now() },
             Some(LateRequest::Overtaken) | None => reply,
         };
-        self.rpc.send_on_current_route(to, reply)
+        Departure { via: self.rpc.send_on_current_route(to, reply), at_ms: self.runtime.now_ms() }
     }
 
-    /// Responds to the probe of a call that is not being served. `replied_via` is the route of the call's reply.
-    pub(super) fn report_ended(&self, to: NodeId, call_id: u64, replied_via: Option<NodeId>) {
-        self.send_behind(replied_via, to, NodeMessage::CallEnded { call_id });
+    /// Responds to the probe of a call that is not being served.
+    pub(super) fn report_ended(&self, to: NodeId, call_id: u64, reply: Option<Departure>) {
+        self.send_behind(reply, to, NodeMessage::CallEnded { call_id });
     }
 
-    /// Sends a message on the route of an earlier one, so that it cannot overtake it. A relay that has failed would lose
-    /// this message too, so it then takes the current route.
-    fn send_behind(&self, via: Option<NodeId>, to: NodeId, message: NodeMessage) {
-        match via.filter(|via| *via == to || self.view.with(|view| view.is_alive(*via))) {
-            Some(via) => self.rpc.send_through(via, to, message),
+    /// Sends a message on the route of an earlier one, so that it cannot overtake it. A relay that has lost the earlier
+    /// message may lose this one too, and only its own failure is visible here, not that of its other link. It therefore
+    /// gets [`limits::INTERNAL_CALL_TIMEOUT_MS`], after which the message takes the current route.
+    fn send_behind(&self, earlier: Option<Departure>, to: NodeId, message: NodeMessage) {
+        let may_arrive = |Departure { via, at_ms }: &Departure| {
+            let is_recent = self.runtime.now_ms() < at_ms + limits::INTERNAL_CALL_TIMEOUT_MS;
+            *via == to || (is_recent && self.view.with(|view| view.is_alive(*via)))
+        };
+        match earlier.filter(may_arrive) {
+            Some(earlier) => self.rpc.send_through(earlier.via, to, message),
             None => self.rpc.send(to, message),
         }
     }

@@ -166,7 +166,7 @@ impl PeerRequests {
     pub(crate) fn on_probe(&self, from: NodeId, call_id: u64) {
         let served = self.served.borrow();
         if !served.is_running((from, call_id)) {
-            self.calls.report_ended(from, call_id, served.replied_via((from, call_id)));
+            self.calls.report_ended(from, call_id, served.reply_to((from, call_id)));
         }
     }
 
@@ -221,9 +221,9 @@ impl PeerRequests {
         self.runtime.spawn(Box::pin(async move {
             let frame = served.await;
             this.produce_bytes.update(|bytes| bytes - produce_bytes);
-            let via =
+            let reply =
                 this.calls.reply(from, call_id, &requester, NodeMessage::ForwardReply { call_id, frame });
-            this.served.borrow_mut().on_replied((from, call_id), via);
+            this.served.borrow_mut().on_replied((from, call_id), reply);
             let mut orders = this.write_orders.borrow_mut();
             if let Some(remote) = remote
                 && orders.get(&remote).is_some_and(|order| order.strong_count() == 0)

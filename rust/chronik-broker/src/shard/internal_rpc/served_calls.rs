@@ -6,6 +6,7 @@ use chronik_replica::{BatchOrder, BatchStatus};
 use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::types::NodeId;
 
+use super::peer_calls::Departure;
 use crate::limits;
 
 /// The sender of a call, and its call id.
@@ -13,8 +14,8 @@ type CallKey = (NodeId, u64);
 
 #[derive(Default)]
 pub(super) struct ServedCalls {
-    /// The last calls, each with the node to which its reply went first.
-    recent: SortedMap<CallKey, Option<NodeId>>,
+    /// The last calls, each with the departure of its reply.
+    recent: SortedMap<CallKey, Option<Departure>>,
     arrival_order: VecDeque<CallKey>,
     /// The requests that are being served. Each ends by its deadline, and a sender awaits at most
     /// [`limits::PENDING_CALLS_MAX`] at a time.
@@ -45,10 +46,10 @@ impl ServedCalls {
         self.running.insert(call);
     }
 
-    pub(super) fn on_replied(&mut self, call: CallKey, via: NodeId) {
+    pub(super) fn on_replied(&mut self, call: CallKey, reply: Departure) {
         self.running.remove(&call);
         if let Some(route) = self.recent.get_mut(&call) {
-            *route = Some(via);
+            *route = Some(reply);
         }
     }
 
@@ -56,7 +57,7 @@ impl ServedCalls {
         self.running.contains(&call)
     }
 
-    pub(super) fn replied_via(&self, call: CallKey) -> Option<NodeId> {
+    pub(super) fn reply_to(&self, call: CallKey) -> Option<Departure> {
         *self.recent.get(&call)?
     }
 

@@ -39,7 +39,8 @@ pub(crate) struct Call {
     pub(crate) to: NodeId,
     /// The node to which the call went first: the receiver or a relay.
     pub(crate) via: NodeId,
-    /// When the next `CallProbe` is due.
+    /// When a call that has probes was sent, and when its next `CallProbe` is due.
+    pub(crate) sent_ms: u64,
     pub(crate) probe_ms: u64,
     response: oneshot::Receiver<CallResponse>,
     calls: Arc<PendingCalls>,
@@ -99,6 +100,7 @@ impl PendingCalls {
             id: call_id,
             to,
             via: to,
+            sent_ms: 0,
             probe_ms: u64::MAX,
             response: receiver,
             calls: Arc::clone(self),
