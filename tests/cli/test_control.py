@@ -197,6 +197,8 @@ def test_no_route_takes_a_path_or_a_function():
         for rows in ROUTES.values()
         for row in rows
         for name in row.parameters()
+        # The server builds this function itself, from a key and a value. `BAD_CALLS` has the other forms.
+        if name != "where"
     ]
     assert "Node | int" in annotations
     assert [text for text in annotations if "Path" in text or text.startswith("Callable")] == []
@@ -235,7 +237,8 @@ BAD_CALLS = [
     ("produce", '{"topic": "orders", "headers": [{"key": "a"}]}', 400, "a header has no argument 'key'"),
     ("add_acls", '{"acls": ["alice"]}', 400, "expected objects such as"),
     ("set_quota", '{"producer_rate": 1}', 400, "did you mean 'producer_byte_rate'?"),
-    ("wait_for_records", '{"topic": "orders", "where": "x"}', 400, "no argument 'where'"),
+    ("wait_for_records", '{"topic": "orders", "where": "x"}', 400, "where='x' is invalid"),
+    ("intercept", '{"where": {"headers": "x"}}', 400, "where has no argument 'headers'"),
     ("wait_for_records", '{"topic": "orders", "timeout": 0}', 422, "timed out"),
 ]
 

@@ -58,7 +58,8 @@ def single_node_of_0_1(tmp_path):
 
 def test_reads_include_writes_with_acks_1_in_a_cluster_from_a_snapshot_of_release_0_6():
     """At level 6, the read gate ignored these writes, so the end offset lacked them until a follower had synced."""
-    with chronik.Cluster.open(DATA_DIR / "release-0.6" / "snapshot.chronik") as cluster:
+    without_acls = {"authorizer.class.name": ""}
+    with chronik.Cluster.open(DATA_DIR / "release-0.6" / "snapshot.chronik", config=without_acls) as cluster:
         cluster.create_topic("fresh")
         first, second = cluster.followers("fresh")
         leader = cluster.leader("fresh").bootstrap_servers
