@@ -192,7 +192,7 @@ def test_isolated_deposed_leader_returns_a_retriable_error(chronik_cluster, topi
         response = replicas.at(old).fetch(topic, offset, max_wait_ms=250)
         assert response.error_code in RETRIABLE
         assert (response.high_watermark, response.last_stable_offset, response.log_start_offset) == (-1, -1, -1)
-        assert response.values == []
+        assert response.records == []
     assert replicas.at(old).list_offsets(topic).error_code in RETRIABLE
     assert replicas.at(new).fetch(topic, written.base_offset).values == [b"after"]
 

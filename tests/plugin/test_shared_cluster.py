@@ -109,6 +109,7 @@ def test_async_scope(chronik_session_cluster, chronik_topic):
         fault = scoped.intercept(topic=chronik_topic, error="NOT_LEADER_OR_FOLLOWER")
         asyncio.run(scoped.as_async().produce(chronik_topic, "own"))
         assert [record.text for record in asyncio.run(scoped.as_async().wait_for_records(chronik_topic))] == ["own"]
+        assert fault.count == 0
     assert not fault.is_active
 
 def test_failure(chronik_session_cluster):
