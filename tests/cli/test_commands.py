@@ -63,7 +63,7 @@ def test_group_resumes_at_its_committed_offset_and_can_be_reset(chronik_cluster)
         connection.ask("OffsetCommit", 8, group_id="billing", topics=[beyond_the_end])
     described = run(cluster, "groups describe billing")
     assert "orders 0 100 4 -96 -" in described.lines
-    assert described.lines[0].endswith("lag unknown")
+    assert described.lines[0].endswith("lag 0")
     assert "beyond the end" in described.errors
     assert "which ends at 4" in run(cluster, "consume orders -g billing", code=1).errors
     run(cluster, "groups delete billing")

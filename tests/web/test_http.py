@@ -159,7 +159,7 @@ def test_groups_have_members_and_lag(cluster, web, protocol):
     consumer.commit(offsets=[TopicPartition("orders", 0, 12)], asynchronous=False)
     beyond_the_end = web.api("group", name="a b/ü")
     consumer.close()
-    assert (beyond_the_end["lag"], beyond_the_end["offsets"][0]["lag"]) == (None, -2)
+    assert (beyond_the_end["lag"], beyond_the_end["offsets"][0]["lag"]) == (0, -2)
     assert (listed["type"], listed["members"], listed["lag"]) == (protocol, 1, 7)
     assert group["members"][0]["assignment"] == [{"topic": "orders", "partitions": [0]}]
     assert group["offsets"] == [{"topic": "orders", "partition": 0, "committed": 3, "end_offset": 10, "lag": 7}]

@@ -5,11 +5,15 @@ from argparse import Namespace
 from .._common.counts import format_count
 from .._kafka.client.brokers import Brokers, require_partitions
 from .._kafka.client.coordinator import GroupState, commit, delete_group, group_names, read_group
-from .._kafka.client.offsets import Offsets, list_available_offsets, resolve_position
-from .._kafka.protocol.messages import LATEST, FieldDict
+from .._kafka.client.offsets import Offsets, TopicPartition, list_available_offsets, resolve_position
+from .._kafka.client.progress import partition_lag
+from .._kafka.protocol.messages import EARLIEST, LATEST, FieldDict
 from ..errors import ChronikError, KafkaError, NotFoundError
 from .failures import format_error
 from .terminal import Progress, confirm, format_table, print_notice, print_result
+
+# The lag in each partition of a group's topics, sorted. It is None if the partition is unavailable.
+type _Lags = dict[TopicPartition, int | None]
 
 
 def list_group_names(brokers: Brokers) -> list[str]:
@@ -33,8 +37,8 @@ def list_all(brokers: Brokers, options: Namespace) -> None:
                 states.append(read_group(brokers, name))
             except KafkaError as error:
                 print_notice(f"skipped a group: {format_error(error)}")
-    ends = list_available_offsets(brokers, {key for state in states for key in state.offsets}, LATEST)
-    rows = [_summary_row(state, ends) for state in states]
+    _, all_lags = _read_lags(brokers, states)
+    rows = list(map(_summary_row, states, all_lags, strict=True))
     print_result(options.json, rows, format_table(rows, "name", "type", "state", "members", "lag"))
 
 
@@ -44,19 +48,17 @@ def describe(brokers: Brokers, options: Namespace) -> None:
     group = state.group
     if group.state == "Dead" and not state.offsets:
         raise NotFoundError(f"group {group.name!r} does not exist; list the groups with `chronik groups`")
-    keys = sorted(set(state.offsets).union(*(member.partitions for member in group.members)))
-    ends = list_available_offsets(brokers, keys, LATEST)
-    lags = _compute_lags(state, ends)
+    ends, (lags,) = _read_lags(brokers, [state])
     offsets = [
         {
             "topic": key[0],
             "partition": key[1],
             "committed": state.offsets.get(key),
             "end_offset": ends.get(key),
-            "lag": lags.get(key),
+            "lag": lags[key],
             "clients": [member.client_id for member in group.members if key in member.partitions],
         }
-        for key in keys
+        for key in lags
     ]
     members = [
         {
@@ -70,7 +72,7 @@ def describe(brokers: Brokers, options: Namespace) -> None:
         }
         for member in group.members
     ]
-    summary = _summary_row(state, ends)
+    summary = _summary_row(state, lags)
     lag = "unknown" if summary["lag"] is None else f"{summary['lag']:,}"
     lines = [f"group {group.name} ({group.type}): {group.state}, {format_count(len(members), 'member')}, lag {lag}"]
     if offsets:
@@ -78,7 +80,7 @@ def describe(brokers: Brokers, options: Namespace) -> None:
     if members:
         lines += ["", *format_table(members, "client", "host", "partitions", "member")]
     print_result(options.json, summary | {"members": members, "offsets": offsets}, lines)
-    if any(partition_lag < 0 for partition_lag in lags.values()):
+    if any((each or 0) < 0 for each in lags.values()):
         print_notice("a negative lag is a committed offset beyond the end; correct it with `chronik groups reset`")
 
 
@@ -115,15 +117,26 @@ def delete(brokers: Brokers, options: Namespace) -> None:
         print_result(options.json, {"name": name, "deleted": True}, [f"deleted group {name}"])
 
 
-def _compute_lags(state: GroupState, ends: Offsets) -> Offsets:
-    """As in ``kafka-consumer-groups``, the lag of an offset beyond the end is negative."""
-    return {key: ends[key] - offset for key, offset in state.offsets.items() if key in ends} | state.lags
+def _read_lags(brokers: Brokers, states: list[GroupState]) -> tuple[Offsets, list[_Lags]]:
+    """Returns the end offsets of the groups' topics, and the lags of each group."""
+    topics = [{topic for topic, _ in state.offsets} | state.group.topics for state in states]
+    # A topic that is missing, or that the user may not describe, has no partitions in the response.
+    described = brokers.retry(lambda: brokers.metadata(set().union(*topics)))["topics"]
+    counts = {topic["name"]: len(topic["partitions"]) for topic in described}
+    keys = [
+        sorted({*state.offsets, *((topic, number) for topic in own for number in range(counts.get(topic, 0)))})
+        for state, own in zip(states, topics, strict=True)
+    ]
+    ends = list_available_offsets(brokers, set().union(*keys), LATEST)
+    starts = list_available_offsets(brokers, ends, EARLIEST)
+    return ends, [
+        {key: partition_lag(state, key, starts[key], ends[key]) if key in starts else None for key in own}
+        for state, own in zip(states, keys, strict=True)
+    ]
 
 
-def _summary_row(state: GroupState, ends: Offsets) -> FieldDict:
-    group, lags = state.group, _compute_lags(state, ends)
+def _summary_row(state: GroupState, lags: _Lags) -> FieldDict:
+    group, known = state.group, [max(0, lag) for lag in lags.values() if lag is not None]
     # The total lag is unknown if the lag of any partition is, because a partial sum would understate it.
-    # So would a negative lag.
-    is_known = lags and len(lags) == len(state.offsets) and min(lags.values()) >= 0
-    lag = sum(lags.values()) if is_known else None
+    lag = sum(known) if known and len(known) == len(lags) else None
     return {"name": group.name, "type": group.type, "state": group.state, "members": len(group.members), "lag": lag}

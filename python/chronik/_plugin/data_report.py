@@ -171,8 +171,7 @@ def _describe_group(brokers: Brokers, name: str, scope: Checkpoint | None) -> li
     ]
     absent = sorted(topics - {topic for topic, _ in progress})
     lines = [*(f"topic {topic!r} does not exist" for topic in absent), *lines]
-    is_known = progress and all((committed or 0) <= end for committed, end, _ in progress.values())
-    total = f"{sum(partition.lag for partition in progress.values()):,}" if is_known else "unknown"
+    total = f"{sum(partition.lag for partition in progress.values()):,}" if progress else "unknown"
     title = f"{printable(name)}: {state.group.state}, {format_count(len(state.group.members), 'member')}, lag {total}"
     lines = _truncate_lines(lines, PARTITIONS_MAX, "other partition")
     if scope is not None and progress:

@@ -8,7 +8,7 @@ import { badge, cards, link, number, omittedNote, pager, search, table, tabs } f
 /**
  * @typedef {{name: string, type: string, state: string, lag: ?number}} Group
  * @typedef {{id: string, client: string, host: string, assignment: {topic: string, partitions: number[]}[]}} Member
- * @typedef {{topic: string, partition: number, committed: number, end_offset: ?number, lag: ?number}} Offset
+ * @typedef {{topic: string, partition: number, committed: ?number, end_offset: ?number, lag: ?number}} Offset
  */
 
 const MAX_MEMBER_TOPICS = 10;
@@ -65,14 +65,14 @@ export async function group({ name = "", start }) {
       Assignment: assignment,
     }),
     omittedNote(found.members.length, found.members_total, "member"),
-    tag("h2", "Committed offsets"),
+    tag("h2", "Offsets"),
     pager(found.offsets.length, found.total),
-    table("committed offsets", found.offsets, {
+    table("offsets", found.offsets, {
       Partition: ({ topic, partition, committed, lag }) =>
-        link(`${topic}-${partition}`, "records", { name: topic, partition, offset: lag ? committed : null }),
+        link(`${topic}-${partition}`, "records", { name: topic, partition, offset: lag ? (committed ?? 0) : null }),
       "#Committed": (row) => number(row.committed),
       "#End offset": (row) => number(row.end_offset),
-      "#Lag": (row) => number(row.lag),
+      "#Lag": ({ lag }) => (lag != null && lag < 0 ? badge("committed beyond the end", "warn") : number(lag)),
     }),
   ];
 }

@@ -81,6 +81,9 @@ pub(crate) const SCAN_RECORD_OVERHEAD_BYTES: usize = 32;
 pub(crate) const SEARCHED_BYTES_MAX: usize = 1 << 20;
 /// The maximum number of partitions whose record counts and sizes one page of the topic list adds up.
 pub(crate) const COUNTED_PARTITIONS_MAX: usize = 10_000;
+/// The maximum number of partitions without a commit that one request adds to its groups. The lag of further
+/// groups is unknown.
+pub(crate) const UNCOMMITTED_PARTITIONS_MAX: usize = 100_000;
 /// The maximum number of ids that one response looks up in the topic of an external registry. Arbitrary binary
 /// data can appear to have a different id in every record.
 pub(crate) const EXTERNAL_SCHEMA_IDS_MAX: usize = 16;

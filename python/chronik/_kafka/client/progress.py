@@ -27,6 +27,11 @@ def read_topics(brokers: Brokers, state: GroupState) -> set[str]:
     return {topic for topic, _ in state.offsets} | state.group.topics | hidden
 
 
+def partition_lag(state: GroupState, key: TopicPartition, start: int, end: int) -> int:
+    """Returns how many offsets a group has yet to read. It is negative if the committed offset is beyond the end."""
+    return state.lags.get(key, end - max(start, state.offsets.get(key, 0)))
+
+
 def read_progress(brokers: Brokers, state: GroupState, topics: Iterable[str]) -> dict[TopicPartition, Progress]:
     """Returns the group's committed offset, the end offset and the lag of each partition of the topics, sorted.
 
@@ -38,7 +43,7 @@ def read_progress(brokers: Brokers, state: GroupState, topics: Iterable[str]) ->
     for key, end in sorted(ends.items()):
         committed = state.offsets.get(key)
         position = max(starts[key], committed or 0)
-        lag = state.lags.get(key, max(0, end - position))
+        lag = max(0, partition_lag(state, key, starts[key], end))
         if lag and _has_no_committed_record(brokers, leaders[key], key, position, end):
             lag = 0
         progress[key] = Progress(committed, end, lag)

@@ -5,7 +5,7 @@ use chronik_wire::error_code::ErrorCode;
 use serde_json::{Value, json};
 
 use crate::context::RequestContext;
-use crate::groups::{self, CommittedOffset, Group, Member};
+use crate::groups::{self, Group, Member, Progress};
 use crate::request::Request;
 use crate::response::{HttpError, Status};
 use crate::{limits, partitions};
@@ -34,7 +34,7 @@ pub(super) async fn describe(context: &RequestContext<'_>, request: &Request) ->
     let group = found
         .first()
         .ok_or_else(|| context.http_error(ErrorCode::GROUP_ID_NOT_FOUND, &format!("group {name}")))?;
-    let (Some(members), Some(offsets)) = (&group.members, &group.offsets) else {
+    let (Some(members), Some(offsets)) = (&group.members, &group.progress) else {
         let text =
             format!("the coordinator did not describe group {name}; check your ACLs for the group, or retry");
         return Err(Status::UNAVAILABLE.with_message(text));
@@ -84,6 +84,6 @@ fn member_json(Member { id, client, host, assignment }: &Member) -> Value {
     json!({ "id": id, "client": client, "host": host, "assignment": assignment.collect::<Value>() })
 }
 
-fn offset_json(CommittedOffset { topic, partition, offset, end, lag }: &CommittedOffset) -> Value {
-    json!({ "topic": topic, "partition": partition, "committed": offset, "end_offset": end, "lag": lag })
+fn offset_json(Progress { topic, partition, committed, end, lag }: &Progress) -> Value {
+    json!({ "topic": topic, "partition": partition, "committed": committed, "end_offset": end, "lag": lag })
 }

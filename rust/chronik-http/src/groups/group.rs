@@ -11,8 +11,11 @@ pub(crate) struct Group {
     pub(crate) coordinator: NodeId,
     /// `None` until the coordinator has described the group.
     pub(crate) members: Option<Vec<Member>>,
-    /// The offsets, grouped by topic. `None` until the coordinator has returned them.
-    pub(crate) offsets: Option<Vec<CommittedOffset>>,
+    /// The progress in every partition of the topics that the group has committed offsets for or is assigned,
+    /// sorted. `None` until the coordinator has returned the offsets.
+    pub(crate) progress: Option<Vec<Progress>>,
+    /// Whether `progress` is known to include all partitions without a commit.
+    pub(crate) is_complete: bool,
 }
 
 #[derive(Clone)]
@@ -24,26 +27,27 @@ pub(crate) struct Member {
     pub(crate) assignment: Vec<(String, Vec<i32>)>,
 }
 
-/// A group's committed offset and lag in one partition. For a share group, `offset` is the start offset.
+/// A group's committed offset and lag in one partition. For a share group, `committed` is the start offset.
 #[derive(Clone)]
-pub(crate) struct CommittedOffset {
+pub(crate) struct Progress {
     pub(crate) topic: String,
     pub(crate) partition: i32,
-    pub(crate) offset: i64,
+    pub(crate) committed: Option<i64>,
     /// The high watermark, or `None` if no leader reported it.
     pub(crate) end: Option<i64>,
+    /// As in Kafka's tools, it is negative if the committed offset is beyond the end.
     pub(crate) lag: Option<i64>,
 }
 
 impl Group {
     pub(crate) fn lag(&self) -> Option<i64> {
-        total_lag(self.offsets.as_deref()?)
+        self.lag_in(self.progress.as_deref()?)
     }
-}
 
-/// Returns the sum of all lags, or `None` if there are no offsets or any lag is unknown. A partial sum would
-/// understate the lag, and so would the negative lag of an offset beyond the end of its partition.
-pub(crate) fn total_lag(offsets: &[CommittedOffset]) -> Option<i64> {
-    let lags = offsets.iter().map(|committed| committed.lag.filter(|lag| *lag >= 0));
-    if offsets.is_empty() { None } else { lags.sum() }
+    /// Returns how many offsets the group has yet to read in some of its partitions. Returns `None` if there are
+    /// none or any lag is unknown, because a partial sum would understate the lag.
+    pub(crate) fn lag_in(&self, partitions: &[Progress]) -> Option<i64> {
+        let lags = partitions.iter().map(|progress| Some(progress.lag?.max(0)));
+        if self.is_complete && !partitions.is_empty() { lags.sum() } else { None }
+    }
 }

@@ -7,7 +7,7 @@ use chronik_wire::messages::describe_share_group_offsets::{
 use chronik_wire::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup};
 use chronik_wire::types::NodeId;
 
-use super::group::CommittedOffset;
+use super::group::Progress;
 use crate::context::RequestContext;
 use crate::response::HttpError;
 
@@ -23,11 +23,17 @@ pub(super) async fn fetch_offsets(
     node: NodeId,
     kind: &str,
     names: Vec<String>,
-) -> Result<SortedMap<String, Vec<CommittedOffset>>, HttpError> {
-    let mut found: SortedMap<String, Vec<CommittedOffset>> = SortedMap::new();
+) -> Result<SortedMap<String, Vec<Progress>>, HttpError> {
+    let mut found: SortedMap<String, Vec<Progress>> = SortedMap::new();
     let committed = |topic: &str, partition, offset, lag: i64| {
         let lag = Some(lag).filter(|lag| *lag >= 0);
-        (offset >= 0).then(|| CommittedOffset { topic: topic.to_owned(), partition, offset, end: None, lag })
+        (offset >= 0).then(|| Progress {
+            topic: topic.to_owned(),
+            partition,
+            committed: Some(offset),
+            end: None,
+            lag,
+        })
     };
     if kind == "share" {
         let groups = names

@@ -4,7 +4,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::exposition::{Exposition, Metric};
 use crate::context::RequestContext;
-use crate::groups::{self, Group, total_lag};
+use crate::groups::{self, Group};
 use crate::limits;
 
 const MEMBERS: Metric = ("kafka_consumergroup_members", "Number of members in a group.");
@@ -44,20 +44,22 @@ pub(super) async fn write(out: &mut Exposition, context: &RequestContext<'_>) {
         if let Some(lag) = group.lag() {
             out.add_with_labels(GROUP_LAG, &[name], &lag);
         }
-        let group_offsets = group.offsets.as_deref().unwrap_or_default();
+        let group_offsets = group.progress.as_deref().unwrap_or_default();
         for topic_offsets in group_offsets
             .chunk_by(|left, right| left.topic == right.topic)
             .take(limits::GROUP_SERIES_MAX - topics)
         {
             topics += 1;
-            if let Some(lag) = total_lag(topic_offsets) {
+            if let Some(lag) = group.lag_in(topic_offsets) {
                 out.add_with_labels(TOPIC_LAG, &[name, ("topic", &topic_offsets[0].topic)], &lag);
             }
         }
-        for committed in group_offsets.iter().take(limits::GROUP_SERIES_MAX.saturating_sub(offsets)) {
-            let labels = [name, ("topic", &committed.topic), ("partition", &committed.partition.to_string())];
-            out.add_with_labels(OFFSET, &labels, &committed.offset);
-            if let Some(lag) = committed.lag {
+        for progress in group_offsets.iter().take(limits::GROUP_SERIES_MAX.saturating_sub(offsets)) {
+            let labels = [name, ("topic", &progress.topic), ("partition", &progress.partition.to_string())];
+            if let Some(committed) = progress.committed {
+                out.add_with_labels(OFFSET, &labels, &committed);
+            }
+            if let Some(lag) = progress.lag {
                 out.add_with_labels(LAG, &labels, &lag);
             }
         }
