@@ -127,7 +127,7 @@ def test_view_tails_new_records_and_seeks_by_offset_time_and_partition(producer,
     expect(first).to_have_text("119")
     producer.produce("orders", b"late", partition=0)
     expect(first).to_have_text("120")
-    for link, offset in (("Older", "21"), ("Oldest", "0"), ("Newer", "50"), ("Newest", "120")):
+    for link, offset in (("Older", "70"), ("Oldest", "0"), ("Newer", "50"), ("Newest", "120")):
         page.get_by_role("link", name=link).click()
         expect(first).to_have_text(offset)
     page.get_by_label("From time").fill("2024-01-01T01:30")
@@ -138,6 +138,20 @@ def test_view_tails_new_records_and_seeks_by_offset_time_and_partition(producer,
     expect(page.locator(".value")).to_have_text(["textelsewhere"])
     assert value_at(page, 0) == "elsewhere"
     expect(page.locator("#status")).to_have_text("Paused: record selected")
+
+
+@pytest.mark.chronik(nodes=1, http=True, topics={"state": {"config": {"cleanup.policy": "compact"}}})
+def test_a_page_has_50_records_however_many_offsets_compaction_has_removed(chronik_cluster, page):
+    with Producer(chronik_cluster.client_config()) as producer:
+        for key in [*range(200), *["hot"] * 5000]:
+            producer.produce("state", "v", str(key))
+    chronik_cluster.compact("state")
+    page.goto(f"{chronik_cluster.http_url}#/records?name=state")
+    expect(page.locator(".key")).to_have_text(["hot", *map(str, range(199, 150, -1))])
+    page.get_by_role("link", name="Older").click()
+    expect(page.locator(".key")).to_have_text(list(map(str, range(150, 100, -1))))
+    page.get_by_label("Search").fill("17")
+    expect(page.locator(".key").last).to_have_text("17")
 
 
 def test_only_json_escapes_of_printable_unicode_are_decoded(show_records):

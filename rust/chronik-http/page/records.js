@@ -1,4 +1,4 @@
-// The records of a topic: the form, and paging through one partition by offset. scan.js merges and searches partitions.
+// The records of a topic: the form and the table. scan.js requests the pages.
 
 import { fetchJson, messageOf } from "./api.js";
 import { FORMATS } from "./decode.js";
@@ -6,22 +6,16 @@ import { element, tag } from "./dom.js";
 import { exportButton } from "./export.js";
 import { decodeRecords, recordTable } from "./record-row.js";
 import { SCAN_PARTITIONS, scan } from "./scan.js";
-import { providedSchemas, schemaEditor, schemaEdits } from "./schemas.js";
+import { schemaEditor, schemaEdits } from "./schemas.js";
 import { topicHeading } from "./topics.js";
-import { count, field, note, number, step } from "./widgets.js";
+import { dropDown, field, note, number, step } from "./widgets.js";
 
 /** @import { Child } from "./dom.js" */
 /** @import { KafkaRecord, Row } from "./record-row.js" */
 /** @import { Choices } from "./session.js" */
 /** @import { Topic } from "./topics.js" */
-/**
- * @typedef {{served_by: number, start_offset: number, end_offset: number, offset: number, next_offset: number,
- *   records: KafkaRecord[], note: ?string}} Fetched
- * @typedef {{records: KafkaRecord[], isNewestFirst: boolean, heading: (actions: Child) => Child, empty: string}} Page
- */
+/** @typedef {{records: KafkaRecord[], isNewestFirst: boolean, heading: (actions: Child) => Child, empty: string}} Page */
 
-/** The node returns this many records per request. */
-const PAGE_RECORDS = 50;
 /** Records may be large, so they are read again only if the start or end of a log has moved, or after this time. */
 const MAX_AGE_MS = 30_000;
 /** The pagination parameters, which become invalid when the record selection changes. */
@@ -82,41 +76,12 @@ async function list({ id, partitions }, choices) {
   // An empty search result is kept: repeating the search could read the whole topic on every refresh.
   if (last?.state !== state || (!last.rows.length && !search) || Date.now() - last.at > MAX_AGE_MS) {
     const timestamp = time ? Math.max(0, Date.parse(`${time}Z`)) : undefined;
-    const page = await (partition && !search ? readPartition : scan)(choices, timestamp);
+    const page = await scan(choices, timestamp);
     last = { state, at: Date.now(), page, rows: await decodeRecords(page.records, choices) };
   }
   const { page, rows } = last;
   const actions = exportButton(name, page.isNewestFirst ? [...page.records].reverse() : page.records);
   return [page.heading(actions), rows.length ? recordTable(rows, decoding) : tag("p.panel.empty", page.empty)];
-}
-
-/** @param {Choices} choices @param {number} [timestamp] @returns {Promise<Page>} */
-async function readPartition({ name, partition, offset, time }, timestamp) {
-  /** @type {Fetched} */
-  const fetched = await fetchJson("records", { topic: name, partition, offset, timestamp }, providedSchemas(name));
-  const isNewest = !offset && !time;
-  const records = fetched.records.map((record) => ({ ...record, partition: Number(partition) }));
-  const hasMore = fetched.next_offset < fetched.end_offset;
-  return {
-    records: isNewest ? records.reverse() : records,
-    isNewestFirst: isNewest,
-    heading: (actions) => [
-      position(fetched, isNewest, actions),
-      fetched.note && tag("p.banner.warn", fetched.note, hasMore && '. Select "Newer" to continue.'),
-    ],
-    empty: "No records.",
-  };
-}
-
-/**
- * @param {string} label @param {string} name @param {Record<string, string>} labels by value
- * @param {string} chosen @param {string} resets the URL parameters that a change clears
- */
-function dropDown(label, name, labels, chosen, resets = "") {
-  const options = Object.entries(labels).map(([value, text]) =>
-    element("option", { value, selected: value === chosen }, text),
-  );
-  return tag("label", label, element("select", { name, "data-resets": resets }, options));
 }
 
 /** @param {number} start @param {number} total */
@@ -128,22 +93,5 @@ function partitionRanges(start, total) {
     note(`Partitions ${number(start)}–${number(end - 1)} of ${number(total)}`),
     step("Previous partitions", start > 0 && from(Math.max(0, start - SCAN_PARTITIONS))),
     step("Next partitions", end < total && from(end)),
-  );
-}
-
-/** @param {Fetched} fetched @param {boolean} isNewest @param {Child} actions */
-function position(fetched, isNewest, actions) {
-  const { records, start_offset: start, end_offset: end, offset, next_offset, served_by } = fetched;
-  return tag(
-    "div.pager",
-    note(
-      `${count(records.length, "record")}, ${isNewest ? "newest" : "oldest"} first`,
-      ` · start offset ${number(start)}, end offset ${number(end)} · served by node ${served_by}`,
-    ),
-    actions,
-    step("Oldest", { offset: start, time: null }),
-    step("Older", offset > start && { offset: Math.max(start, offset - PAGE_RECORDS), time: null }),
-    step("Newer", next_offset < end && { offset: next_offset, time: null }),
-    step("Newest", !isNewest && { offset: null, time: null }),
   );
 }

@@ -1,4 +1,4 @@
-// One page of records that the node has merged from several partitions, or found by a search.
+// One page of records that the node has read from one or more partitions, or found by a search.
 
 import { fetchJson } from "./api.js";
 import { tag } from "./dom.js";

@@ -50,6 +50,17 @@ export const field = (label, name, attributes) =>
 export const search = () =>
   field("Search", "search", { type: "search", placeholder: "Filter by name", maxlength: 255 });
 
+/**
+ * @param {string} label @param {string} name @param {Record<string, string>} labels by value
+ * @param {string} chosen @param {string} resets the URL parameters that a change clears
+ */
+export function dropDown(label, name, labels, chosen, resets = "") {
+  const options = Object.entries(labels).map(([value, text]) =>
+    element("option", { value, selected: value === chosen }, text),
+  );
+  return tag("label", label, element("select", { name, "data-resets": resets }, options));
+}
+
 /** @param {string} label @param {string} name */
 export const checkbox = (label, name) =>
   field(label, name, { type: "checkbox", value: "true", checked: route().choices[name] === "true" });
