@@ -328,3 +328,15 @@ def test_a_search_in_decoded_values_and_headers_is_exported_for_another_registry
     expect(page.locator(".record .value")).to_contain_text([str(large)])
     chronik_cluster.load("copy", export(page, tmp_path / "export"), schema=avro_record_schema("Copy", id="long"))
     assert [record.decode() for record in chronik_cluster.records("copy")] == [{"id": large}]
+
+
+def test_an_export_has_the_records_of_a_topic_that_was_created_again(chronik_cluster, page, tmp_path):
+    chronik_cluster.produce("orders", "OLD", timestamp=1_700_000_000_000)
+    page.goto(f"{chronik_cluster.http_url}#/records?name=orders")
+    expect(page.locator(".value")).to_have_text(["textOLD"])
+    page.get_by_role("button", name="Pause").click()
+    chronik_cluster.delete_topic("orders")
+    chronik_cluster.produce("orders", "NEW", timestamp=1_700_000_000_000)
+    page.get_by_role("button", name="Resume").click()
+    expect(page.locator(".value")).to_have_text(["textNEW"])
+    assert json.loads(export(page, tmp_path / "export").read_text())["value"] == "NEW"

@@ -10,11 +10,15 @@ import { element } from "./dom.js";
 /** The browser reads a download from its URL after the click has been handled. */
 const URL_LIFETIME_MS = 60_000;
 
-/** @param {string} topic @param {KafkaRecord[]} shown oldest first, so that loading the file restores their order */
-export function exportButton(topic, shown) {
+/**
+ * @param {string} topic
+ * @param {KafkaRecord[]} shown oldest first, so that loading the file restores their order
+ * @param {string} decoding identifies the topic by its ID, and the settings that the records were decoded with
+ */
+export function exportButton(topic, shown, decoding) {
   const records = shown.filter((record) => !record.marker);
   const title = "Save the records of this page for chronik produce or load()";
-  const button = element("button", { type: "button", title, disabled: !records.length }, "Export");
+  const button = element("button", { type: "button", title, disabled: !records.length }, "Export page");
   const problem = element("output.bad", { role: "alert" });
   button.addEventListener("click", async () => {
     problem.textContent = "";
@@ -31,7 +35,7 @@ export function exportButton(topic, shown) {
     [partition, offset, timestamp],
     [decodedText(key)?.length, decodedText(value)?.length],
   ]);
-  return element("span.export", { "data-key": `${topic} ${key}`, "data-fixed": true }, problem, button);
+  return element("span.export", { "data-key": `${decoding} ${key}`, "data-fixed": true }, problem, button);
 }
 
 /** @param {string} topic @param {KafkaRecord} shown */

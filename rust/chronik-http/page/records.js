@@ -80,7 +80,7 @@ async function list({ id, partitions }, choices) {
     last = { state, at: Date.now(), page, rows: await decodeRecords(page.records, choices) };
   }
   const { page, rows } = last;
-  const actions = exportButton(name, page.isNewestFirst ? [...page.records].reverse() : page.records);
+  const actions = exportButton(name, page.isNewestFirst ? [...page.records].reverse() : page.records, decoding);
   return [page.heading(actions), rows.length ? recordTable(rows, decoding) : tag("p.panel.empty", page.empty)];
 }
 
