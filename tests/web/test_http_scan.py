@@ -141,7 +141,7 @@ def test_invalid_parameters_are_reported_with_a_reason(cluster, web):
     for query, status, text in [
         ("topic=orders&cursor=0.1_x", 400, 'invalid cursor entry "x"'),
         ("topic=orders&order=up", 400, "expected newest or oldest"),
-        ("topic=orders&in=header", 400, "expected key, value or headers"),
+        ("topic=orders&in=header", 400, "expected key, whole-key, value or headers"),
         ("topic=orders&partition=3", 404, "partition 3 of topic orders not found"),
         ("topic=orders&start=4294967296", 404, "not found"),
         ("topic=ordrs", 404, "topic ordrs not found"),
@@ -207,3 +207,35 @@ def test_one_record_is_returned_without_truncation(cluster, web):
     assert {one["name"]: base64.b64decode(one["value"]["base64"]).decode() for one in whole["headers"]} == headers
     assert web.status("/api/record?topic=orders&partition=1&offset=2") == 404
     assert web.status("/api/record?topic=orders") == 400
+
+
+@pytest.mark.parametrize(
+    ("part", "search", "expected"),
+    [
+        ("whole-key", "7", ["text 7", "long 7", "int 7"]),
+        ("whole-key", "Key ", ["text Key"]),
+        ("whole-key", "key", []),
+        ("whole-key", "3137", []),
+        ("whole-key", "31 37", ["text 17"]),
+        ("", "00 00 00 00 00 00 27 0e", ["long 9998"]),
+        ("key", "000000000000270E", ["long 9998"]),
+        ("", "0000000000000007", ["long 7"]),
+        ("key", "9998", ["long 9998"]),
+        ("value", "00 00 00 07", []),
+        ("value", "text 17 ", ["text 17"]),
+        ("", '"id": 8', ['{"id":8}']),
+    ],
+)
+def test_a_search_finds_whole_keys_and_pasted_text(cluster, web, part, search, expected):
+    keys = {f"text {key}": key for key in ("7", "17", "Key")}
+    keys |= {"long 7": (7).to_bytes(8), "long 9998": (9998).to_bytes(8), "int 7": (7).to_bytes(4), '{"id":8}': None}
+    for value, key in keys.items():
+        cluster.produce("orders", value, key=key, partition=0)
+    assert values(scan(web, search=search, order="oldest", **{"in": part})) == expected
+
+
+def test_a_whole_key_with_a_schema_is_compared_as_json():
+    with chronik.Cluster(1, http=True, schema_registry=True) as cluster:
+        for key in ("a", "ab"):
+            cluster.produce("orders", key, key=key, key_schema={"type": "string"})
+        assert values(scan(WebClient(cluster.http_url), search="a", **{"in": "whole-key"})) == ["a"]

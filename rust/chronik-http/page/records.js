@@ -20,7 +20,13 @@ import { dropDown, field, note, number, step } from "./widgets.js";
 const MAX_AGE_MS = 30_000;
 /** The pagination parameters, which become invalid when the record selection changes. */
 const PAGING = "cursor back";
-const SEARCHED_PARTS = { "": "whole record", key: "key", value: "value", headers: "headers" };
+const SEARCHED_PARTS = {
+  "": "whole record",
+  key: "key",
+  "whole-key": "key, exactly",
+  value: "value",
+  headers: "headers",
+};
 
 /** @type {{state: string, at: number, page: Page, rows: Row[]} | undefined} */
 let last;

@@ -70,7 +70,7 @@ impl Request {
 
     /// Returns a predicate that tests whether a name contains the query parameter `search`, ignoring case.
     pub(crate) fn name_filter(&self) -> impl Fn(&str) -> bool + use<> {
-        let search = self.query_param("search").unwrap_or_default().to_lowercase();
+        let search = self.query_param("search").unwrap_or_default().trim().to_lowercase();
         move |name| search.is_empty() || name.to_lowercase().contains(&search)
     }
 }

@@ -1,8 +1,9 @@
 //! Case-insensitive substring search in the keys, values and headers of records. A key or value with a schema is
-//! searched both as bytes and as the JSON text that the web UI shows.
+//! searched both as bytes and as the JSON text that the web UI shows. A key also matches as a whole.
 
 use chronik_wire::batch::Record;
 
+use super::whole_key::WholeKey;
 use crate::api::decoder::{Decoder, Part};
 use crate::limits;
 use crate::request::Request;
@@ -14,6 +15,11 @@ const ESCAPE_BYTES: usize = 6;
 pub(super) struct Filter {
     /// In lower case. An empty text matches every record.
     text: String,
+    /// The text without the spaces that the web UI adds after the names in JSON, if it has any.
+    compact: Option<String>,
+    /// `None` if keys are not searched.
+    whole_key: Option<WholeKey>,
+    /// The parts in which the text may occur.
     parts: &'static [Part],
     in_headers: bool,
     /// Describes the first record that did not match as bytes and could not be decoded.
@@ -23,19 +29,24 @@ pub(super) struct Filter {
 impl Filter {
     /// Reads the query parameters `search` and `in`.
     pub(super) fn from_request(request: &Request) -> Result<Filter, HttpError> {
-        let (parts, in_headers): (&[Part], bool) = match request.query_param("in").as_deref() {
-            None | Some("") => (&[Part::Key, Part::Value], true),
-            Some("key") => (&[Part::Key], false),
-            Some("value") => (&[Part::Value], false),
-            Some("headers") => (&[], true),
+        let (parts, in_headers, in_key): (&[Part], _, _) = match request.query_param("in").as_deref() {
+            None | Some("") => (&[Part::Key, Part::Value], true, true),
+            Some("key") => (&[Part::Key], false, true),
+            Some("whole-key") => (&[], false, true),
+            Some("value") => (&[Part::Value], false, false),
+            Some("headers") => (&[], true, false),
             Some(other) => {
-                let text =
-                    format!("invalid in={other:?}; expected key, value or headers, or omit it to search all");
-                return Err(Status::BAD_REQUEST.with_message(text));
+                return Err(Status::BAD_REQUEST.with_message(format!(
+                    "invalid in={other:?}; expected key, whole-key, value or headers, or omit it to search all"
+                )));
             }
         };
-        let text = request.query_param("search").unwrap_or_default().to_lowercase();
-        Ok(Filter { text, parts, in_headers, note: None })
+        let search = request.query_param("search").unwrap_or_default();
+        // Pasted text often ends with a space.
+        let text = search.trim().to_lowercase();
+        let compact = text.contains("\": ").then(|| text.replace("\": ", "\":"));
+        let whole_key = in_key.then(|| WholeKey::new(&search));
+        Ok(Filter { text, compact, whole_key, parts, in_headers, note: None })
     }
 
     /// Whether the record matches the search. A non-empty search never matches a transaction marker, because
@@ -51,6 +62,17 @@ impl Filter {
         }
         if self.matches_bytes(record) {
             return true;
+        }
+        if let Some(whole_key) = &self.whole_key
+            && let Some(key) = &record.key
+        {
+            // A search in a part of the key decodes it below.
+            let decoded =
+                if self.parts.is_empty() { decoder.decode_to_text(record, Part::Key).await } else { None };
+            if whole_key.is(key) || decoded.and_then(Result::ok).is_some_and(|json| whole_key.is_json(&json))
+            {
+                return true;
+            }
         }
         for part in self.parts {
             match decoder.decode_to_text(record, *part).await {
@@ -82,7 +104,10 @@ impl Filter {
 
     fn occurs_in(&self, bytes: &[u8]) -> bool {
         let text = String::from_utf8_lossy(bytes.get(..limits::SEARCHED_BYTES_MAX).unwrap_or(bytes));
-        let occurs = |text: &str| text.to_lowercase().contains(&self.text);
+        let occurs = |text: &str| {
+            let text = text.to_lowercase();
+            text.contains(&self.text) || self.compact.as_ref().is_some_and(|compact| text.contains(compact))
+        };
         // Python's json module writes "ë" as \u00eb. The web UI shows the letter, so users search for the letter.
         occurs(&text) || text.contains("\\u") && occurs(&decode_unicode_escapes(&text))
     }

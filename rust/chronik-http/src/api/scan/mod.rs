@@ -7,6 +7,7 @@
 mod cursor;
 mod filter;
 mod merge;
+mod whole_key;
 
 use std::ops::Range;
 
