@@ -55,6 +55,17 @@ def test_nodes_and_partitions_show_a_failure_without_a_reload(chronik_cluster, t
     expect(page.get_by_text("3: lag 0", exact=True)).to_be_visible()
 
 
+def test_the_counts_of_unhealthy_partitions_lead_to_their_topics(chronik_cluster, page):
+    chronik_cluster.create_topic("replicated")
+    chronik_cluster.create_topic("single", replication_factor=1)
+    chronik_cluster.leader("single").kill()
+    open_view(page, chronik_cluster)
+    page.locator(".cards div", has_text="Offline").get_by_role("link").click()
+    expect(page.locator("td:first-child a")).to_have_text(["single"])
+    page.get_by_label("State").select_option("under-replicated")
+    expect(page.locator("td:first-child a")).to_have_text(["replicated"])
+
+
 @pytest.mark.chronik(http=True, config={"chronik.disk.stall.timeout.ms": 1000})
 def test_a_node_with_a_stalled_disk_is_not_shown_as_up(chronik_cluster, topic, page):
     follower = chronik_cluster.followers(topic)[0]
@@ -153,7 +164,7 @@ def test_long_list_is_paginated_and_supports_keyboard_navigation(chronik_cluster
     page.keyboard.type("/042")
     expect(page.locator("td:first-child a")).to_have_text(["t042"])
     expect(page.get_by_label("Search")).to_be_focused()
-    for key in ("Tab", "Tab", "Enter"):
+    for key in ("Tab", "Tab", "Tab", "Enter"):
         page.keyboard.press(key)
     expect(page).to_have_title("t042 · chronik")
     page.go_back()

@@ -50,8 +50,8 @@ export async function overview() {
       ["Nodes up", tag(up < nodes.length ? "span.bad" : "span", `${up} of ${nodes.length}`)],
       ["Topics", [link(number(cluster.topics - internalTopics), "topics"), internal(internalTopics)]],
       ["Partitions", [number(cluster.partitions - internalPartitions), internal(internalPartitions)]],
-      ["Under-replicated", tag(behind ? "span.warn" : "span", number(behind))],
-      ["Offline", tag(offline ? "span.bad" : "span", number(offline))],
+      ["Under-replicated", unhealthy(behind, "under-replicated", "warn")],
+      ["Offline", unhealthy(offline, "offline", "bad")],
     ),
     tag("h2", "Nodes"),
     table("nodes", nodes, {
@@ -68,6 +68,10 @@ export async function overview() {
     await work,
   ];
 }
+
+/** @param {number} amount of partitions @param {string} state @param {"warn" | "bad"} tone */
+const unhealthy = (amount, state, tone) =>
+  amount ? link(tag(`span.${tone}`, number(amount)), "topics", { state, internal: "true" }) : "0";
 
 /** @param {number} amount of internal topics or partitions */
 const internal = (amount) =>

@@ -3,7 +3,7 @@
 import { fetchJson } from "./api.js";
 import { tag } from "./dom.js";
 import { address } from "./session.js";
-import { badge, checkbox, count, link, note, number, pager, search, size, table, tabs } from "./widgets.js";
+import { badge, checkbox, count, dropDown, link, note, number, pager, search, size, table, tabs } from "./widgets.js";
 
 /**
  * @typedef {{name: string, internal: boolean, partitions: number, replication_factor: number, offline: number,
@@ -13,13 +13,21 @@ import { badge, checkbox, count, link, note, number, pager, search, size, table,
  * @typedef {{id: string, total: number, partitions: Partition[]}} Topic
  */
 
+const STATES = { "": "any", offline: "offline", "under-replicated": "under-replicated" };
+
 /** @type {import("./session.js").View} */
 export async function topics(choices) {
   /** @type {{total: number, topics: TopicSummary[]}} */
   const { total, topics } = await fetchJson("topics", choices);
   return [
     tag("h1", "Topics"),
-    tag("form", search(), checkbox("Internal topics", "internal"), pager(topics.length, total)),
+    tag(
+      "form",
+      search(),
+      dropDown("State", "state", STATES, choices.state ?? "", "start"),
+      checkbox("Internal topics", "internal"),
+      pager(topics.length, total),
+    ),
     table("topics", topics, {
       Topic: ({ name, internal }) => [link(name, "topic", { name }), internal && [" ", badge("internal")]],
       State: ({ offline, under_replicated: behind }) => [

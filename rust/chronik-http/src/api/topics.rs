@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::context::RequestContext;
 use crate::request::Request;
-use crate::response::HttpError;
+use crate::response::{HttpError, Status};
 use crate::{limits, partitions};
 
 pub(super) fn is_internal(topic: &Topic) -> bool {
@@ -16,9 +16,22 @@ pub(super) fn is_internal(topic: &Topic) -> bool {
 pub(super) async fn list(context: &RequestContext<'_>, request: &Request) -> Result<Value, HttpError> {
     let (name_filter, with_internal) =
         (request.name_filter(), request.query_param("internal").as_deref() == Some("true"));
+    let has_state: Option<fn(&partitions::PartitionStatus<'_>) -> bool> =
+        match request.query_param("state").as_deref() {
+            None | Some("") => None,
+            Some("offline") => Some(|partition| partition.leader.is_none()),
+            Some("under-replicated") => Some(|partition| partition.is_under_replicated()),
+            Some(other) => {
+                let text = format!("invalid state {other:?}; expected offline or under-replicated");
+                return Err(Status::BAD_REQUEST.with_message(text));
+            }
+        };
     let all: Vec<&Topic> = context
         .visible_topics()
         .filter(|topic| name_filter(&topic.name) && (with_internal || !is_internal(topic)))
+        .filter(|topic| {
+            has_state.is_none_or(|has| partitions::statuses_for_topic(context, topic).iter().any(has))
+        })
         .collect();
     let shown: Vec<_> = request
         .paginate(&all)?
