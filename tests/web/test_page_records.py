@@ -242,6 +242,8 @@ def test_avro_is_read_with_a_pasted_schema_or_a_schema_file(producer, show_recor
     formats = page.locator(".value .badge")
     expect(formats).to_have_text(["hex", "hex"])
     page.get_by_text("Avro schemas").click()
+    page.get_by_label("Key schema").press_sequentially("km/h")
+    expect(page.get_by_label("Key schema")).to_have_value("km/h")
     page.get_by_label("Key schema").fill('"lung"')
     expect(page.get_by_text('unknown type "lung"')).to_be_visible()
     page.get_by_label("Key schema").fill('"long"')

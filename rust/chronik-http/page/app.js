@@ -137,7 +137,8 @@ main.addEventListener("submit", (event) => event.preventDefault());
 
 addEventListener("keydown", (event) => {
   const search = main.querySelector("input[type=search]");
-  if (event.key === "/" && search instanceof HTMLElement && search !== event.target) {
+  const isTyping = event.target instanceof Element && event.target.matches("input:not([type=checkbox]), textarea");
+  if (event.key === "/" && search instanceof HTMLElement && !isTyping) {
     event.preventDefault();
     search.focus();
   }
