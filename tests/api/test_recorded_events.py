@@ -36,12 +36,13 @@ def test_request_events_record_the_node_offsets_and_waits_but_no_values(cluster)
     with Connection(follower.bootstrap_servers, client_id="audit") as connection:
         connection.fetch("orders", offset=0)
         connection.produce("orders", [b"misdirected"])
+        connection.list_offsets("orders")
     [written], [mark] = events(cluster, "request", client="shop"), events(cluster, "mark", text="order paid")
-    read, rejected = events(cluster, "request", client="audit")
+    read, rejected, lookup = events(cluster, "request", client="audit")
     partition = {"topic": "orders", "partition": 0, "offset": 0, "records": 2}
     assert (written["node"], written["partitions"]) == (leader.id, [partition])
     assert (read["node"], read["partitions"]) == (follower.id, [partition | {"high_watermark": 2}])
-    assert read["steps"][0]["text"] == "waits at the read gate"
+    assert read["steps"][0]["text"] == lookup["steps"][0]["text"] == "waits at the read gate"
     assert rejected["error"] == rejected["partitions"][0]["error"] == "NOT_LEADER_OR_FOLLOWER"
     assert written["at_us"] < written["end_us"] < read["at_us"]
     assert mark["at_us"] < read["at_us"]

@@ -122,6 +122,9 @@ async fn serve(context: Context, request: ListOffsetsRequest, deadline: GateDead
             (key, needs_gate.then(|| broker.hosts.run_on_host(key, enter)))
         });
     let gates = gates.await;
+    if gates.iter().flatten().any(|(_, gate)| gate.is_some()) {
+        context.add_trace_step("waits at the read gate");
+    }
     let mut gates = gates.into_iter();
     // A partition that is listed twice is rejected, and appears only once in the response.
     let mut reported = HashSet::new();
