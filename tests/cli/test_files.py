@@ -86,6 +86,23 @@ def test_malformed_file_is_rejected_before_anything_is_written(
     assert run_json(chronik_cluster, "topics") == []
 
 
+@pytest.mark.parametrize(
+    ("name", "content", "rows", "warning"),
+    [
+        ("a.TSV", "last, first\tsum, EUR\nDoe, J\t1,5\n", [{"last, first": "Doe, J", "sum, EUR": "1,5"}], ""),
+        ("pandas.csv", ",id\n0,7\n", [{"": "0", "id": "7"}], ""),
+        ("r.csv", '"","id"\n"1",7\n', [{"": "1", "id": "7"}], ""),
+        ("one-column.csv", 'id\n7\n""\n\n8\n', [{"id": "7"}, {"id": ""}, {"id": "8"}], ""),
+        ("padded.csv", "a;b\n;\n1;2\n\n;\n", [{"a": "1", "b": "2"}], "skipped 2 rows with only empty cells"),
+    ],
+)
+def test_no_cell_is_misread_and_no_row_is_dropped_silently(chronik_cluster, tmp_path, name, content, rows, warning):
+    (tmp_path / name).write_text(content)
+    errors = run(chronik_cluster, "produce t", tmp_path / name).errors
+    assert [record.json() for record in chronik_cluster.records("t")] == rows
+    assert warning in errors if warning else "skipped" not in errors
+
+
 def test_key_timestamp_and_headers_come_from_fields_and_options(chronik_cluster):
     line = '{"customer": {"id": 7}, "at": "2020-01-01T00:00:00Z",  "price": 1.10}'
     chronik_cluster.create_topic("t", config={"retention.ms": "-1"})

@@ -260,7 +260,7 @@ class Records:
             key_separator: The text between the key and the value in each line of a text file.
             timestamp_field: The JSON field or CSV column that holds the timestamp.
             encoding: The encoding of a file without a byte order mark. The default is UTF-8.
-            delimiter: The CSV delimiter. By default it is detected from the header row.
+            delimiter: The CSV delimiter. By default it is a tab for a ``.tsv`` file, and otherwise detected.
             columns: The column names for a CSV file without a header row. For ``"console-consumer"``, those of
                 ``"headers"``, ``"key"`` and ``"value"`` that the lines have.
             skip_lines: How many lines to skip at the start.

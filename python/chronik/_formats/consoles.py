@@ -113,7 +113,7 @@ def read_redpanda_rows(
 ) -> Iterator[tuple[int, dict[str, str]]]:
     """Yields the rows of Redpanda Console's CSV, which has no quoting, and has semicolons in place of commas."""
     has_warned = False
-    for line_number, row in _read_unquoted_rows(lines, delimiter):
+    for line_number, row in _read_unquoted_rows(lines, delimiter, warn):
         for part in row.keys() & {"key", "value"}:
             with_commas = _STRING_OR_SEMICOLON.sub(lambda token: token[1] or ",", row[part])
             if isinstance(_parse_or_keep(with_commas), dict | list):
@@ -127,11 +127,13 @@ def read_redpanda_rows(
         yield line_number, row
 
 
-def _read_unquoted_rows(lines: Iterator[Line], delimiter: str | None) -> Iterator[tuple[int, dict[str, str]]]:
+def _read_unquoted_rows(
+    lines: Iterator[Line], delimiter: str | None, warn: Callable[[str], None]
+) -> Iterator[tuple[int, dict[str, str]]]:
     header = next(lines)
     if not re.fullmatch(r"\w+(,\w+)+\s*", header[1]):
         # A spreadsheet has saved the file again, as ordinary CSV.
-        yield from read_rows(itertools.chain([header], lines), delimiter, None)
+        yield from read_rows(itertools.chain([header], lines), delimiter, None, warn)
         return
     names = header[1].strip().split(",")
     for line_number, line in lines:

@@ -83,7 +83,11 @@ def read_dump(
     objects: Iterable[tuple[int, Any]]
     if tool.from_row and not first[1].lstrip().startswith(("{", "[", "%")):
         is_redpanda = format == "redpanda-console"
-        rows = consoles.read_redpanda_rows(lines, delimiter, warn) if is_redpanda else read_rows(lines, delimiter, None)
+        rows = (
+            consoles.read_redpanda_rows(lines, delimiter, warn)
+            if is_redpanda
+            else read_rows(lines, delimiter, None, warn)
+        )
         objects = _convert(format, tool.from_row, _require_value_column(first, rows))
     else:
         # The notices of kcat and the log lines of librdkafka begin with %, and `2>&1` mixes them with the records.

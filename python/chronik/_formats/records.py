@@ -120,7 +120,8 @@ class RecordReader:
         """Returns the input of each record, with its line number."""
         options, lines = self._options, itertools.chain([first], others)
         if format == "csv":
-            return read_rows(lines, options.delimiter, options.columns)
+            declared = "\t" if self._path.lower().endswith(".tsv") else None
+            return read_rows(lines, options.delimiter or declared, options.columns, self._warn)
         if format == "console-consumer":
             kept = (line for line in lines if options.keep_empty or line[1].strip("\r\n"))
             return read_console_output(kept, options.key_separator or "\t", options.columns, self._warn)

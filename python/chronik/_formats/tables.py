@@ -3,7 +3,7 @@
 import csv
 import itertools
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 from .._common.counts import format_count
 from . import limits
@@ -16,7 +16,7 @@ _HEADER_REMEDY = "use --skip-lines to skip lines above the header row, or --colu
 
 
 def read_rows(
-    lines: Iterator[Line], delimiter: str | None, names: list[str] | None
+    lines: Iterator[Line], delimiter: str | None, names: list[str] | None, warn: Callable[[str], None]
 ) -> Iterator[tuple[int, dict[str, str]]]:
     """Yields the first line number of each row, and its cells by column name. Cells are not converted from text."""
     line_number, first = next(lines)
@@ -33,9 +33,14 @@ def read_rows(
         skip_spaces=0 < first.count(effective_delimiter) == first.count(f"{effective_delimiter} "),
     )
     if names is None:
-        line_number, header = next(rows, (line_number, []))
+        line_number, header = next((row for row in rows if not _is_blank(row[1])), (line_number, []))
         names = _column_names(line_number, header)
+    blank_count = 0
     for line_number, cells in rows:
+        # With one column, writers quote an empty cell to tell it from an empty line.
+        if _is_blank(cells) and not (len(names) == 1 and cells == [""]):
+            blank_count += len(cells) > 1
+            continue
         if len(cells) < len(names) or any(cells[len(names) :]):
             raise LineError(
                 line_number,
@@ -49,6 +54,9 @@ def read_rows(
                 line_number, f"the row has a delimiter, but the header has none; use --delimiter, or {_HEADER_REMEDY}"
             )
         yield line_number, dict(zip(names, cells, strict=False))
+    if blank_count:
+        # Spreadsheets write such rows for cells that were only formatted, and pandas for rows of missing values.
+        warn(f"skipped {format_count(blank_count, 'row')} with only empty cells; to load such a row, fill in one cell")
 
 
 def header_names(lines: Iterator[Line]) -> list[str]:
@@ -57,6 +65,10 @@ def header_names(lines: Iterator[Line]) -> list[str]:
     cells = re.split(f"[{_DELIMITERS}]", header[: limits.HEADER_ROW_BYTES_MAX])
     names = [name for cell in cells if (name := cell.strip(' "\r\n'))]
     return names if all(re.fullmatch(r"[\w .()-]+", name) for name in names) else []
+
+
+def _is_blank(cells: list[str]) -> bool:
+    return not any(map(str.strip, cells))
 
 
 def _detect_delimiter(line_number: int, header: str) -> str:
@@ -75,8 +87,7 @@ def _parse_rows(
     line_number = first
     try:
         for cells in reader:
-            if any(map(str.strip, cells)):
-                yield line_number, cells
+            yield line_number, cells
             line_number = first + reader.line_num
     except csv.Error as error:
         raise LineError(
@@ -92,7 +103,9 @@ def _column_names(line_number: int, header: list[str]) -> list[str]:
     if names and names[0].startswith("# "):
         raise LineError(line_number, f"the header row is a comment; {_HEADER_REMEDY}")
     for column, name in enumerate(names, 1):
-        if not any(map(str.isalpha, name)) or names.count(name) > 1:
+        # pandas and R write their index as a first column without a name.
+        is_name = any(map(str.isalpha, name)) or (column, name) == (1, "")
+        if not is_name or names.count(name) > 1:
             raise LineError(
                 line_number, f"{name[:40]!r} is not a valid name for column {column}; rename it, or {_HEADER_REMEDY}"
             )
