@@ -171,10 +171,11 @@ def test_reading_starts_and_stops_at_a_position(chronik_cluster, topic):
 
 
 def test_unambiguous_times_are_parsed_and_others_are_rejected():
+    assert times.parse_timestamp("20260301T143000Z") == times.parse_timestamp("2026/03/01 14:30Z") == 1_772_375_400_000
     for text in ("2026-03-01T14:30:00Z", "2026-03-01 9:00:00.0-0530", "1772375400", "1772375400000", "@1772375400000"):
         assert times.parse_timestamp(text) == 1_772_375_400_000
     noon = datetime.combine(date.today() - timedelta(1), time(12))
     assert times.parse_timestamp("Yesterday 12:00") == noon.timestamp() * 1000
-    for text in ("01/03/2026", "2026-02-30", "20260301", "46082", "3 months ago", "1960-01-01", ""):
+    for text in ("01/03/2026", "2026-02-30", "20260301", "46082", "3 months ago", "1M", "1960-01-01", ""):
         with pytest.raises(ValueError, match="cannot parse"):
             times.parse_timestamp(text)

@@ -33,13 +33,18 @@ def parse_position(text: str) -> Position:
 def parse_timestamp(text: str) -> int:
     """Parses a time and returns it in milliseconds since the Unix epoch. A time without a zone is local time."""
     with contextlib.suppress(ValueError, OverflowError):
-        seconds = _parse_epoch_seconds(text.strip().lower())
+        seconds = _parse_epoch_seconds(text.strip())
         if seconds is not None and seconds >= 0:
             return round(seconds * 1000)
     raise ValueError(f"cannot parse {text[:40]!r} as a time after 1970; use {_EXAMPLES}")
 
 
 def _parse_epoch_seconds(text: str) -> float | None:
+    # Other tools use `M` for months, which have no fixed length.
+    if re.fullmatch(r"[\d.]+ ?M( ago)?", text):
+        return None
+    text = re.sub(r"^(\d{4})/(\d\d)/(\d\d)", r"\1-\2-\3", text.lower())
+    text = re.sub(r"^(\d{4})(\d\d)(\d\d)t(\d\d)(\d\d)(\d\d)", r"\1-\2-\3t\4:\5:\6", text)
     if text == "now":
         return time.time()
     # Epoch times are distinguished by their length: 10 digits are seconds, and 13 digits are milliseconds.
