@@ -196,6 +196,9 @@ def test_another_directory_supplies_a_corrupt_record(prepare):
 @pytest.mark.covers("RecoveryError::UnacceptedLoss")
 def test_only_the_named_records_are_lost_with_consent(site, disk):
     corrupt_bytes(disk, RECORDS[10])
+    # Timing decides whether the corrupt entry has a snapshot, from which the log would keep its end instead.
+    for snapshot in disk.glob("*/snapshot-*00012.bin"):
+        snapshot.unlink()
     error = site.run("restore", disk, code=1)
     site.expect_loss(error, TOPIC, "loses offsets 10 to 11", kept=RECORDS[:10])
     finish(site, follow(site, error, "pass --accept-loss to continue without them", sources=[disk]))
