@@ -10,6 +10,7 @@ from functools import partial
 
 from chronik import ChronikError, FalsePassError
 from chronik.testing import Connection, wait_for
+from tests.clients.builds import ACTOR_RECIPES
 from tests.support.servers import NODES
 
 from ..reassignments import read_replica
@@ -178,8 +179,9 @@ class Injector:
             return
         self._floods += 1
         generator = random.Random(step.seed)
-        library = generator.choice(sorted(self._workload.programs))
-        program = self._workload.programs[library]
+        library = generator.choice(sorted(self._workload.programs.keys() & ACTOR_RECIPES.keys()))
+        # In the process of the checked clients, the flood would starve them of Python's GIL or event loop.
+        program = self._workload.start_program(f"the flood {self._floods}", library)
         bootstrap = ",".join(self._target.addresses.values())
 
         def count(event: Event) -> None:

@@ -44,13 +44,13 @@ class Journal:
 
 
 class Program:
-    """The process of one library, which runs all of that library's actors."""
+    """A process that runs actors of one library. All such processes share the library's log."""
 
     def __init__(self, library: str, folder: Path, journal: Journal) -> None:
         self._library, self._journal = library, journal
         self._lock = threading.Lock()
         command = [*ACTOR_RECIPES[library].build(), "actors"]
-        with (folder / f"{library}.log").open("w") as log:
+        with (folder / f"{library}.log").open("a") as log:
             self._process = subprocess.Popen(
                 command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, text=True, bufsize=1
             )

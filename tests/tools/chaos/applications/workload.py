@@ -71,7 +71,7 @@ class Workload:
 
     def start(self) -> None:
         for library in sorted({client.library for client in self.plan.clients} - {OWN}):
-            self.programs[library] = self._stack.enter_context(closing(Program(library, self._folder, self.journal)))
+            self.start_program(library, library)
         for topic in PARTITION_COUNTS:
             self.create_topic(topic)
         self.write_markers()
@@ -91,6 +91,10 @@ class Workload:
 
         self._threads.append(thread := threading.Thread(target=run, daemon=True))
         thread.start()
+
+    def start_program(self, name: str, library: str) -> Program:
+        self.programs[name] = self._stack.enter_context(closing(Program(library, self._folder, self.journal)))
+        return self.programs[name]
 
     def stop(self) -> None:
         """Stops sending commands. The programs keep running, and report the results that are still pending."""
