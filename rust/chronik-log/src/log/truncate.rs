@@ -6,7 +6,8 @@
 //! 4. The last remaining segment is truncated.
 //!
 //! A crash at any point leaves a valid log, either shorter or unchanged. Truncation is rare (after a leader
-//! change or a failed append), so with fsync each step simply blocks until it is durable.
+//! change or a failed append), so each step simply blocks until it is durable. That holds without fsync too:
+//! a power failure could otherwise bring the removed entries back below a later commit index.
 
 use chronik_mutants::{Mutant, is_injected};
 
@@ -33,7 +34,7 @@ impl PartitionLog {
         if lowered || current.synced_through > last || current.hard.commit > last {
             let mut state = LogState { synced_through: current.synced_through.min(last), ..current };
             state.hard.commit = state.hard.commit.min(last);
-            if self.config.fsync { self.write_state_durably(state)? } else { self.write_state(state)? }
+            self.write_state_durably(state)?;
         }
         self.segments.truncate_from(index, end_offset, &mut self.dir, &self.config)?;
         if !is_injected(Mutant::CacheNotTruncated) {
@@ -49,8 +50,38 @@ impl PartitionLog {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use super::super::tests::{build_entries, filled_log, open};
-    use crate::{Index, LogError, MemDisk};
+    use crate::{
+        Disk, HardState, Index, LogConfig, LogError, MemDisk, PartitionLog, STATE_FILE, Term, UnsyncedPolicy,
+    };
+
+    #[test]
+    fn truncated_entries_do_not_return_as_committed_after_a_power_failure_without_fsync() {
+        let config = Arc::new(LogConfig { segment_bytes: 1 << 10, fsync: false, ..LogConfig::default() });
+        for first in 45..=60 {
+            let disk = MemDisk::new();
+            let mut log = filled_log(&disk, 1);
+            log.append(&build_entries(2..=60, 1)).unwrap();
+            log.sync_now().unwrap();
+            let dir = log.dir_name().to_owned();
+            drop(log);
+            let open = || PartitionLog::open(Arc::new(disk.clone()), &dir, Arc::clone(&config)).unwrap();
+            let mut log = open();
+            log.append(&build_entries(first..=60, 2)).unwrap();
+            log.set_hard_state(HardState { term: Term(2), vote: 0, commit: Index(60) }, true).unwrap();
+            // The kernel may write any file back first.
+            disk.open(&dir, STATE_FILE).unwrap().sync().unwrap();
+            drop(log);
+            disk.crash(UnsyncedPolicy::Drop);
+            let log = open();
+            assert!(
+                log.last_index() < Index(first) || log.term(Index(first)).unwrap() == Term(2),
+                "entry {first}"
+            );
+        }
+    }
 
     #[test]
     fn append_without_free_file_descriptor_changes_nothing_and_is_retriable() {

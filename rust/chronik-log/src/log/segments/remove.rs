@@ -45,7 +45,7 @@ impl Segments {
     ) -> Result<(), LogError> {
         self.truncations += 1;
         self.unsynced = None;
-        self.remove_segments_from(index, dir, config)?;
+        self.remove_segments_from(index, dir)?;
         if let Some(ordinal) = self.segments.len().checked_sub(1)
             && self.segments.get(ordinal).is_some_and(|segment| segment.next_index > index)
         {
@@ -56,12 +56,7 @@ impl Segments {
         Ok(())
     }
 
-    fn remove_segments_from(
-        &mut self,
-        index: Index,
-        dir: &mut LogDir,
-        config: &LogConfig,
-    ) -> Result<(), LogError> {
+    fn remove_segments_from(&mut self, index: Index, dir: &mut LogDir) -> Result<(), LogError> {
         let mut removed_any = false;
         while let Some(segment) = self.segments.last().filter(|segment| segment.first_index >= index) {
             remove_files(self.generation, segment.first_index, dir)?;
@@ -69,7 +64,7 @@ impl Segments {
             self.active = false;
             removed_any = true;
         }
-        if removed_any && config.fsync {
+        if removed_any {
             dir.sync()?;
         }
         Ok(())
@@ -97,8 +92,7 @@ impl Segments {
             self.segments[ordinal].record_entry(&header, config.index_interval_bytes);
             position += header.stored_bytes();
         }
-        let truncated =
-            file.truncate(position).and_then(|()| if config.fsync { file.sync() } else { Ok(()) });
+        let truncated = file.truncate(position).and_then(|()| file.sync());
         // The in-memory index is already truncated, so the log cannot continue even if the disk was only
         // full.
         truncated.inspect_err(|_| dir.poison())?;
