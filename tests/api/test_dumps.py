@@ -266,6 +266,12 @@ def test_a_file_is_encoded_with_a_schema(load, schema, text):
     assert {name: value for name, value in record.decode().items() if value} == TYPED
 
 
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
+def test_a_schema_file_may_have_a_byte_order_mark(load, tmp_path, encoding):
+    (tmp_path / "order.proto").write_text(PROTOBUF, encoding=encoding)
+    assert load('{"id": 7}', schema=tmp_path / "order.proto")[0].decode()["id"] == 7
+
+
 def test_a_dump_is_encoded_again_with_the_ids_of_this_cluster(load):
     schema = {"type": "long", "logicalType": "timestamp-millis"}
     position = {"topic": "t", "partition": 0, "offset": 0, "timestamp": AT, "served_by": 1}

@@ -9,6 +9,7 @@ import json
 import pytest
 
 from chronik._formats import limits
+from chronik._formats.records import InputOptions, RecordReader
 from tests.support.cli import run, run_json
 
 pytestmark = pytest.mark.chronik(nodes=1)
@@ -20,9 +21,12 @@ ENCODERS = {
     "plain": lambda text: text.encode(),
     "utf-8-bom": lambda text: text.encode("utf-8-sig"),
     "utf-16-crlf": lambda text: text.replace("\n", "\r\n").encode("utf-16"),
-    "utf-16-no-bom": lambda text: text.encode("utf-16-be"),
+    "utf-16-be": lambda text: f"\ufeff{text}".encode("utf-16-be"),
     "utf-32": lambda text: text.encode("utf-32"),
     "cr": lambda text: text.replace("\n", "\r").encode(),
+    # Python's csv module writes this on Windows if the file was opened without newline="".
+    "cr-crlf": lambda text: text.replace("\n", "\r\r\n").encode(),
+    "ctrl-z": lambda text: f"{text}\x1a".encode(),
     "empty-lines": lambda text: f"\n{text}".replace("\n", "\n \n").encode(),
     "no-last-end": lambda text: text.rstrip().encode(),
 }
@@ -48,6 +52,8 @@ def test_encodings_and_line_endings_load_when_read_one_byte_at_a_time(chronik_cl
         ("", CSV.replace(',"', ', "').replace("id,", "id, ").encode()),
         ("--key-field ID", CSV.encode()),
         ("--encoding windows-1252", CSV.encode("cp1252")),
+        ("--encoding windows-1252", CSV.encode("utf-8-sig")),
+        ("--encoding utf-16-be", CSV.encode("utf-16-be")),
         ("--skip-lines 1", f"Orders of May\n{CSV}".encode()),
         ("--columns id,city", CSV.partition("\n")[2].encode()),
     ],
@@ -60,6 +66,12 @@ def test_csv_dialects_of_spreadsheets_are_loaded(chronik_cluster, options, conte
     ("name", "options", "content", "message"),
     [
         ("a.csv", "", CSV.encode("cp1252"), "line 2: the line is not valid UTF-8; use --encoding"),
+        (
+            "a.csv",
+            "",
+            CSV.encode("utf-16-le"),
+            "line 1: the line has a NUL character, as UTF-16 and binary data do; use",
+        ),
         ("a.csv", "", f"Orders\n{CSV}".encode(), "line 2: the row has 2 fields, but the header has 1"),
         ("a.csv", "", b"1,x\n2,y\n", "line 1: '1' is not a valid name for column 1"),
         ("a.csv", "", b'a,b\n1,"x\ny"\n2,"open\n3,z\n', "line 4: invalid CSV"),
@@ -72,6 +84,7 @@ def test_csv_dialects_of_spreadsheets_are_loaded(chronik_cluster, options, conte
         ("a.txt", "--format records", b'{"key": "k"}', 'line 1: expected an object with a "value"'),
         ("a.txt", "--format records", b'{"value_base64": "?"}', 'line 1: "value_base64" is not valid Base64'),
         ("a.txt", "", b"a\n" + b"x" * 999, "line 2: the line exceeds"),
+        ("a.txt", "", b"a\n" + b"x\r" * 999, "line 2: the line exceeds"),
         ("a.csv", "--key-field id", b"id,price\n,EUR\n1,2\n", "line 2: the key 'id' is empty"),
         ("a.gz", "", gzip.compress(b"a", mtime=0), "line 1: the input is compressed"),
     ],
@@ -90,6 +103,7 @@ def test_malformed_file_is_rejected_before_anything_is_written(
     ("name", "content", "rows", "warning"),
     [
         ("a.TSV", "last, first\tsum, EUR\nDoe, J\t1,5\n", [{"last, first": "Doe, J", "sum, EUR": "1,5"}], ""),
+        ("mac.csv", 'a,b\r1,"x\ny"\r', [{"a": "1", "b": "x\ny"}], ""),
         ("pandas.csv", ",id\n0,7\n", [{"": "0", "id": "7"}], ""),
         ("r.csv", '"","id"\n"1",7\n', [{"": "1", "id": "7"}], ""),
         ("one-column.csv", 'id\n7\n""\n\n8\n', [{"id": "7"}, {"id": ""}, {"id": "8"}], ""),
@@ -97,10 +111,28 @@ def test_malformed_file_is_rejected_before_anything_is_written(
     ],
 )
 def test_no_cell_is_misread_and_no_row_is_dropped_silently(chronik_cluster, tmp_path, name, content, rows, warning):
-    (tmp_path / name).write_text(content)
+    (tmp_path / name).write_text(content, newline="")
     errors = run(chronik_cluster, "produce t", tmp_path / name).errors
     assert [record.json() for record in chronik_cluster.records("t")] == rows
     assert warning in errors if warning else "skipped" not in errors
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16"])
+@pytest.mark.parametrize(
+    ("options", "text"),
+    [
+        (InputOptions(), "a\n"),
+        (InputOptions(), '{"a": 1}\r\n'),
+        (InputOptions(format="csv"), "a;b\r\n1;2\r\n"),
+        (InputOptions(columns=["a", "b"]), "1;2\n"),
+    ],
+)
+def test_a_record_from_a_pipe_does_not_wait_for_more_input(options, text, encoding):
+    def pipe():
+        yield text.encode(encoding)
+        pytest.fail("the reader waits for more input")
+
+    assert next(iter(RecordReader(pipe(), "-", options, pytest.fail))).value
 
 
 def test_key_timestamp_and_headers_come_from_fields_and_options(chronik_cluster):

@@ -33,7 +33,7 @@ _FORMATS_BY_OPTION = {
 }
 # Without a format, each of these options selects the first one to which it applies.
 _SELECTING_OPTIONS = ("key_separator", "keep_empty", "delimiter", "columns", "keep_partitions")
-_ENCODING_REMEDY = "use --encoding, such as windows-1252, or --format raw for binary data"
+_ENCODING_REMEDY = "use --encoding, such as windows-1252 or utf-16-le, or --format raw for binary data"
 _JSON_REMEDY = "correct it, or use --format lines to write each line as it is"
 _VERBOSE_OUTPUT = re.compile(r"partition \d+  offset \d+  .*  node \d+")
 _HEADER_ROW = re.compile(r'"?[^\W\d][\w ]*"?([,;\t]"?[^\W\d][\w ]*"?)+\s*')

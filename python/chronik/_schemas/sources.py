@@ -1,5 +1,6 @@
 """Reads the source of a schema, and detects its format."""
 
+import io
 import json
 import os
 import re
@@ -7,6 +8,7 @@ import reprlib
 from pathlib import Path
 from typing import Any, Final
 
+from .._common.encodings import encoding_of
 from ..errors import InvalidValueError, SystemRefusedError
 from ..schema import Schema, SchemaLike
 
@@ -29,7 +31,8 @@ def read_definition(source: object, format: str | None) -> dict[str, Any]:
     """Returns the ``schema`` and ``schemaType`` of text, a JSON value or a file."""
     try:
         if isinstance(source, os.PathLike):
-            text = Path(source).read_text(encoding="utf-8-sig")
+            data = Path(source).read_bytes()
+            text = io.TextIOWrapper(io.BytesIO(data), encoding_of(data)).read()
             format = format or _FORMATS_BY_SUFFIX.get(Path(source).suffix)
         else:
             text = source if isinstance(source, str) else json.dumps(source)
