@@ -65,7 +65,8 @@ demo: check-tools $(DEMO)/.ready crates ## build without optimization, read from
 
 $(DEMO)/.ready: tests/requirements.txt Makefile
 	@$(PYTHON) -m venv $(DEMO)
-	@$(DEMO)/bin/python -m pip install --quiet --no-compile --constraint $< maturin pytest kafka-python crc32c || $(PIP_FAILED)
+	@$(DEMO)/bin/python -m pip install --quiet --no-compile --constraint $< maturin pytest kafka-python crc32c python-dotenv \
+	  || $(PIP_FAILED)
 	@touch $@
 
 # With STRICT_SKIPS=1, as in CI, a check fails instead of being skipped when a program that it needs is missing.

@@ -51,7 +51,7 @@ install_build_tools() { # Rust target
   [ "$(uname -sm)" = "Linux x86_64" ] || missing "x86-64 Linux; this machine is $(uname -sm), so run the tests natively"
   rustup --quiet target add "$1" || missing "Rust's standard library for $1; install rustup from https://rustup.rs"
   if [ ! -e "$HOST_VENV/bin/pip" ]; then "${PYTHON:-python3}" -m venv "$HOST_VENV"; fi
-  pip install --quiet --constraint tests/requirements.txt maturin mypy pytest confluent-kafka
+  pip install --quiet --constraint tests/requirements.txt maturin mypy pytest confluent-kafka python-dotenv
 }
 
 # Installs wheels for the other platform's interpreter, unless the folder already has the same selection.

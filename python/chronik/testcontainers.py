@@ -159,9 +159,8 @@ class KafkaContainer:
         Raises:
             InvalidValueError: The file is not text.
         """
-        environment = os.environ if interpolate else None
         try:
-            variables, invalid_lines = env_files.parse(Path(env_file).read_bytes(), environment)
+            variables, invalid_lines = env_files.parse(Path(env_file).read_bytes(), interpolate=interpolate)
         except LineError as error:
             raise InvalidValueError(f"cannot read {env_file}: {error}") from None
         if invalid_lines:

@@ -2,6 +2,8 @@
 
 import gc
 import socket
+import subprocess
+import sys
 import weakref
 
 import pytest
@@ -73,10 +75,15 @@ def test_references_in_an_env_file_are_not_expanded_by_default(tmp_path):
 
 
 def test_invalid_lines_of_an_env_file_cause_a_warning_without_their_text(tmp_path):
-    (tmp_path / ".env").write_text('A: secret\nB="x\ny"\nC\nD="secret\nE=5')
-    with pytest.warns(chronik.ChronikWarning, match="ignoring lines 1, 4, 5 of") as caught:
+    (tmp_path / ".env").write_text('A: secret\nB="x\ny"\n\n# note\n\nC\nD="secret\nE=5')
+    with pytest.warns(chronik.ChronikWarning, match="ignoring lines 1, 7, 8 of") as caught:
         assert KafkaContainer().with_env_file(tmp_path / ".env").env["E"] == "5"
     assert "secret" not in str(caught[0].message)
+
+
+def test_python_dotenv_is_imported_only_for_an_env_file():
+    program = "import sys, chronik.testcontainers as t; t.KafkaContainer(); sys.exit('dotenv' in sys.modules)"
+    subprocess.run([sys.executable, "-c", program], check=True)
 
 
 def test_a_compose_section_creates_its_topics_and_gives_one_warning():
