@@ -73,7 +73,12 @@ def test_csv_dialects_of_spreadsheets_are_loaded(chronik_cluster, options, conte
             "line 1: the line has a NUL character, as UTF-16 and binary data do; use",
         ),
         ("a.csv", "", f"Orders\n{CSV}".encode(), "line 2: the row has 2 fields, but the header has 1"),
-        ("a.csv", "", b"1,x\n2,y\n", "line 1: '1' is not a valid name for column 1"),
+        ("a.csv", "", b"1,x\n2,y\n", "line 1: '1' in column 1 looks like data instead of a name"),
+        ("a.csv", "", b"alice,30\nbob,25\n", "line 1: '30' in column 2 looks like data instead of a name"),
+        ("a.csv", "", b"2001,x\n2002,y\n", "line 1: '2001' in column 1 looks like data instead of a name"),
+        ("a.csv", "", b"a,,b\n1,2,3\n", "line 1: '' is not a valid name for column 2"),
+        ("a.csv", "", b"last, first;sum, EUR\nDoe, J;1,5\n", "line 1: the delimiter could be ',' or ';'; use --delim"),
+        ("a.csv", "--columns a,b", b"x;1,5\n", "line 1: the delimiter could be ',' or ';'"),
         ("a.csv", "", b'a,b\n1,"x\ny"\n2,"open\n3,z\n', "line 4: invalid CSV"),
         ("a.csv", "", (CSV + CSV).encode(), "line 4: the header row is repeated"),
         ("a.csv", "--timestamp-field at", b"at\n01/02/2026\n", "line 2: cannot parse '01/02/2026' as a time"),
@@ -107,14 +112,20 @@ def test_malformed_file_is_rejected_before_anything_is_written(
         ("pandas.csv", ",id\n0,7\n", [{"": "0", "id": "7"}], ""),
         ("r.csv", '"","id"\n"1",7\n', [{"": "1", "id": "7"}], ""),
         ("one-column.csv", 'id\n7\n""\n\n8\n', [{"id": "7"}, {"id": ""}, {"id": "8"}], ""),
-        ("padded.csv", "a;b\n;\n1;2\n\n;\n", [{"a": "1", "b": "2"}], "skipped 2 rows with only empty cells"),
+        ("unnamed.csv", ",0,1\n0,a,b\n", [{"": "0", "0": "a", "1": "b"}], ""),
+        ("years.csv", "country,1990,2000-01\nDE,79,82\n", [{"country": "DE", "1990": "79", "2000-01": "82"}], ""),
+        ("symbols.csv", "#,%\n1,5\n", [{"#": "1", "%": "5"}], ""),
+        ("commas.csv", "a, b;c, d\nx;7\n", [{"a, b": "x", "c, d": "7"}], ""),
+        ("apostrophes.csv", "a;b\n1;['x','y','z']\n", [{"a": "1", "b": "['x','y','z']"}], ""),
+        ("padded.csv", "a;b\n1;2\n\n;\n;\n", [{"a": "1", "b": "2"}], "skipped 2 rows with only empty cells"),
+        ("missing.csv", "a,b\n,\n,\n1,2\n", [{"a": "", "b": ""}] * 2 + [{"a": "1", "b": "2"}], "line 2 has only empty"),
     ],
 )
 def test_no_cell_is_misread_and_no_row_is_dropped_silently(chronik_cluster, tmp_path, name, content, rows, warning):
     (tmp_path / name).write_text(content, newline="")
     errors = run(chronik_cluster, "produce t", tmp_path / name).errors
     assert [record.json() for record in chronik_cluster.records("t")] == rows
-    assert warning in errors if warning else "skipped" not in errors
+    assert warning in errors if warning else "empty cells" not in errors
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-16"])

@@ -121,7 +121,8 @@ class RecordReader:
         options, lines = self._options, itertools.chain([first], others)
         if format == "csv":
             declared = "\t" if self._path.lower().endswith(".tsv") else None
-            return read_rows(lines, options.delimiter or declared, options.columns, self._warn)
+            delimiter, allows_empty = options.delimiter or declared, not (options.key_field or options.timestamp_field)
+            return read_rows(lines, delimiter, options.columns, self._warn, allows_empty=allows_empty)
         if format == "console-consumer":
             kept = (line for line in lines if options.keep_empty or line[1].strip("\r\n"))
             return read_console_output(kept, options.key_separator or "\t", options.columns, self._warn)
