@@ -4,6 +4,7 @@ import itertools
 import json
 import warnings
 from datetime import UTC, datetime
+from decimal import Decimal
 
 import pytest
 
@@ -264,6 +265,60 @@ def test_a_file_is_encoded_with_a_schema(load, schema, text):
     (record,) = load(text, key_field="id", schema=schema, key_schema='"string"')
     assert record.decode(key=True) == "7"
     assert {name: value for name, value in record.decode().items() if value} == TYPED
+
+
+def avro_record(**fields):
+    return AVRO | {"fields": [{"name": name, "type": type} for name, type in fields.items()]}
+
+
+@pytest.mark.parametrize("schema", [AVRO, JSON_SCHEMA, PROTOBUF], ids=["avro", "json", "protobuf"])
+def test_a_header_may_differ_in_case_from_the_schema(load, schema):
+    (record,) = load("ID,zip,Paid,NOTE\n7,10115,TRUE,x", "a.csv", schema=schema)
+    assert record.decode() == TYPED | {"note": "x"}
+
+
+def test_a_column_that_matches_two_fields_is_rejected(load):
+    schema = avro_record(id="long", ID="long")
+    assert load("ID,id\n1,2", "a.csv", schema=schema)[0].decode() == {"ID": 1, "id": 2}
+    with pytest.raises(chronik.InvalidValueError, match="column 'Id', which could be the field 'id' or 'ID'"):
+        load("Id\n1", "a.csv", schema=schema)
+
+
+def test_the_index_column_of_pandas_is_named_as_the_cause(load):
+    with pytest.raises(chronik.InvalidValueError, match=r"a column without a name; .* index=False"):
+        load(",id\n0,7", "a.csv", schema=avro_record(id="long"))
+
+
+MILLIS = {"type": "long", "logicalType": "timestamp-millis"}
+DECIMAL = {"type": "bytes", "logicalType": "decimal", "precision": 30, "scale": 2}
+PROTOBUF_TIME = 'import "google/protobuf/timestamp.proto"; message M { google.protobuf.Timestamp x = 1; }'
+NOON = datetime(2026, 3, 1, 12, tzinfo=UTC)
+
+
+@pytest.mark.parametrize(
+    ("schema", "cells", "values"),
+    [
+        (avro_record(x="double"), ["1,234", "-12,5", "1,5E+03"], [1.234, -12.5, 1500.0]),
+        (avro_record(x="double"), ["1.234"], [1.234]),
+        (avro_record(x=DECIMAL), ["12345678901234567890,50"], [Decimal("12345678901234567890.50")]),
+        (avro_record(x=["string", "double"]), ["12,5"], ["12,5"]),
+        (avro_record(x=["null", "long"]), ["7.0", "8,0"], [7, 8]),
+        ({"type": "object", "properties": {"x": {"type": "number"}}}, ["12,5"], [12.5]),
+        ('syntax = "proto3"; message M { double x = 1; }', ["12,5"], [12.5]),
+        ('syntax = "proto3"; message M { string x = 1; } message N { double x = 1; }', ["12,5"], ["12,5"]),
+        (avro_record(x=MILLIS), ["2026-03-01T13:00:00+0100", "2026-03-01 13:00:00+01"], [NOON, NOON]),
+        (f'syntax = "proto3"; {PROTOBUF_TIME}', ["2026-03-01T13:00:00+0100"], [NOON]),
+    ],
+)
+def test_numbers_and_times_load_as_spreadsheets_and_pandas_write_them(load, schema, cells, values):
+    records = load("\n".join(["x", *cells]), "a.tsv", schema=schema)
+    assert [record.decode()["x"] for record in records] == values
+
+
+@pytest.mark.parametrize("cells", ["1,234\n2", "1,234\n2.5", "1.234\n2,5"])
+def test_a_separator_that_could_be_one_of_thousands_is_rejected(load, cells):
+    with pytest.raises(chronik.InvalidValueError, match=r"line 2: .*ambiguous number '1.234' in the column 'x'"):
+        load(f"x\n{cells}", "a.tsv", schema=avro_record(x="double"))
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
