@@ -11,5 +11,5 @@
 - ``env_file``: a file of environment variables;
 - ``times``: parses human-readable timestamps and log positions.
 
-This package may import ``_kafka`` and ``chronik.errors``. It opens no files and does not print.
+This package may import ``_common``, ``_kafka`` and ``chronik.errors``. It opens no files and does not print.
 """
