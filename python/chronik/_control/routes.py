@@ -52,6 +52,13 @@ class Route(NamedTuple):
         return {parameter.name: parameter for parameter in parameters}
 
 
+def _fault_routes(owner: type) -> list[Route]:
+    """Returns a route for each public method that returns a ``Fault``, so that a fault needs no row."""
+    methods = [(name, method) for name, method in inspect.getmembers(owner, inspect.isfunction) if name[0] != "_"]
+    results = {name: method.__annotations__["return"] for name, method in methods}
+    return [Route(owner, name, HANDLE) for name, result in results.items() if result in (Fault, Interception)]
+
+
 ROUTES: Final = {
     "Addresses and nodes": (
         Route(Cluster, "bootstrap_servers", "text"),
@@ -91,18 +98,9 @@ ROUTES: Final = {
         Route(Cluster, "rebalance"),
         Route(Cluster, "evict"),
     ),
-    "Client faults": (
-        Route(Cluster, "intercept", HANDLE),
-        Route(Cluster, "unreachable", HANDLE),
+    "Faults": (
+        *_fault_routes(Cluster),
         Route(Cluster, "disconnect", "number"),
-        Route(Cluster, "set_quota", HANDLE),
-    ),
-    "Cluster faults": (
-        Route(Cluster, "cut", HANDLE),
-        Route(Cluster, "isolate", HANDLE),
-        Route(Cluster, "delay", HANDLE),
-        Route(Cluster, "drop", HANDLE),
-        Route(Cluster, "limit_bandwidth", HANDLE),
         Route(Cluster, "recover"),
         Route(Cluster, "power_cut"),
         Route(Cluster, "heal"),
@@ -121,7 +119,6 @@ ROUTES: Final = {
         Route(Cluster, "set_password"),
         Route(Cluster, "add_acls"),
         Route(Cluster, "remove_acls"),
-        Route(Cluster, "use_certificate", HANDLE),
     ),
     "Diagnostics": (
         Route(Cluster, "stats", "counters by name"),
@@ -130,15 +127,9 @@ ROUTES: Final = {
         Route(Cluster, "timeline_html", "text", timeline.render),
     ),
     "A node": (
-        Route(Node, "stop", HANDLE),
-        Route(Node, "kill", HANDLE),
-        Route(Node, "crash", HANDLE),
+        *_fault_routes(Node),
         Route(Node, "restart"),
-        Route(Node, "freeze", HANDLE),
         Route(Node, "thaw"),
-        Route(Node, "slow_disk", HANDLE),
-        Route(Node, "stall_disk", HANDLE),
-        Route(Node, "wipe", HANDLE),
         Route(Node, "readmit"),
         Route(Node, "is_running", "boolean"),
         Route(Node, "has_vote", "boolean"),
