@@ -16,7 +16,8 @@ from ._cluster.applications import Applications
 from ._cluster.base import runtime_of
 from ._cluster.client_faults import ClientFaults
 from ._cluster.control import Control
-from ._cluster.fault_table import Entry, Kind, Part
+from ._cluster.fault_table import Entry, Part
+from ._cluster.faults import Kind
 from ._cluster.initial_topics import PARTITIONS_MAX
 from ._cluster.internal_client import WAIT_RESPONSE_SECONDS
 from ._cluster.links import LinkFaults
@@ -481,9 +482,9 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
         """
         self._warn_of_running_consumers("reset()")
         with self._runtime.inject_fault("reset", prepares=True) as engine:
-            faults.end(self._runtime, lambda _, part: part.kind in (Kind.DISK, Kind.BANDWIDTH))
+            faults.end(self._runtime, lambda _, part: part.kind.value.on_reset == "end")
             engine.reset()
-        faults.forget(self._runtime, set(Kind) - {Kind.CUT, Kind.DELAY, Kind.LOSS})
+        faults.forget(self._runtime, [kind for kind in Kind if kind.value.on_reset != "keep"])
         self._rewind_scopes()
         self._writers, self._open_transactions = {}, {}
         self._users = dict(self._runtime.options.users)
@@ -505,7 +506,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
         runtime = self._runtime
         stopped = [node.id for node in self.nodes if not node.is_running]
         # A snapshot or another process may have stopped a node, which then has no fault in the table.
-        runtime.faults.add(Entry("stop of nodes", {Part(Kind.STOP, (id,)): True for id in stopped}))
+        runtime.faults.add(Entry("stop of nodes", {Part(Kind.STOP, (id,)): True for id in stopped}, has_span=False))
         # Not only the links in the table, because a process that shares the cluster may have injected faults.
         runtime.running_engine().recover()
         faults.end(runtime, lambda *_: True)
@@ -523,7 +524,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
             cluster.heal()
         """
         nodes, engine = self.nodes, self._runtime.running_engine()
-        faults.end(self._runtime, lambda _, part: Kind.DISK <= part.kind <= Kind.CUT)
+        faults.end(self._runtime, lambda _, part: part.kind.value.affects in ("disk", "link"))
         # A process that shares the cluster, or a snapshot, may have caused what this process has no record of.
         engine.recover()
         for node in nodes:

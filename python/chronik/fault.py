@@ -4,7 +4,6 @@ from types import TracebackType
 from typing import Self
 
 from ._cluster import faults
-from ._cluster.fault_table import Kind
 lazy from ._cluster.fault_table import Entry
 lazy from ._cluster.runtime import Runtime
 
@@ -79,9 +78,9 @@ def note_faults(fault: Fault, error: BaseException | None) -> None:
 def has_effect(fault: Fault) -> bool:
     """Whether a fault is active, and newer faults have not replaced all of its values."""
     entry = fault._entry  # noqa: SLF001
-    return fault.is_active and (entry.span is not None or not entry.has_span or entry.last_kind == Kind.INTERCEPTION)
+    return fault.is_active and (entry.span is not None or not entry.has_span or entry.is_interception)
 
 
-def ending_order(fault: Fault) -> int:
+def ending_stage(fault: Fault) -> int:
     """Returns the key by which faults are sorted to end them together."""
-    return fault._entry.last_kind  # noqa: SLF001
+    return max((part.kind.value.stage for part in list(fault._entry.settings)), default=0)  # noqa: SLF001

@@ -7,7 +7,8 @@ from types import TracebackType
 from typing import NamedTuple
 
 from ._cluster import lifetime, options
-from ._cluster.fault_table import Entry, Kind, Part
+from ._cluster.fault_table import Entry, Part
+from ._cluster.faults import Kind
 from ._common.durations import Duration
 from ._common.suggestions import did_you_mean
 from ._waiting.blocking import Condition, wait_for

@@ -4,7 +4,8 @@ from typing import Any, NamedTuple, get_args
 
 from ._cluster import faults, options
 from ._cluster.base import RuntimeHandle
-from ._cluster.fault_table import Entry, Kind, Part
+from ._cluster.fault_table import Entry, Part
+from ._cluster.faults import Kind
 from ._cluster.option_types import ClientCertificate, ClientLibrary, SaslMechanism, Unsynced
 from ._cluster.runtime import Runtime, require_schema_registry
 from ._common.durations import Duration, duration
@@ -318,9 +319,7 @@ class Node(RuntimeHandle):
         """
         checked = duration("seconds", seconds, SYNC_DELAY_SECONDS_MIN, SYNC_DELAY_SECONDS_MAX)
         description = f"slow disk of node {self._id}, {checked:.10g} s per sync"
-        return Fault(
-            self._runtime, faults.inject(self._runtime, description, Kind.DISK, {(self._id,): round(checked * 1e6)})
-        )
+        return self._inject(description, Kind.DISK, round(checked * 1e6))
 
     def stall_disk(self) -> Fault:
         """Keeps all syncs of the node's disk from returning. The fault outlasts a restart of the node.
@@ -337,8 +336,7 @@ class Node(RuntimeHandle):
             with cluster.leader("orders").stall_disk():
                 cluster.produce("orders", "acknowledged by the next leader")
         """
-        description = f"stalled disk of node {self._id}"
-        return Fault(self._runtime, faults.inject(self._runtime, description, Kind.DISK, {(self._id,): "stalled"}))
+        return self._inject(f"stalled disk of node {self._id}", Kind.DISK, "stalled")
 
     def stats(self) -> dict[str, int]:
         """Reads the node's counters, which a restart does not reset. These are the most useful in tests:
@@ -375,9 +373,12 @@ class Node(RuntimeHandle):
         lines = self._runtime.latest_engine().node_logs(self._id)
         return [LogLine(line.at_ms, line.level, line.target, line.text) for line in lines]
 
+    def _inject(self, description: str, kind: Kind, setting: object) -> Fault:
+        return Fault(self._runtime, faults.inject(self._runtime, description, kind, {(self._id,): setting}))
+
     def _record(self, name: str, *kinds: Kind) -> Fault:
         """Returns the handle of a fault that has just been injected into this node."""
-        entry = Entry(f"{name} of node {self._id}", {Part(kind, (self._id,)): True for kind in kinds})
+        entry = Entry(f"{name} of node {self._id}", {Part(kind, (self._id,)): True for kind in kinds}, has_span=False)
         self._runtime.faults.add(entry)
         return Fault(self._runtime, entry)
 

@@ -19,7 +19,7 @@
 - ``applications``, ``supervisor`` and ``process_members``: processes, their restarts, and their group members;
 - ``internal_client``: the Kafka client that the methods of ``Cluster`` use to reach the brokers;
 - ``records`` and ``async_records``: the base classes for writing and reading records and offsets;
-- ``fault_table`` and ``faults``: the faults that are in effect, and how they begin and end;
+- ``faults`` and ``fault_table``: how each kind of fault begins and ends, and the faults that are in effect;
 - ``scope``: the views of ``Cluster.scope``;
 - ``serialization`` and ``loading``: records from Python values and from files;
 - ``record_waits``: waiting for records;

@@ -8,7 +8,7 @@ from ..errors import FalsePassError, InvalidTypeError, InvalidValueError
 from ..fault import Fault
 from ..node import Node
 from . import options
-from .fault_table import Kind
+from .faults import Kind
 from .listeners import default_protocol
 from .mixin import ClusterBase
 from .summaries import printable

@@ -4,10 +4,9 @@ A fault gives a setting to one or more parts: an isolation, for example, cuts tw
 part has the setting of its newest fault, and is healthy without one. Faults can therefore end in any order.
 """
 
-import enum
 import itertools
 import threading
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Iterable
 from typing import Any, Final, NamedTuple
 
 from .steps import FaultSpan
@@ -19,26 +18,10 @@ _NOTED_FAULTS: Final = "_chronik_faults"
 _table_ids = itertools.count()
 
 
-class Kind(enum.IntEnum):
-    """What a fault affects. Faults end in this order, because ending a later kind may need a working majority."""
-
-    INTERCEPTION = enum.auto()
-    CERTIFICATE = enum.auto()
-    DISK = enum.auto()
-    BANDWIDTH = enum.auto()
-    DELAY = enum.auto()
-    LOSS = enum.auto()
-    CUT = enum.auto()
-    FREEZE = enum.auto()
-    STOP = enum.auto()
-    VOTE = enum.auto()
-    QUOTA = enum.auto()
-
-
 class Part(NamedTuple):
     """One thing that a fault affects. ``key`` identifies it, as the IDs of two nodes identify a link."""
 
-    kind: Kind
+    kind: Any  # a `faults.Kind`
     key: tuple[Any, ...] = ()
 
 
@@ -50,14 +33,16 @@ class Entry:
         settings: The setting of each part that it still affects. ``None`` makes a part healthy despite older faults.
         span: Shows it on the timeline while it has an effect.
         has_span: False for the faults of nodes, because the timeline shows the states of nodes.
-        is_used_up: Returns whether it has ended by itself, as an interception with ``times`` does.
+        is_used_up: For an interception, returns whether it has ended by itself, as one with ``times`` does.
     """
 
-    def __init__(self, text: str, settings: dict[Part, Any], is_used_up: Callable[[], bool] = lambda: False) -> None:
+    def __init__(
+        self, text: str, settings: dict[Part, Any], is_used_up: Callable[[], bool] | None = None, has_span: bool = True
+    ) -> None:
         """Creates a fault that is not in a table yet."""
-        self.text, self.settings, self.is_used_up = text, settings, is_used_up
-        self.last_kind = max((part.kind for part in settings), default=Kind.INTERCEPTION)
-        self.has_span = self.last_kind not in (Kind.FREEZE, Kind.STOP, Kind.VOTE)
+        self.text, self.settings, self.has_span = text, settings, has_span
+        self.is_interception = is_used_up is not None
+        self.is_used_up = is_used_up or (lambda: False)
         self.span: FaultSpan | None = None
 
 
@@ -88,40 +73,32 @@ class FaultTable:
                         other.settings.clear()
                 self._drop_ended()
 
+    def newest_settings(self) -> dict[Part, Any]:
+        """Returns the setting of each part that a fault affects."""
+        with self._lock:
+            return {part: setting for entry in self._entries for part, setting in entry.settings.items()}
+
     def settings(self, parts: Iterable[Part]) -> dict[Part, Any]:
         """Returns the setting that each of the parts must have, which is ``None`` for a healthy one."""
-        newest = self._newest_settings()
+        newest = self.newest_settings()
         return {part: newest.get(part) for part in parts}
 
     def texts(self) -> list[str]:
         """Describes the faults of nodes, and the other faults that have an effect."""
         with self._lock:
             shown = [entry for entry in self._entries if entry.span or not entry.has_span]
-        return [entry.text for entry in shown if entry.last_kind != Kind.INTERCEPTION]
+        return [entry.text for entry in shown if not entry.is_interception]
 
     def all_texts(self) -> list[str]:
         """Like :meth:`texts`, but also describes the active interceptions."""
         with self._lock:
-            entries = [entry for entry in self._entries if entry.last_kind == Kind.INTERCEPTION and entry.settings]
+            entries = [entry for entry in self._entries if entry.is_interception and entry.settings]
         return [*self.texts(), *(f"interception of {entry.text}" for entry in entries if not entry.is_used_up())]
 
     def note_on(self, error: BaseException | None) -> None:
         """Stores the faults in an exception that is about to end some of them. The innermost block decides."""
         if error is not None and (texts := self.all_texts()):
             vars(error).setdefault(_NOTED_FAULTS, {}).setdefault(self.id, texts)
-
-    def blocks(self, kind: Kind, nodes: Collection[int]) -> bool:
-        """Whether faults keep the cluster from restoring a part of this kind.
-
-        Removing a quota needs a majority of the nodes. A readmission may need any node, because partitions differ.
-        """
-        outages = [part for part, setting in self._newest_settings().items() if _is_outage(part.kind, setting)]
-        keys = [set(part.key) for part in outages if set(part.key) <= set(nodes)]
-        if kind != Kind.QUOTA:
-            return kind == Kind.VOTE and bool(keys)
-        wiped = [part.key for part in (*self._newest_settings(), *self.deferred) if part.kind == Kind.VOTE]
-        up = [node for node in nodes if {node} not in keys and (node,) not in wiped]
-        return not any(2 * sum({node, other} not in keys for other in up) > len(nodes) for node in up)
 
     def release(self, selects: Callable[[Entry, Part], bool]) -> list[tuple[Entry, Part, Any]]:
         """Ends the effect of faults on the selected parts, and returns what it has removed."""
@@ -140,7 +117,7 @@ class FaultTable:
     def update_spans(self, begin_span: Callable[[str], FaultSpan]) -> None:
         """Makes the timeline show exactly the faults that have an effect, and drops those that have ended."""
         with self._lock:
-            newest = self._newest_settings()
+            newest = self.newest_settings()
             for entry in self._entries:
                 has_effect = any(value is not None and newest[part] == value for part, value in entry.settings.items())
                 if has_effect and entry.has_span:
@@ -156,10 +133,6 @@ class FaultTable:
                 entry.span.end()
         self._entries = [entry for entry in self._entries if entry.settings]
 
-    def _newest_settings(self) -> dict[Part, Any]:
-        with self._lock:
-            return {part: setting for entry in self._entries for part, setting in entry.settings.items()}
-
 
 def noted_faults(error: BaseException | None) -> dict[int, list[str]]:
     """Returns the faults that were in effect when an exception, or one in its group, was raised, by table id."""
@@ -171,9 +144,3 @@ def noted_faults(error: BaseException | None) -> dict[int, list[str]]:
             for id, texts in noted_faults(member).items():
                 noted[id] = list(dict.fromkeys([*noted.get(id, []), *texts]))
     return noted
-
-
-def _is_outage(kind: Kind, setting: Any) -> bool:
-    """Whether a setting makes a node or a link unusable, and not only slow."""
-    is_total = (kind, setting) in ((Kind.DISK, "stalled"), (Kind.LOSS, 1))
-    return is_total or kind in (Kind.CUT, Kind.FREEZE, Kind.STOP)

@@ -6,7 +6,7 @@ from .._common.durations import milliseconds
 from ..fault import Fault
 from ..node import Node
 from . import options
-from .fault_table import Kind
+from .faults import Kind
 from .mixin import ClusterBase
 
 DELAY_MS_MAX = 600_000

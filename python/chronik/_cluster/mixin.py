@@ -10,7 +10,6 @@ from ..fault import Fault
 from ..node import Node
 from . import faults
 from .base import RuntimeHandle
-from .fault_table import Kind
 
 
 class ClusterBase(RuntimeHandle):
@@ -22,7 +21,7 @@ class ClusterBase(RuntimeHandle):
             if isinstance(member, FunctionType) and not name.startswith("_"):
                 member.__qualname__ = f"Cluster.{name}"
 
-    def _inject(self, description: str, kind: Kind, settings: dict[tuple[Any, ...], Any]) -> Fault:
+    def _inject(self, description: str, kind: faults.Kind, settings: faults.Settings) -> Fault:
         return Fault(self._runtime, faults.inject(self._runtime, description, kind, settings))
 
     if TYPE_CHECKING:

@@ -13,7 +13,7 @@ from typing import Any
 
 from .._kafka.client.checkpoint import Checkpoint
 from ..application import Application
-from ..fault import Fault, ending_order
+from ..fault import Fault, ending_stage
 from ..node import Node
 from .fault_table import FAULTS_MAX
 
@@ -124,5 +124,5 @@ def open_scope(
             if os.getpid() == pid and cluster.is_running:
                 # The stack runs in reverse, and continues after an error.
                 endings.callback(on_end)
-                for item in sorted(owned, key=lambda item: -ending_order(item) if isinstance(item, Fault) else 0):
+                for item in sorted(owned, key=lambda item: -ending_stage(item) if isinstance(item, Fault) else 1):
                     endings.push(item)

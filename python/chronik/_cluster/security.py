@@ -10,7 +10,7 @@ from ..acl import Acl, validate_acls
 from ..errors import InvalidValueError
 from ..fault import Fault
 from . import auth, options
-from .fault_table import Kind
+from .faults import Kind
 from .listeners import default_protocol
 from .mixin import ClusterBase
 from .option_types import ClientCertificate, ClientLibrary, SaslMechanism, ServerCertificate

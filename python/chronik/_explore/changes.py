@@ -7,7 +7,8 @@ import struct
 from typing import Final
 
 from .. import _chronik
-from .._cluster.fault_table import Kind, Part
+from .._cluster.fault_table import Part
+from .._cluster.faults import Kind
 from .._cluster.internal_client import WAIT_RESPONSE_SECONDS
 from .._cluster.runtime import Runtime
 from .._cluster.summaries import offset_ranges
