@@ -39,21 +39,21 @@ lazy from .testing.recording import conditions_of
 lazy from .verdict import Verdict
 
 
-class AsyncFault:
+class AsyncFault(AsyncWrapper[Fault]):
     """A :class:`chronik.Fault`: ``async with node.kill(): ...``, or ``fault = await node.kill()``."""
 
     def __init__(self, fault: Fault) -> None:
         """Created by the cluster."""
-        self._fault = fault
+        self._blocking = fault
 
     @property
     def is_active(self) -> bool:
         """As :attr:`chronik.Fault.is_active`."""
-        return self._fault.is_active
+        return self._blocking.is_active
 
     async def remove(self) -> None:
         """As :meth:`chronik.Fault.remove`. It runs to completion even if the caller is cancelled."""
-        await run_to_completion(self._fault.remove)
+        await run_to_completion(self._blocking.remove)
 
     async def __aenter__(self) -> Self:
         return self
@@ -61,11 +61,11 @@ class AsyncFault:
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None:
-        note_faults(self._fault, error)
+        note_faults(self._blocking, error)
         await self.remove()
 
     def __repr__(self) -> str:
-        return repr(self._fault)
+        return repr(self._blocking)
 
 
 async def _inject[Handle: Fault](inject: Callable[[], Handle]) -> Handle:
@@ -221,39 +221,36 @@ class AsyncRecording:
 class AsyncInterception(AsyncFault):
     """An interception; see :class:`chronik.Interception`: ``async with cluster.intercept(...) as it: ...``."""
 
-    def __init__(self, interception: Interception) -> None:
-        """Created by the cluster."""
-        super().__init__(interception)
-        self._interception = interception
+    _blocking: Interception
 
     @property
     def count(self) -> int:
         """As :attr:`chronik.Interception.count`."""
-        return self._interception.count
+        return self._blocking.count
 
     @property
     def requests(self) -> list[InterceptedRequest]:
         """As :attr:`chronik.Interception.requests`."""
-        return self._interception.requests
+        return self._blocking.requests
 
     @property
     def seed(self) -> int | None:
         """As :attr:`chronik.Interception.seed`."""
-        return self._interception.seed
+        return self._blocking.seed
 
     async def wait(self, count: int = 1, timeout: Duration = 5.0) -> None:
         """As :meth:`chronik.Interception.wait`."""
-        with waiting_for(self._interception, count, timeout) as condition:
+        with waiting_for(self._blocking, count, timeout) as condition:
             await wait_for(*condition)
 
     async def remove(self) -> None:
         """As :meth:`chronik.Interception.remove`."""
-        self._interception.remove()
+        self._blocking.remove()
 
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None:
-        self._interception.__exit__(kind, error, traceback)
+        self._blocking.__exit__(kind, error, traceback)
 
 
 class AsyncApplication:
@@ -475,25 +472,10 @@ class AsyncCluster(AsyncRecords):
         times: int | None = None,
     ) -> AsyncInterception:
         """As :meth:`chronik.Cluster.intercept`."""
-        interception = self._blocking.intercept(
-            api=api,
-            topic=topic,
-            partition=partition,
-            group=group,
-            transactional_id=transactional_id,
-            client_id=client_id,
-            node=None if node is None else _unwrap_node(node),
-            where=where,
-            error=error,
-            after=after,
-            drop_response=drop_response,
-            delay=delay,
-            skip=skip,
-            probability=probability,
-            seed=seed,
-            times=times,
-        )
-        return AsyncInterception(interception)
+        # The parameters are repeated here only because `node` has another type.
+        options: dict[str, Any] = locals() | {"node": None if node is None else _unwrap_node(node)}
+        del options["self"]
+        return AsyncInterception(self._blocking.intercept(**options))
 
     @opening
     async def unreachable(self, client_id: str | None = None) -> AsyncInterception:

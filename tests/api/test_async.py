@@ -43,6 +43,18 @@ def test_async_classes_have_the_same_public_names_as_the_blocking_classes():
                 assert inspect.iscoroutinefunction(inspect.getattr_static(async_class, name))
 
 
+@pytest.mark.parametrize(
+    ("async_class", "blocking_class"), [(chronik.AsyncCluster, chronik.Cluster), (chronik.AsyncNode, chronik.Node)]
+)
+def test_async_methods_have_the_parameters_of_the_blocking_methods(async_class, blocking_class):
+    def parameters(owner: type, name: str) -> list[tuple[object, ...]]:
+        return [(it.name, it.kind, it.default) for it in inspect.signature(getattr(owner, name)).parameters.values()]
+
+    for name in public_names(blocking_class):
+        if callable(getattr(blocking_class, name)):
+            assert parameters(async_class, name) == parameters(blocking_class, name), name
+
+
 def test_an_async_with_block_stops_a_cluster_that_was_started_before_it():
     async def main() -> None:
         async with await chronik.AsyncCluster(1).start() as cluster:
