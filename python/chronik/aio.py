@@ -325,7 +325,7 @@ class AsyncScope:
         await run_to_completion(lambda: self._scope.__exit__(kind, error, traceback))
 
 
-class AsyncCluster(AsyncRecords):
+class AsyncCluster(AsyncRecords[Cluster]):
     """A cluster for async programs. It has the methods of :class:`chronik.Cluster` as coroutines.
 
     Args:

@@ -43,6 +43,9 @@ lazy from ._cluster import timeline
 lazy from ._cluster.group_waits import create_commit_wait, create_members_wait
 lazy from ._cluster.members import describe_running_consumers
 lazy from ._schemas.registry import Registry
+
+# Lazy, because that module imports this one, and asyncio.
+lazy from .aio import AsyncCluster, wrap_cluster
 lazy from .cluster_options import OpenOptions
 lazy from .testing.cluster_recording import ClusterRecording
 lazy from .testing.history import log_of
@@ -256,6 +259,19 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
             cluster.stop()
         """
         self._runtime.stop()
+
+    def as_async(self) -> AsyncCluster:
+        """Returns the same cluster or scope with coroutines as methods, which do not block an event loop.
+
+        The result belongs to no event loop, and works with asyncio, anyio and trio.
+
+        Returns:
+            The asynchronous view.
+
+        Example:
+            [bill] = await cluster.as_async().wait_for_records("bills")
+        """
+        return wrap_cluster(self)
 
     def __enter__(self) -> Cluster:
         try:

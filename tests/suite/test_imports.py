@@ -12,8 +12,9 @@ from tests.support.paths import ROOT
 
 # A module may import from its own layer and the layers before it. All other modules are tests and must not be imported.
 LAYERS = ["support", "clients", "tools"]
-# The one import against the direction: `Cluster.as_async()` returns an `AsyncCluster`, which wraps a `Cluster`.
-UPWARD_IMPORT = ("chronik._cluster.records", "chronik.aio")
+# The public API ties these two together: `Cluster.as_async()` returns an `AsyncCluster`, and `AsyncCluster()` creates a
+# `Cluster`. They count as one module, so a cycle through either of them and any third module is still an error.
+PAIRED_MODULES = {"chronik.aio": "chronik.cluster"}
 
 
 def layer_of(module: str) -> int:
@@ -65,15 +66,17 @@ def test_forbidden_imports_are_detected():
 
 def import_order(sources: dict[str, str]) -> list[str]:
     """Sorts modules so that each follows those that it imports anywhere in its source, or raises `CycleError`."""
-    graph: dict[str, set[str]] = {module: set() for module in sources}
+    graph: dict[str, set[str]] = {}
     for module, source in sources.items():
+        importer = PAIRED_MODULES.get(module, module)
+        imported = graph.setdefault(importer, set())
         for name in imports_of(source, module):
             parts = name.split(".")
             prefixes = [".".join(parts[:end]) for end in range(1, len(parts) + 1)]
             loaded = [file for prefix in prefixes for file in (prefix, f"{prefix}.__init__") if file in sources]
             # An import also runs the packages above its target, except those that contain the importing module.
             packages = [file for file in loaded[:-1] if not module.startswith(file.removesuffix("__init__"))]
-            graph[module].update(file for file in (*packages, *loaded[-1:]) if (module, file) != UPWARD_IMPORT)
+            imported.update({PAIRED_MODULES.get(file, file) for file in (*packages, *loaded[-1:])} - {importer})
     return list(graphlib.TopologicalSorter(graph).static_order())
 
 
@@ -88,6 +91,7 @@ def test_the_package_has_no_import_cycle():
     [
         "if TYPE_CHECKING:\n    from .high import High",
         "def use():\n    from . import high",
+        "lazy from .high import High",
         "from . import High",
         "from .sub.leaf import Leaf",
     ],
@@ -102,3 +106,13 @@ def test_import_cycles_are_detected(source):
     assert import_order(sources | {"top.low": ""})
     with pytest.raises(graphlib.CycleError):
         import_order(sources | {"top.low": source})
+
+
+@pytest.mark.parametrize("importer", ["aio", "cluster"])
+@pytest.mark.parametrize("imported", ["aio", "cluster"])
+def test_a_cycle_through_the_paired_modules_is_detected(importer, imported):
+    sources = {"chronik.aio": "import chronik.cluster", "chronik.cluster": "import chronik.aio", "chronik.node": ""}
+    sources[f"chronik.{importer}"] += "; import chronik.node"
+    assert import_order(sources)
+    with pytest.raises(graphlib.CycleError):
+        import_order(sources | {"chronik.node": f"import chronik.{imported}"})

@@ -32,8 +32,8 @@
 - ``logs``: forwarding of node logs to ``logging``;
 - ``lifetime``: the handling of interpreter exit and ``fork``.
 
-``runtime`` and the modules that it uses import neither ``Node`` nor ``Cluster``. ``Node`` builds on ``runtime``, and
-the base classes of ``Cluster`` build on both.
+``Node``, ``Fault``, ``Interception`` and ``Application`` build on ``runtime`` and ``faults``, and the base classes of
+``Cluster`` build on all of these. No module here imports ``Cluster`` or ``chronik.aio``.
 
 Imports take most of the time of the first start in a process, so schemas, applications, groups, sockets, ``ssl``,
 ``tempfile`` and ``hashlib`` are imported only where they are used. Writing and reading records is not deferred: an

@@ -10,10 +10,9 @@ from ..record import Record
 from ..schema import SchemaLike
 from .records import Records, create_record_wait, select_records
 from .serialization import Data
-lazy from ..cluster import Cluster  # noqa: F401
 
 
-class AsyncRecords(AsyncWrapper["Cluster"]):
+class AsyncRecords[Blocking: Records](AsyncWrapper[Blocking]):
     """Writes and reads records and offsets without a Kafka client."""
 
     produce = as_coroutine(Records.produce)

@@ -38,9 +38,6 @@ lazy from .._kafka.client.transaction_writer import TransactionWriter
 lazy from .._schemas.decoding import Decoder
 lazy from .._schemas.encoding import EncodedColumn
 lazy from .._schemas.registry import Registry
-
-# Lazy, because that module builds on this one, and imports asyncio.
-lazy from ..aio import AsyncCluster, wrap_cluster
 lazy from .group_offsets import read_existing_group, read_lag, write_offsets
 lazy from .loading import read_file
 
@@ -101,19 +98,6 @@ class Records:
         """
         abort = functools.partial(self._abort_transactions, keeps=set(self._open_transactions))
         return open_scope(self, self._take_checkpoint, self._scopes, abort)
-
-    def as_async(self) -> AsyncCluster:
-        """Returns the same cluster or scope with coroutines as methods, which do not block an event loop.
-
-        The result belongs to no event loop, and works with asyncio, anyio and trio.
-
-        Returns:
-            The asynchronous view.
-
-        Example:
-            [bill] = await cluster.as_async().wait_for_records("bills")
-        """
-        return wrap_cluster(self)
 
     def produce(
         self,

@@ -20,6 +20,7 @@ from ..errors import KafkaError, NotFoundError
 from ..node import Node
 from ..testing.connection import Connection
 from ..testing.responses import BrokerInfo, MetadataResult
+lazy from ..aio import AsyncCluster, wrap_cluster
 
 
 def _skip_unsupported(kind: type, name: str) -> NoReturn:
@@ -136,6 +137,10 @@ class ExternalCluster(Records):
 
     def mark(self, text: str) -> None:
         """Does nothing. An external cluster has no timeline, but a test should not be skipped because of a mark."""
+
+    def as_async(self) -> AsyncCluster:
+        """As :meth:`chronik.Cluster.as_async`."""
+        return wrap_cluster(self)
 
     def wait_for(self, predicate: Callable[[], object], timeout: Duration = 5) -> None:
         """As :meth:`chronik.Cluster.wait_for`."""
