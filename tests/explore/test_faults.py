@@ -256,6 +256,16 @@ def test_a_copy_of_the_last_record_arrives_together_with_it(chronik_cluster, inj
     assert values(chronik_cluster) == committed
 
 
+def test_an_aborted_copy_leaves_the_transaction_of_the_test_open(chronik_cluster, inject):
+    chronik_cluster.produce("wide", "a", partition=0)
+    chronik_cluster.produce_many("wide", ["b"], partition=1, transaction="open")
+    inject("aborted@Fetch:wide/0#1")
+    with Connection(chronik_cluster.leader("wide").bootstrap_servers) as connection:
+        wait_for(lambda: len(connection.fetch("wide", 0).records) >= 2, SECONDS)
+    chronik_cluster.produce_many("wide", [], transaction="committed")
+    assert sorted(values(chronik_cluster, "wide")) == ["a", "b"]
+
+
 def test_a_member_is_assigned_an_added_partition(chronik_cluster, inject):
     chronik_cluster.produce("orders", "a")
     inject("add_partitions@Fetch:orders/0#1")

@@ -145,7 +145,11 @@ class Changes:
                 raise ClusterStateError(f"{topic}/{number} does not have all its records yet")
             if change.kind != "marker":
                 last = records[-1]
-                writer = (TopicWriter if change.kind == "repeat" else TransactionWriter)(brokers, topic)
+                writer = (
+                    TopicWriter(brokers, topic)
+                    if change.kind == "repeat"
+                    else TransactionWriter(brokers, topic, "explore")
+                )
                 writer.write([NewRecord(0, last.timestamp_ms, last.key, last.value, list(last.headers), number)])
                 if isinstance(writer, TransactionWriter):
                     writer.end(commits=False)

@@ -19,9 +19,9 @@ class TransactionWriter(TopicWriter):
 
     _outlives_broker_state = False
 
-    def __init__(self, brokers: Brokers, topic: str) -> None:
-        """Begins the transaction, and aborts the topic's earlier one if that is still open."""
-        self._transactional_id = f"chronik-testing-{topic}"
+    def __init__(self, brokers: Brokers, topic: str, owner: str = "testing") -> None:
+        """Begins the transaction, and aborts the owner's earlier one in the topic if that is still open."""
+        self._transactional_id = f"chronik-{owner}-{topic}"
         self._added: set[int] = set()
         super().__init__(brokers, topic)
 
