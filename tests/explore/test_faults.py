@@ -5,6 +5,7 @@ import contextlib
 import itertools
 import logging
 import sys
+from unittest import mock
 
 import aiokafka
 import confluent_kafka
@@ -14,13 +15,13 @@ import chronik
 from chronik._cluster.supervisor import Supervisor
 from chronik._common import clock
 from chronik._explore import limits, report
-from chronik._explore.actions import Kill, Release
+from chronik._explore.changes import Changes
 from chronik._explore.conductor import Conductor
 from chronik._explore.counting import Progress
 from chronik._explore.defects import DEFECTS, find_defect
 from chronik._explore.groups import Groups, Member
 from chronik._explore.injection import Injector
-from chronik._explore.messages import Message
+from chronik._explore.messages import Message, Release
 from chronik._explore.roles import ERRORS
 from chronik._explore.tokens import parse_token
 from chronik._explore.trace import Failure
@@ -61,6 +62,16 @@ def connect(cluster, client_id="app"):
 
 def fetch(connection, offset):
     return [record.value for record in connection.fetch("orders", offset).records]
+
+
+def model(token, members=()):
+    """Returns an injector without a cluster, and its trace."""
+    progress = Progress(parse_token("test", token))
+    return Injector(progress, Changes(mock.MagicMock(), Groups(members))), progress.trace
+
+
+def named(actions):
+    return [(each.func.__name__, *each.args) if callable(each) else each for each in actions]
 
 
 def errors(conductor):
@@ -156,17 +167,17 @@ def test_an_eager_member_gets_its_only_partition_back_in_the_first_or_second_rou
 
 
 def test_a_busy_application_is_killed_when_it_commits_during_its_write():
-    injector = Injector(Progress(parse_token("test", "kill_busy@Produce:bills/0#1")), Groups(), lambda _: 2)
+    injector, _ = model("kill_busy@Produce:bills/0#1")
     write = Message(1, (1, 1), "Produce", "app", is_served=False, application=0, partitions={("bills", 0): [0]})
     assert [action.change for action in injector.on_message(write, 0.0)] == [None]
     commit = Message(2, (1, 2), "OffsetCommit", "app", is_served=True, application=0, subject="billing")
-    assert injector.on_message(commit, 1.0)[:2] == [Kill(0), Release(1, "NOT_LEADER_OR_FOLLOWER")]
+    assert named(injector.on_message(commit, 1.0)[:2]) == [("end_application", 0), Release(1, "NOT_LEADER_OR_FOLLOWER")]
 
 
 def test_a_record_is_delivered_just_before_the_next_automatic_commit_and_the_kill_follows_that_commit():
     orders, numbers = ("orders", 0), itertools.count(1)
-    groups = Groups([Member("billing", "member", "app", frozenset([orders]), application=0)])
-    injector = Injector(Progress(parse_token("test", "kill_autocommit@Fetch:orders/0#2")), groups, lambda _: 2)
+    members = [Member("billing", "member", "app", frozenset([orders]), application=0)]
+    injector, _ = model("kill_autocommit@Fetch:orders/0#2", members)
 
     def send(now, api, **fields):
         return injector.on_message(Message(next(numbers), (1, 1), api, "app", application=0, **fields), now)
@@ -176,16 +187,15 @@ def test_a_record_is_delivered_just_before_the_next_automatic_commit_and_the_kil
     assert send(3.1, "Fetch", is_served=False, offsets={orders: 1}) == []
     assert (injector.on_time(7.9), injector.on_time(7.99)) == ([], [Release(3)])
     assert send(7.99, "Fetch", is_served=True, partitions={orders: [1]}) == [Release(4)]
-    assert send(8.0, "OffsetCommit", is_served=True, subject="billing") == [Kill(0), Release(5)]
+    assert named(send(8.0, "OffsetCommit", is_served=True, subject="billing")) == [("end_application", 0), Release(5)]
 
 
 @pytest.mark.parametrize(("ended_at", "is_held_back"), [(1.0, True), (15.0, False)])
 def test_a_client_is_held_back_only_while_it_asks_for_its_records(ended_at, is_held_back):
-    progress = Progress(parse_token("test", "lag@Fetch:orders/0#1"))
-    injector = Injector(progress, Groups(), lambda _: 2)
+    injector, trace = model("lag@Fetch:orders/0#1")
     injector.on_message(Message(1, (1, 1), "Fetch", "app", is_served=True, partitions={("orders", 0): [0]}), 0.0)
     injector.close(ended_at)
-    assert progress.trace.is_held_back == is_held_back
+    assert trace.is_held_back == is_held_back
 
 
 def test_a_lost_response_makes_a_producer_without_idempotence_write_twice(chronik_cluster, inject):
@@ -356,7 +366,7 @@ def test_the_partition_of_an_evicted_member_moves_to_another_member(chronik_clus
 def test_an_eviction_notices_the_assignment_in_a_heartbeat_that_was_already_in_flight():
     wide = [("wide", 0), ("wide", 1)]
     members = [Member("billing", id, id, frozenset([wide[index]])) for index, id in enumerate(["evicted", "survivor"])]
-    injector = Injector(Progress(parse_token("test", "evict@Fetch:wide/0#1")), Groups(members), lambda _: 2)
+    injector, _ = model("evict@Fetch:wide/0#1", members)
 
     def send(id, api, client, **fields):
         return injector.on_message(Message(id, (1, id), api, client, **fields), 0.0)

@@ -9,7 +9,7 @@ These modules do no I/O:
 - ``tokens``: points, faults and their text form;
 - ``trace``: what a run recorded, and how it ended;
 - ``counting``, ``groups`` and ``injection``: decide for each request whether a fault falls;
-- ``effects``, ``pauses`` and ``actions``: what the fault does;
+- ``effects`` and ``pauses``: what the fault does;
 - ``settings``, ``candidates``, ``novelty`` and ``search``: choose the schedules, shrink failures and confirm them;
 - ``differences``, ``diagnosis`` and ``defects``: collect the evidence about a failure;
 - ``acceptance``: decides whether a failure counts, and whether a run can end early;

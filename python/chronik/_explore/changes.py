@@ -1,10 +1,11 @@
-"""Makes the changes of ``actions`` in a running cluster."""
+"""The changes that faults make in a running cluster."""
 
 import contextlib
 import functools
 import itertools
 import struct
-from typing import Final
+from collections.abc import Callable
+from typing import Final, NamedTuple
 
 from .. import _chronik
 from .._cluster.fault_table import Part
@@ -21,60 +22,45 @@ from .._kafka.client.writer import TopicWriter
 from .._kafka.exceptions import raise_for_error
 from .._kafka.protocol.messages import FieldDict
 from ..errors import ChronikError, ClusterStateError
-from . import actions
-from .trace import Partition
+from .groups import Groups
+from .trace import Namespace, Partition
 
+type Change = Callable[[], object]
+"""A method of ``Changes`` with its arguments. It raises ``ChronikError`` if the cluster cannot make the change."""
+
+OTHER_MEMBER: Final = "chronik-explore"
 _OFFSETS_TOPIC: Final = "__consumer_offsets"
 _TRANSACTION_TOPIC: Final = "__transaction_state"
-# No broker allocates a producer ID this high.
-_MARKER_PRODUCER_ID: Final = 2**62
 _REBALANCE_TIMEOUT_MS: Final = 60_000
 # The last record of a partition is looked for among this many offsets, which may also hold markers.
 _TAIL_OFFSETS: Final = 100
 
 
+class Server(NamedTuple):
+    """The leader of a partition, or the coordinator of a group or of a transactional ID."""
+
+    namespace: Namespace
+    name: str
+    partition: int | None = None
+
+
 class Changes:
     """The changes to one cluster. They bypass its methods for faults, which would count as the test's own."""
 
-    def __init__(self, runtime: Runtime) -> None:
-        """The cluster is running."""
-        self._runtime, self._engine = runtime, runtime.running_engine()
+    def __init__(self, runtime: Runtime, groups: Groups) -> None:
+        """The cluster is running. Members that a change ends are removed from ``groups``."""
+        self._runtime, self._engine, self.groups = runtime, runtime.running_engine(), groups
         self._stopped: int | None = None
+        self._undoing: list[Change] = []
         self._followers: dict[str | None, int] = {}
         self.pinned_nodes: set[int] = set()
         """The nodes whose pinned addresses have clients. Such a client could not continue without its node."""
 
-    def make(self, change: actions.Change | None) -> None:
-        """Raises ``ChronikError`` if the cluster cannot make the change."""
-        match change:
-            case actions.Evict(group, member):
-                self._engine.evict_member(group, member)
-            case actions.Rebalance(group):
-                self._engine.rebalance(group)
-            case actions.Join():
-                self._join(change)
-            case actions.Move(server):
-                self._move(self._partition_of(server))
-            case actions.Stop(server):
-                self._stop(self._engine.leader(*self._partition_of(server)))
-            case actions.Kill(application):
-                self._runtime.applications[application].kill()
-            case actions.Terminate(application):
-                self._runtime.applications[application].terminate()
-            case actions.Append():
-                self._append(change)
-            case actions.AddPartition(topic):
-                self._runtime.owner.add_partitions(topic)
-            case actions.DeleteGroup(group):
-                with self._connect() as brokers:
-                    delete_group(brokers, group)
-
     def undo(self) -> None:
-        """Restarts the node that a fault has stopped, because later tests may share the cluster."""
-        node, self._stopped = self._stopped, None
-        if node is not None:
+        """Restarts a stopped node and removes the added members, because later tests may share the cluster."""
+        while self._undoing:
             with contextlib.suppress(ChronikError):
-                self._engine.restart(node)
+                self._undoing.pop()()
 
     def count_followers(self, topic: str | None) -> int:
         """Returns the number of followers of a topic's partitions, or for None of the coordinators."""
@@ -94,15 +80,33 @@ class Changes:
                 entry["assignment"] = _remove_partitions(entry["assignment"], partitions)
             self._send(sync.connection[0], sync.api, sync.version, request)
 
-    def _partition_of(self, server: actions.Server) -> Partition:
-        if server.partition is not None:
-            return server.name, server.partition
-        if server.namespace == "group":
-            return _OFFSETS_TOPIC, self._engine.coordinator_partition(server.name)
-        count = sum(entry.topic == _TRANSACTION_TOPIC for entry in self._engine.leaders())
-        return _TRANSACTION_TOPIC, abs(_java_hash(server.name)) % max(count, 1)
+    def evict(self, group: str, id: str) -> None:
+        """Ends the session of a member."""
+        self.groups.forget(lambda member: (member.group, member.id) == (group, id))
+        self._engine.evict_member(group, id)
 
-    def _move(self, partition: Partition) -> None:
+    def rebalance(self, group: str) -> None:
+        """Starts a rebalance."""
+        self._engine.rebalance(group)
+
+    def delete_group(self, group: str) -> None:
+        """Deletes a group without members, and its offsets."""
+        with self.connect() as brokers:
+            delete_group(brokers, group)
+
+    def add_partition(self, topic: str) -> None:
+        """Adds a partition to a topic."""
+        self._runtime.owner.add_partitions(topic)
+
+    def end_application(self, index: int, *, is_graceful: bool) -> None:
+        """Kills an application or sends it SIGTERM. It is restarted when it has exited."""
+        self.groups.forget(lambda member: member.application == index)
+        application = self._runtime.applications[index]
+        (application.terminate if is_graceful else application.kill)()
+
+    def move(self, server: Server) -> None:
+        """Gives a role to another node."""
+        partition = self._partition_of(server)
         followers = set(self._engine.followers(*partition)) - {self._stopped}
         if not followers:
             raise ClusterStateError(f"{partition[0]} has no follower")
@@ -112,8 +116,10 @@ class Changes:
         leader = min(followers, key=lambda node: (node in self.pinned_nodes, delayed.count(node), node))
         self._engine.transfer_leader(*partition, leader)
 
-    def _stop(self, node: int) -> None:
-        with self._connect() as brokers:
+    def stop(self, server: Server) -> None:
+        """Kills the node that has a role, for the rest of the run."""
+        node = self._engine.leader(*self._partition_of(server))
+        with self.connect() as brokers:
             # The first lookup creates the coordinators' topic, which may need all nodes.
             for key_type in (0, 1):
                 brokers.request_any("FindCoordinator", key="chronik", key_type=key_type)
@@ -123,53 +129,55 @@ class Changes:
             raise ClusterStateError(f"a client or a partition may be unable to continue without node {node}")
         self._engine.kill(node)
         self._stopped = node
+        self._undoing.append(lambda: self._engine.restart(node))
 
-    def _join(self, change: actions.Join) -> None:
+    def join(self, group: str, topics: list[str]) -> None:
+        """Adds ``OTHER_MEMBER`` to a group of KIP-848. That member reads nothing."""
+        self._undoing.append(lambda: self.evict(group, OTHER_MEMBER))
         request = {
-            "group_id": change.group,
-            "member_id": change.member,
+            "group_id": group,
+            "member_id": OTHER_MEMBER,
             "rebalance_timeout_ms": _REBALANCE_TIMEOUT_MS,
-            "subscribed_topic_names": change.topics,
+            "subscribed_topic_names": topics,
             "topic_partitions": [],
         }
-        response = self._send(self._engine.coordinator(change.group), "ConsumerGroupHeartbeat", 1, request)
-        raise_for_error(response["error_code"], f"joining group {change.group!r}")
+        response = self._send(self._engine.coordinator(group), "ConsumerGroupHeartbeat", 1, request)
+        raise_for_error(response["error_code"], f"joining group {group!r}")
 
-    def _append(self, change: actions.Append) -> None:
-        topic, number = change.partition
-        with self._connect() as brokers:
-            offsets = offset_ranges(brokers, [change.partition])[topic][number]
+    def append(self, kind: str, partition: Partition, count: int = 0) -> None:
+        """Appends what a kind of ``catalogue.APPENDS`` names, provided that the partition has ``count`` records."""
+        topic, number = partition
+        with self.connect() as brokers:
+            offsets = offset_ranges(brokers, [partition])[topic][number]
             reader = TopicReader(brokers, topic, partition=number, starts={number: offsets[-_TAIL_OFFSETS:].start})
             brokers.retry(reader.read)
-            if len(offsets) < change.records or not (records := reader.all_records()):
+            if len(offsets) < count or not (records := reader.all_records()):
                 raise ClusterStateError(f"{topic}/{number} does not have all its records yet")
-            if change.kind != "marker":
-                last = records[-1]
-                writer = (
-                    TopicWriter(brokers, topic)
-                    if change.kind == "repeat"
-                    else TransactionWriter(brokers, topic, "explore")
-                )
-                writer.write([NewRecord(0, last.timestamp_ms, last.key, last.value, list(last.headers), number)])
-                if isinstance(writer, TransactionWriter):
-                    writer.end(commits=False)
+            last = records[-1]
+            copy = NewRecord(0, last.timestamp_ms, last.key, last.value, list(last.headers), number)
+            if kind == "repeat":
+                TopicWriter(brokers, topic).write([copy])
                 return
-        marker = {
-            "producer_id": _MARKER_PRODUCER_ID,
-            "transaction_result": True,
-            "topics": [{"name": topic, "partition_indexes": [number]}],
-        }
-        (result,) = self._send(self._engine.leader(topic, number), "WriteTxnMarkers", 1, {"markers": [marker]})[
-            "markers"
-        ]
-        raise_for_error(result["topics"][0]["partitions"][0]["error_code"], f"appending a marker to {topic}/{number}")
+            transaction = TransactionWriter(brokers, topic, owner="explore")
+            transaction.add_partitions([number])
+            transaction.write([copy] if kind == "aborted" else [])
+            transaction.end(commits=kind == "marker")
+
+    def connect(self) -> contextlib.closing[Brokers]:
+        """Returns an internal client, whose requests are not held."""
+        return contextlib.closing(self._runtime.connect(WAIT_RESPONSE_SECONDS))
+
+    def _partition_of(self, server: Server) -> Partition:
+        if server.partition is not None:
+            return server.name, server.partition
+        if server.namespace == "group":
+            return _OFFSETS_TOPIC, self._engine.coordinator_partition(server.name)
+        count = sum(entry.topic == _TRANSACTION_TOPIC for entry in self._engine.leaders())
+        return _TRANSACTION_TOPIC, abs(_java_hash(server.name)) % max(count, 1)
 
     def _send(self, node: int, api: str, version: int, request: FieldDict) -> FieldDict:
-        with self._connect() as brokers, brokers.connection_to(brokers.address(node)) as connection:
+        with self.connect() as brokers, brokers.connection_to(brokers.address(node)) as connection:
             return connection.ask(api, version, **request)
-
-    def _connect(self) -> contextlib.closing[Brokers]:
-        return contextlib.closing(self._runtime.connect(WAIT_RESPONSE_SECONDS))
 
 
 def _remove_partitions(assignment: bytes, removed: frozenset[Partition]) -> bytes:

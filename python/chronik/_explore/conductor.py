@@ -12,12 +12,12 @@ from .._cluster.members import groups_with_members
 from .._common import clock
 from ..cluster import Cluster
 from ..errors import ChronikError
-from . import actions, contents, limits, report
+from . import contents, limits, report
 from .changes import Changes
 from .counting import Progress
 from .groups import Groups, Member
-from .injection import Injector, drop_oldest_if_full
-from .messages import HELD_AFTER, HELD_BEFORE, read_message
+from .injection import Action, Inject, Injector, drop_oldest_if_full
+from .messages import HELD_AFTER, HELD_BEFORE, Release, read_message
 from .roles import ERRORS
 from .tokens import Schedule
 from .trace import Failure, Outcome, Trace
@@ -108,14 +108,13 @@ class _ConductedCluster:
         self._held: dict[int, _chronik.HeldRequest] = {}
         # The library and the application of each connection.
         self._senders: dict[tuple[int, int], tuple[str, int | None]] = {}
-        self._changes = Changes(self._runtime)
         self._saved_topics: contents.Contents = {}
         self._is_closed = False
         stats = cluster.stats()
         self.had_clients, self._appended = stats["connections_open"] > 0, stats["records_appended"]
         self._appended_at_close = 0
-        groups = Groups(self._current_members() if self.had_clients else [])
-        self._injector = Injector(progress, groups, self._changes.count_followers)
+        self._changes = Changes(self._runtime, Groups(self._current_members() if self.had_clients else []))
+        self._injector = Injector(progress, self._changes)
         self._thread = HolderThread(
             self._engine, (*HELD_BEFORE, "DeleteTopics"), HELD_AFTER, self._on_request, self._on_idle
         )
@@ -127,7 +126,8 @@ class _ConductedCluster:
             if self._is_closed:
                 return
             self._is_closed, self._appended_at_close = True, self._count_appended()
-            self._perform(self._injector.close(clock.monotonic()))
+            self._injector.close(clock.monotonic())
+            clock.set_paused(self, False)
             while self._held:
                 self._held.popitem()[1].release()
             self._changes.undo()
@@ -189,19 +189,19 @@ class _ConductedCluster:
             if not self._is_closed:
                 self._perform(self._injector.on_time(clock.monotonic()))
 
-    def _perform(self, due: list[actions.Action]) -> None:
+    def _perform(self, due: list[Action]) -> None:
         clock.set_paused(self, self._injector.is_pausing)
         for action in due:
-            if isinstance(action, actions.Inject):
+            if isinstance(action, Inject):
                 self._inject(action)
-            elif isinstance(action, actions.Release):
+            elif isinstance(action, Release):
                 self._release(action)
             else:
                 # The group or the application may have ended since the fault.
                 with contextlib.suppress(ChronikError):
-                    self._changes.make(action)
+                    action()
 
-    def _release(self, action: actions.Release) -> None:
+    def _release(self, action: Release) -> None:
         held, error = self._held.pop(action.request), ERRORS.get(action.error)
         if action.unassigned:
             self._changes.assign_without(held, action.unassigned)
@@ -213,14 +213,15 @@ class _ConductedCluster:
             fetch_ends=[(*key, end) for key, end in action.fetch_ends.items()],
         )
 
-    def _inject(self, action: actions.Inject) -> None:
+    def _inject(self, action: Inject) -> None:
         self._on_fault()
         text = f"{action.fired.fault}: {report.describe_effect(action.fired)}"
         # The clients may remain affected, so the pytest plugin must not reuse the cluster.
         self._runtime.had_faults = True
         try:
             with self._runtime.steps.fault(text, ()):
-                self._changes.make(action.change)
+                if action.change is not None:
+                    action.change()
         except ChronikError:
             self._progress.retract(action.fired)
 

@@ -50,7 +50,6 @@ class Progress:
         fired = Fired(fault, step, len(self.trace.steps), offset)
         self._pending.remove(fault)
         self.trace.fired.append(fired)
-        self.trace.is_noticed = False
         return fired
 
     def retract(self, fired: Fired) -> None:

@@ -1,18 +1,17 @@
 """Decides what a fault changes in the cluster, and which pause follows it."""
 
-from typing import Final, NamedTuple
+from functools import partial
+from typing import NamedTuple
 
-from . import actions, limits
-from .actions import Change, Server
-from .catalogue import APPENDS
-from .groups import Groups, Member
+from . import limits
+from .catalogue import APPENDS, KINDS
+from .changes import OTHER_MEMBER, Change, Changes, Server
+from .groups import Member
 from .messages import Message
-from .pauses import AutoCommit, Busy, Pause, Rebalancing, Recovery, Rejoining, Takeover
+from .pauses import AutoCommit, Busy, Pause, Rebalancing, Recovery, Rejoining, Restart, Takeover
 from .roles import HEARTBEATS, Trait
 from .tokens import Fault
 from .trace import Partition, Step, namespace_of
-
-OTHER_MEMBER: Final = "chronik-explore"
 
 
 class Effect(NamedTuple):
@@ -33,104 +32,91 @@ class Effect(NamedTuple):
     drops_response: bool = False
 
 
-def effect_of(fault: Fault, step: Step, message: Message, groups: Groups, now: float) -> Effect:
+def effect_of(fault: Fault, step: Step, message: Message, changes: Changes) -> Effect:
     """Returns the effect of a fault whose step has the traits that it needs."""
-    member = groups.member_of(message, step.partition_key)
+    member, members = changes.groups.member_of(message, step.partition_key), changes.groups.members_of(step.group)
     if member is not None and fault.kind == "evict":
-        return _evict(member, groups, now)
+        return _evict(member, members, changes)
     if member is not None and (fault.kind in ("rebalance", "revoke") or fault.error == "REBALANCE_IN_PROGRESS"):
-        return _rebalance(fault, member, step, groups, now)._replace(error=fault.error)
-    if message.application is not None and fault.kind.startswith("kill_"):
-        return _kill(fault, step, message.application, now)
+        return _rebalance(fault, step, member, members, changes)._replace(error=fault.error)
+    if message.application is not None and KINDS[fault.kind].ends_process:
+        return _end_application(fault, step, message.application, changes)
     if member is not None and fault.kind == "expire_offsets":
-        return _expire_offsets(member, groups, now)
-    if message.application is not None and fault.kind == "terminate":
-        # The application has records to handle or a write that needs a retry, when the signal arrives.
-        terminate = actions.Terminate(message.application)
-        if step.api == "Fetch":
-            return Effect(pause=Pause(now + limits.DELIVERY_SECONDS, then=[terminate]))
-        pause = Pause(now + limits.TERMINATION_SECONDS)
-        return Effect(terminate, pause, holds_request=True, error="NOT_LEADER_OR_FOLLOWER")
+        return _expire_offsets(member, members, changes)
     if fault.kind in ("lag", "slow"):
-        pause = Pause(now + limits.DELAY_SECONDS, partitions=_fetched(step), clients=frozenset([step.client]))
-        return Effect(pause=pause, holds_request=True)
+        return Effect(pause=_withholding_fetch(Pause(limits.DELAY_SECONDS), step), holds_request=True)
     if fault.kind == "lose_response":
         return Effect(drops_response=True)
     if fault.kind in APPENDS and step.partition_key is not None:
         # The next fetch has the last record together with what follows it.
-        pause = Pause(now + limits.DELIVERY_SECONDS, partitions=_fetched(step), clients=frozenset([step.client]))
-        return Effect(actions.Append(fault.kind, step.partition_key, 0), pause)
-    effect = _fail_server(fault, step, message, now)
-    if member is not None and effect.pause is not None and fault.kind == "add_partitions":
+        pause = _withholding_fetch(Pause(limits.DELIVERY_SECONDS), step)
+        return Effect(partial(changes.append, fault.kind, step.partition_key), pause)
+    effect = _fail_server(fault, step, message, changes)
+    if effect.pause is not None and fault.kind == "add_partitions":
         # The error makes the client refresh its metadata, but librdkafka only assigns the partition in a rebalance.
-        effect.pause.then.append(actions.Rebalance(member.group))
-        effect.pause.next = _rejoining(member, groups, effect.pause.until)
-        return effect._replace(change=actions.AddPartition(step.name))
+        effect.pause.then.append(partial(changes.rebalance, step.group))
+        effect.pause.next = _rejoining(step.group, members)
+        return effect._replace(change=partial(changes.add_partition, step.name))
     return effect
 
 
-def _fail_server(fault: Fault, step: Step, message: Message, now: float) -> Effect:
+def _fail_server(fault: Fault, step: Step, message: Message, changes: Changes) -> Effect:
     """Moves or stops the leader or coordinator that serves a request, or makes it return an error."""
     is_fetch = step.api == "Fetch"
     hits_heartbeat = is_fetch and Trait.COORDINATED in fault.needs
     seconds = {"outage": limits.OUTAGE_SECONDS, "long_outage": limits.LONG_OUTAGE_SECONDS}.get(fault.kind, 0)
     server = Server(namespace_of(step.api), step.name, step.partition)
     pause = Recovery(
-        now + seconds + limits.REJOIN_SECONDS_MAX,
-        partitions=_fetched(step),
-        clients=frozenset([step.client]),
+        seconds + limits.REJOIN_SECONDS_MAX,
         server=Server("group", step.group) if hits_heartbeat else server,
         apis=HEARTBEATS if hits_heartbeat else (step.api,),
         error_count=limits.BURST_REQUESTS if fault.kind == "burst" else 1,
         error_seconds=seconds,
     )
+    _withholding_fetch(pause, step)
     if fault.kind.startswith("stop_"):
-        return Effect(actions.Stop(pause.server), pause, drops_response=not hits_heartbeat)
+        return Effect(partial(changes.stop, pause.server), pause, drops_response=not hits_heartbeat)
     if fault.kind.startswith("move_"):
         # chronik's followers serve all reads, so the former leader needs an injected error.
         error = fault.error if fault.kind == "move_leader" else ""
         pause.error, pause.node = error, message.connection[0] if error else None
-        return Effect(actions.Move(pause.server), pause if is_fetch else None, error=error)
+        return Effect(partial(changes.move, pause.server), pause if is_fetch else None, error=error)
     pause.error = fault.error
     # The point of a fetch is in its response, so the error goes to the next request.
     return Effect(pause=pause if is_fetch or seconds or fault.kind == "burst" else None, error=fault.error)
 
 
-def _evict(member: Member, groups: Groups, now: float) -> Effect:
-    members, until = groups.members_of(member.group), now + limits.REJOIN_SECONDS_MAX
-    pause: Pause = Rejoining(until, group=member.group, awaited=member.partitions, is_alone=True)
+def _evict(member: Member, members: list[Member], changes: Changes) -> Effect:
+    pause: Pause = Rejoining(group=member.group, awaited=member.partitions, is_alone=True)
     if survivors := frozenset(other.id for other in members if other is not member):
-        pause = Takeover(until, group=member.group, awaited=member.partitions, survivors=survivors)
-    return Effect(actions.Evict(member.group, member.id), _withholding(pause, members) if member.partitions else None)
+        pause = Takeover(group=member.group, awaited=member.partitions, survivors=survivors)
+    evict = partial(changes.evict, member.group, member.id)
+    return Effect(evict, _withholding(pause, members) if member.partitions else None)
 
 
-def _expire_offsets(member: Member, groups: Groups, now: float) -> Effect:
+def _expire_offsets(member: Member, members: list[Member], changes: Changes) -> Effect:
     """Withholds records until the group has committed, and again until it has rejoined without its offsets."""
-    members, until = groups.members_of(member.group), now + limits.BUSY_SECONDS
-    then: list[actions.Action] = [actions.Evict(other.group, other.id) for other in members]
-    pause = Busy(until, then=[*then, actions.DeleteGroup(member.group)], application=member.application)
-    pause.next = _rejoining(member, groups, until)
+    pause = Busy(limits.BUSY_SECONDS, application=member.application, next=_rejoining(member.group, members))
+    pause.then += [partial(changes.evict, other.group, other.id) for other in members]
+    pause.then.append(partial(changes.delete_group, member.group))
     return Effect(pause=_withholding(pause, members))
 
 
-def _rejoining(member: Member, groups: Groups, begins_by: float) -> Pause:
-    members, until = groups.members_of(member.group), begins_by + limits.REJOIN_SECONDS_MAX
-    awaited = frozenset(partition for other in members for partition in other.partitions)
-    return _withholding(Rejoining(until, group=member.group, awaited=awaited, is_alone=len(members) == 1), members)
+def _rejoining(group: str, members: list[Member]) -> Pause:
+    return _withholding(Rejoining(group=group, awaited=_partitions_of(members), is_alone=len(members) == 1), members)
 
 
-def _rebalance(fault: Fault, member: Member, step: Step, groups: Groups, now: float) -> Effect:
-    members, change = groups.members_of(member.group), actions.Rebalance(member.group)
+def _rebalance(fault: Fault, step: Step, member: Member, members: list[Member], changes: Changes) -> Effect:
+    change = partial(changes.rebalance, member.group)
     if not member.partitions:
         return Effect(change)
     # Joins rely on the partitions with the same number staying together.
-    _, current = min(member.partitions & {*_fetched(step), *step.commits} or member.partitions)
+    _, current = min(member.partitions & {step.partition_key, *step.commits} or member.partitions)
     others = {number for _, number in member.partitions} - {current}
     number = current if fault.kind == "revoke" else min(others, default=current)
     pause = Rebalancing(
-        now + limits.REJOIN_SECONDS_MAX,
         group=member.group,
-        awaited=frozenset(partition for other in members for partition in other.partitions),
+        awaited=_partitions_of(members),
         is_alone=len(members) == 1,
         taken=frozenset(partition for partition in member.partitions if partition[1] == number),
         spares_eager=fault.kind != "revoke" and not others,
@@ -141,32 +127,43 @@ def _rebalance(fault: Fault, member: Member, step: Step, groups: Groups, now: fl
     # Under KIP-848, a new member gets partitions only if there are enough. A forced rebalance revokes all of them.
     if member.is_classic or len(topics) == len(member.partitions):
         return Effect(change, pause)
-    pause.give_back = actions.Evict(member.group, OTHER_MEMBER)
+    pause.give_back = partial(changes.evict, member.group, OTHER_MEMBER)
     pause.then.append(pause.give_back)
-    return Effect(actions.Join(member.group, OTHER_MEMBER, topics), pause)
+    return Effect(partial(changes.join, member.group, topics), pause)
 
 
-def _kill(fault: Fault, step: Step, application: int, now: float) -> Effect:
-    kill = actions.Kill(application)
-    # The error keeps the broker from serving the request. The client does not receive it.
-    unserved = Effect(error="NOT_LEADER_OR_FOLLOWER", drops_response=True)
-    if fault.kind == "kill_after":
-        return Effect(kill, drops_response=True)
-    if fault.kind == "kill_before":
-        return unserved._replace(change=kill)
+def _end_application(fault: Fault, step: Step, application: int, changes: Changes) -> Effect:
+    end = partial(changes.end_application, application, is_graceful=fault.kind == "terminate")
+    restart = Restart(application=application)
+    # The error keeps the broker from serving the request. After a kill, the client does not receive it.
+    unserved = "NOT_LEADER_OR_FOLLOWER"
+    if fault.kind in ("kill_before", "kill_after"):
+        return Effect(end, restart, error=unserved if fault.kind == "kill_before" else "", drops_response=True)
+    if fault.kind == "terminate":
+        # The application has records to handle or a write that needs a retry, when the signal arrives.
+        if step.api == "Fetch":
+            return Effect(pause=Pause(limits.DELIVERY_SECONDS, then=[end], next=restart))
+        return Effect(end, Pause(limits.TERMINATION_SECONDS, next=restart), holds_request=True, error=unserved)
     is_brief = (fault.kind, step.api) == ("kill_busy", "Fetch")
     seconds = limits.BUSY_FETCH_SECONDS if is_brief else limits.BUSY_SECONDS
     pause = (Busy if fault.kind == "kill_busy" else AutoCommit)(
-        now + seconds, partitions=_fetched(step), clients=frozenset([step.client]), then=[kill], application=application
+        seconds, then=[end], next=restart, application=application
     )
-    return Effect(pause=pause) if step.api == "Fetch" else unserved._replace(pause=pause, holds_request=True)
+    if step.api == "Fetch":
+        return Effect(pause=_withholding_fetch(pause, step))
+    return Effect(pause=pause, holds_request=True, error=unserved, drops_response=True)
 
 
 def _withholding(pause: Pause, members: list[Member]) -> Pause:
-    pause.partitions = frozenset(partition for member in members for partition in member.partitions)
-    pause.clients = frozenset(member.client for member in members)
+    pause.partitions, pause.clients = _partitions_of(members), frozenset(member.client for member in members)
     return pause
 
 
-def _fetched(step: Step) -> frozenset[Partition]:
-    return frozenset([step.partition_key] if step.api == "Fetch" and step.partition_key else [])
+def _withholding_fetch(pause: Pause, step: Step) -> Pause:
+    pause.partitions = frozenset([step.partition_key] if step.api == "Fetch" and step.partition_key else [])
+    pause.clients = frozenset([step.client])
+    return pause
+
+
+def _partitions_of(members: list[Member]) -> frozenset[Partition]:
+    return frozenset(partition for member in members for partition in member.partitions)

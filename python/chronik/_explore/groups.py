@@ -1,6 +1,6 @@
 """Follows the members of a cluster's consumer groups, because a Fetch request does not name its group."""
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Final
 
@@ -40,17 +40,13 @@ class Groups:
                 is_classic = message.api == "SyncGroup"
                 self._members[key] = Member(*key, message.client, message.assignment, message.application, is_classic)
 
-    def remove(self, group: str, id: str) -> None:
-        """Forgets a member."""
-        self._members.pop((group, id), None)
+    def forget(self, is_gone: Callable[[Member], bool]) -> None:
+        """Removes the members that a fault has ended."""
+        self._members = {key: member for key, member in self._members.items() if not is_gone(member)}
 
     def members_of(self, group: str) -> list[Member]:
         """Returns the members of a group."""
         return [member for member in self._members.values() if member.group == group]
-
-    def members_in(self, application: int) -> list[Member]:
-        """Returns the members that run in an application."""
-        return [member for member in self._members.values() if member.application == application]
 
     def member_of(self, message: Message, partition: Partition | None) -> Member | None:
         """Returns the member that has fetched a partition, or that a request to a group coordinator is for."""

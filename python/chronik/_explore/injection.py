@@ -5,21 +5,31 @@ A fault changes the real state of the cluster where it can, and the broker then 
 
 import dataclasses
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from typing import Any
+from functools import partial
+from typing import Any, NamedTuple
 
-from . import actions, limits
-from .actions import Action, Inject, Release
+from . import limits
 from .catalogue import APPENDS
+from .changes import Change, Changes
 from .counting import Progress
-from .effects import OTHER_MEMBER, Effect, effect_of
-from .groups import Groups
-from .messages import Message
+from .effects import Effect, effect_of
+from .messages import Message, Release
 from .pauses import Pause, Restart
 from .roles import COMMITS, HEARTBEATS, LEADER_APIS, Trait
 from .tokens import Fault
-from .trace import Partition, Step, namespace_of
+from .trace import Fired, Partition, Step, namespace_of
+
+
+class Inject(NamedTuple):
+    """Announces a fault, and makes its change to the cluster if it has one."""
+
+    fired: Fired
+    change: Change | None
+
+
+type Action = Inject | Release | Change
 
 
 @dataclass
@@ -27,17 +37,16 @@ class _Served:
     """What is left to do when a request has been served."""
 
     steps: list[Step]
-    drops_response: bool = False
-    kill: Inject | None = None
+    kill: tuple[Fired, Effect] | None = None
 
 
 class Injector:
     """Injects the faults of a run into one cluster, and records the steps of its clients."""
 
-    def __init__(self, progress: Progress, groups: Groups, count_followers: Callable[[str | None], int]) -> None:
-        """``count_followers`` takes a topic, or None for the coordinators."""
-        self._progress, self._trace, self._groups = progress, progress.trace, groups
-        self._count_followers = count_followers
+    def __init__(self, progress: Progress, changes: Changes) -> None:
+        """The caller makes the ``changes`` that are among the returned actions."""
+        self._progress, self._trace = progress, progress.trace
+        self._changes, self._groups = changes, changes.groups
         self._now = self._fired_at = self._waiting_until = 0.0
         self._newest_request = 0
         self._pauses: list[Pause] = []
@@ -58,7 +67,7 @@ class Injector:
     def on_time(self, now: float) -> list[Action]:
         """Ends what has expired."""
         self._now = now
-        return self._follow(self._take_due())
+        return self._take_due()
 
     def on_message(self, message: Message, now: float) -> list[Action]:
         """Handles a held request. Its ``Release`` is among the returned actions, or those of a later call."""
@@ -72,7 +81,7 @@ class Injector:
         drop_oldest_if_full(self._in_flight)
         drop_oldest_if_full(self._positions)
         if not message.is_served:
-            return self._follow(self._on_arrival(message))
+            return self._on_arrival(message)
         revoked = frozenset[Partition]()
         if message.assignment is not None and (member := self._groups.member_of(message, None)):
             revoked = member.partitions - message.assignment
@@ -82,14 +91,12 @@ class Injector:
         if message.errors or message.assignment is not None:
             self._trace.is_noticed = True
         result = self._on_fetch(message) if message.api == "Fetch" else self._on_response(message, revoked)
-        return self._follow(due + result)
+        return due + result
 
-    def close(self, now: float) -> list[Action]:
-        """Ends the pauses, and returns the actions that remove the members that they have added."""
-        waiting = [action for pause in self._pauses for action in pause.then]
-        self._trace.is_held_back |= now < self._waiting_until or any(isinstance(each, Release) for each in waiting)
+    def close(self, now: float) -> None:
+        """Ends the pauses, and notes whether a client was still waiting."""
+        self._trace.is_held_back |= now < self._waiting_until or any(pause.held for pause in self._pauses)
         self._pauses = []
-        return [action for action in waiting if isinstance(action, actions.Evict) and action.member == OTHER_MEMBER]
 
     def _note_names(self, message: Message) -> None:
         """Numbers the names. Tokens rely on which requests take part."""
@@ -113,21 +120,20 @@ class Injector:
             if step.api == "ListOffsets":
                 result += self._append_early(step)
             for _, fault in self._progress.due(step, step.points):
-                inject, effect = self._fire(fault, step, message)
+                fired, effect = self._fire(fault, step, message)
                 if fault.kind == "kill_after":
-                    served.kill = inject
+                    served.kill = fired, effect
                 else:
-                    result.append(inject)
+                    result.append(self._apply(fired, effect))
                 if effect.error:
                     release.error, release.is_served_anyway = effect.error, fault.kind == "timeout_after_append"
                     release.error_partition = None if effect.drops_response else step.partition_key
-                served.drops_response |= effect.drops_response
                 holder = effect.pause if effect.holds_request else holder
             self._progress.add(step)
         if served.steps:
             self._in_flight[message.id] = served
         if holder is not None:
-            holder.then.append(release)
+            holder.held.append(release)
         elif is_denied:
             self._denied.append((self._now + limits.DENIAL_SECONDS, release))
             # A client that gives up after a few quick retries has not been waiting.
@@ -151,14 +157,12 @@ class Injector:
 
     def _append_early(self, lookup: Step) -> list[Action]:
         """Appends to the input before a client looks up the end offset, if the input is complete by then."""
-        fetch = dataclasses.replace(lookup, api="Fetch")
-        return [
-            Inject(
-                self._progress.fire(fault, lookup), actions.Append(fault.kind, lookup.partition_key, fault.point.number)
-            )
-            for fault in self._progress.pending_at(fetch)
-            if fault.kind in APPENDS and lookup.partition_key is not None
-        ]
+        result: list[Action] = []
+        for fault in self._progress.pending_at(dataclasses.replace(lookup, api="Fetch")):
+            if fault.kind in APPENDS and lookup.partition_key is not None:
+                append = partial(self._changes.append, fault.kind, lookup.partition_key, fault.point.number)
+                result.append(self._apply(self._progress.fire(fault, lookup), Effect(append)))
+        return result
 
     # Responses.
 
@@ -167,8 +171,9 @@ class Injector:
         if not served.steps and (None in message.errors or message.leaves or revoked):
             served.steps = [self._step(message)]
             self._progress.add(served.steps[0])
+        is_lost = any(step.is_lost for step in served.steps)
         for step in served.steps:
-            step.is_served, step.is_lost, step.revoked = True, served.drops_response, revoked
+            step.is_served, step.is_lost, step.revoked = True, is_lost, revoked
             step.error = message.errors.get(step.partition_key) or message.errors.get(None)
             if step.api == "Produce" and Trait.RESPONSE in step.traits and step.partition_key is not None:
                 step.offsets = _span(message.partitions.get(step.partition_key, ()))
@@ -179,7 +184,8 @@ class Injector:
         elif message.assignment and not self._pauses:
             self._waiting_until = 0
         self._groups.update(message)
-        return [*filter(None, [served.kill]), Release(message.id, drops_response=served.drops_response)]
+        release = Release(message.id, drops_response=is_lost)
+        return [self._apply(*served.kill), release] if served.kill else [release]
 
     def _on_fetch(self, message: Message) -> list[Action]:
         # A request of a fetch session lists only the offsets that have changed.
@@ -205,8 +211,8 @@ class Injector:
             due = self._progress.due(step, len(offsets), earlier[step.name])
             earlier[step.name] += len(offsets)
             for index, fault in due[:1]:
-                inject, effect = self._fire(fault, step, message, offsets[index])
-                result.append(inject)
+                fired, effect = self._fire(fault, step, message, offsets[index])
+                result.append(self._apply(fired, effect))
                 release.drops_response = effect.drops_response
                 if fault.kind == "kill_busy":
                     release.fetch_ends[partition] = offsets[index] + 1
@@ -249,7 +255,7 @@ class Injector:
     def _step(self, message: Message, partition: Partition | None = None) -> Step:
         name, number = partition or (message.subject or message.client, None)
         member = self._groups.member_of(message, partition)
-        followers = self._count_followers(None if partition is None else name)
+        followers = self._changes.count_followers(None if partition is None else name)
         traits = message.traits
         for trait, is_present in (
             (Trait.MEMBER, member is not None),
@@ -266,46 +272,36 @@ class Injector:
 
     # Faults, and the pauses that follow them.
 
-    def _fire(self, fault: Fault, step: Step, message: Message, offset: int | None = None) -> tuple[Inject, Effect]:
-        effect = effect_of(fault, step, message, self._groups, self._now)
-        inject = Inject(self._progress.fire(fault, step, offset), effect.change)
-        self._fired_at, step.is_lost = self._now, effect.drops_response
-        self._trace.is_noticed = effect.drops_response or effect.holds_request
-        if effect.pause is not None:
-            self._begin(effect.pause)
-        return inject, effect
+    def _fire(self, fault: Fault, step: Step, message: Message, offset: int | None = None) -> tuple[Fired, Effect]:
+        effect = effect_of(fault, step, message, self._changes)
+        self._fired_at, step.is_lost = self._now, step.is_lost or effect.drops_response
+        return self._progress.fire(fault, step, offset), effect
 
-    def _follow(self, due: list[Action]) -> list[Action]:
-        """Applies the changes among the actions to the state that is kept here, and returns the actions."""
-        for change in (action.change if isinstance(action, Inject) else action for action in due):
-            self._trace.is_noticed |= isinstance(
-                change, (actions.Kill, actions.Terminate, actions.Stop, actions.Append)
-            )
-            if isinstance(change, actions.Evict):
-                self._groups.remove(change.group, change.member)
-            elif isinstance(change, actions.Stop):
-                self._keep_waiting(limits.DISCOVERY_SECONDS)
-            elif isinstance(change, (actions.Kill, actions.Terminate)):
-                for member in self._groups.members_in(change.application):
-                    self._groups.remove(member.group, member.id)
-                self._begin(Restart(self._now + limits.REJOIN_SECONDS_MAX, application=change.application))
-        return due
+    def _apply(self, fired: Fired, effect: Effect) -> Inject:
+        is_stop = fired.fault.kind.startswith("stop_")
+        self._trace.is_noticed = effect.drops_response or effect.holds_request or is_stop or fired.fault.kind in APPENDS
+        if is_stop:
+            self._keep_waiting(limits.DISCOVERY_SECONDS)
+        self._begin(effect.pause)
+        return Inject(fired, effect.change)
 
     def _take_due(self) -> list[Action]:
         now = self._now
-        due = [action for pause in self._pauses for action in pause.on_time(now)]
-        due += [action for pause in self._pauses if pause.until <= now for action in pause.then]
-        due += [release for at, release in self._denied if at <= now]
-        following = [pause.next for pause in self._pauses if pause.until <= now and pause.next is not None]
+        due: list[Action] = [action for pause in self._pauses for action in pause.on_time(now)]
+        ended = [pause for pause in self._pauses if pause.until <= now]
         self._pauses = [pause for pause in self._pauses if pause.until > now]
-        for pause in following:
-            self._begin(pause)
+        for pause in ended:
+            due += [*pause.then, *pause.held]
+            self._begin(pause.next)
+        due += [release for at, release in self._denied if at <= now]
         self._denied = [entry for entry in self._denied if entry[0] > now]
         return due
 
-    def _begin(self, pause: Pause) -> None:
-        pause.after_request = self._newest_request
-        self._pauses.append(pause)
+    def _begin(self, pause: Pause | None) -> None:
+        if pause is not None:
+            pause.until, pause.after_request = self._now + pause.seconds, self._newest_request
+            self._trace.is_noticed |= isinstance(pause, Restart)
+            self._pauses.append(pause)
 
     def _keep_waiting(self, seconds: float) -> None:
         self._waiting_until = max(self._waiting_until, self._now + seconds)

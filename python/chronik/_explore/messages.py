@@ -73,6 +73,29 @@ class Message:
     assigns: bool = False
 
 
+@dataclass
+class Release:
+    """Lets a held request continue.
+
+    Attributes:
+        request: The ID of the request.
+        error: The name of an error for the response, or ``""``.
+        is_served_anyway: Whether the request takes effect, even if the error usually rejects it.
+        error_partition: The only partition that gets the error.
+        drops_response: Whether the connection closes instead.
+        fetch_ends: For each partition, the offset from which records are left out.
+        unassigned: For the SyncGroup request of a group's leader, the partitions that no member receives.
+    """
+
+    request: int
+    error: str = ""
+    is_served_anyway: bool = False
+    error_partition: Partition | None = None
+    drops_response: bool = False
+    fetch_ends: dict[Partition, int] = field(default_factory=dict)
+    unassigned: frozenset[Partition] = frozenset()
+
+
 def read_message(held: _chronik.HeldRequest) -> Message:
     """Decodes a held request."""
     message = Message(held.id, held.connection, held.api, held.client_id, held.is_served, version=held.version)

@@ -6,11 +6,11 @@ therefore withheld until it has recovered.
 
 import math
 from dataclasses import dataclass, field
-from typing import Final
+from typing import ClassVar, Final
 
 from . import limits
-from .actions import Action, Change, Release, Server
-from .messages import Message
+from .changes import Change, Server
+from .messages import Message, Release
 from .roles import COMMITS, HEARTBEATS
 from .trace import Partition
 
@@ -24,19 +24,23 @@ class Pause:
     """A pause of a fixed length. The subclasses end when the client has recovered.
 
     Attributes:
-        until: When it ends at the latest.
+        seconds: How long it lasts at most.
+        until: When it ends, once it has begun.
         after_request: The newest request at its start.
         partitions: The partitions whose records are withheld.
         clients: The client IDs from which they are withheld.
-        then: What happens when it ends.
+        then: The changes at its end.
+        held: The requests that continue after those.
         next: The pause that begins then.
     """
 
-    until: float
+    seconds: float = field(default_factory=lambda: limits.REJOIN_SECONDS_MAX)
+    until: float = math.inf
     after_request: int = 0
     partitions: frozenset[Partition] = frozenset()
     clients: frozenset[str] = frozenset()
-    then: list[Action] = field(default_factory=list)
+    then: list[Change] = field(default_factory=list)
+    held: list[Release] = field(default_factory=list)
     next: Pause | None = None
 
     def holds(self, message: Message) -> bool:
@@ -49,7 +53,7 @@ class Pause:
     def on_served(self, message: Message, revoked: frozenset[Partition], now: float) -> None:
         """Follows the recovery. ``revoked`` are the partitions that the response takes away from its member."""
 
-    def on_time(self, now: float) -> list[Action]:
+    def on_time(self, now: float) -> list[Change | Release]:
         """Returns what is due before the end."""
         return []
 
@@ -138,9 +142,9 @@ class Takeover(Pause):
             self.awaited -= message.assignment or frozenset()
             self.until = now if message.leaves else self.until
 
-    def on_time(self, now: float) -> list[Action]:
+    def on_time(self, now: float) -> list[Change | Release]:
         """Gives the new owner time to read, once the partitions have moved and their former owner has noticed."""
-        if self.partitions and self.then and not self.awaited:
+        if self.partitions and self.held and not self.awaited:
             self.partitions, self.until = frozenset(), now + limits.DELAY_SECONDS
         return []
 
@@ -176,7 +180,7 @@ class Rebalancing(Rejoining):
             self._returns_at, self.until = now + limits.AWAY_SECONDS, now + limits.REJOIN_SECONDS_MAX
         super().on_served(message, revoked, now)
 
-    def on_time(self, now: float) -> list[Action]:
+    def on_time(self, now: float) -> list[Change | Release]:
         """Returns the partitions, unless a cooperative member has already rejoined and received them."""
         if self.give_back is None or self._returns_at is None or not self._returns_at <= now < self.until:
             return []
@@ -189,21 +193,23 @@ class Busy(Pause):
     """Lasts until an application commits, although it has not finished its work."""
 
     application: int | None
+    apis: ClassVar[tuple[str, ...]] = COMMITS
 
     def on_served(self, message: Message, revoked: frozenset[Partition], now: float) -> None:
-        """Ends the pause at the commit."""
-        if self._is_commit(message):
+        """Ends the pause at the first request of ``apis``."""
+        if self._is_awaited(message):
             self.until = now
 
-    def _is_commit(self, message: Message) -> bool:
-        return message.application == self.application and message.api in COMMITS and message.id > self.after_request
+    def _is_awaited(self, message: Message) -> bool:
+        is_own = message.application == self.application and message.id > self.after_request
+        return is_own and message.api in self.apis
 
 
 @dataclass(kw_only=True)
 class AutoCommit(Busy):
     """Withholds records until just before an automatic commit, so that the commit falls inside their handler.
 
-    The commit of the earlier records shows the phase of the client's timer. ``then`` begins with the kill.
+    The commit of the earlier records shows the phase of the client's timer.
     """
 
     _delivers_at: float = math.inf
@@ -217,26 +223,19 @@ class AutoCommit(Busy):
         """Plans the delivery at the first commit, and ends the pause at the first commit after the delivery."""
         if not self.partitions:
             super().on_served(message, revoked, now)
-        elif self._is_commit(message) and self._delivers_at == math.inf:
+        elif self._is_awaited(message) and self._delivers_at == math.inf:
             self._delivers_at = now + limits.AUTO_COMMIT_SECONDS - limits.AUTO_COMMIT_LEAD_SECONDS
             self.until = now + limits.BUSY_SECONDS
 
-    def on_time(self, now: float) -> list[Action]:
+    def on_time(self, now: float) -> list[Change | Release]:
         """Releases the fetches."""
         if now < self._delivers_at:
             return []
-        self.partitions, self.then, fetches = frozenset(), self.then[:1], self.then[1:]
-        return fetches
+        self.partitions, self.held, fetches = frozenset(), [], self.held
+        return [*fetches]
 
 
-@dataclass(kw_only=True)
-class Restart(Pause):
+class Restart(Busy):
     """Lasts until a killed application writes or reads again."""
 
-    application: int
-
-    def on_served(self, message: Message, revoked: frozenset[Partition], now: float) -> None:
-        """Ends the pause at the first such request."""
-        is_own = message.application == self.application and message.id > self.after_request
-        if is_own and message.api in ("Produce", "Fetch"):
-            self.until = now
+    apis = ("Produce", "Fetch")

@@ -1,5 +1,6 @@
 """A producer for tests that writes one transaction to one topic."""
 
+from collections.abc import Iterable
 from typing import Final
 
 from ...record import Record
@@ -32,11 +33,15 @@ class TransactionWriter(TopicWriter):
         rows = enumerate(zip(keys or [None] * len(values), values, strict=True))
         return self.write([NewRecord(number, now_ms, *row, [], partition) for number, row in rows])
 
-    def flush(self) -> None:
-        """Adds the new partitions to the transaction first."""
-        if new := sorted(self._queues.keys() - self._added):
+    def add_partitions(self, partitions: Iterable[int]) -> None:
+        """Makes partitions part of the transaction. Each gets a marker at its end, even without a record."""
+        if new := sorted(set(partitions) - self._added):
             self._brokers.retry(lambda: self._add_partitions(new))
             self._added.update(new)
+
+    def flush(self) -> None:
+        """Adds the new partitions to the transaction first."""
+        self.add_partitions(self._queues)
         super().flush()
 
     def end(self, *, commits: bool) -> None:
