@@ -334,7 +334,7 @@ def test_records_are_withheld_until_the_group_has_rejoined(chronik_cluster, inje
         # aiokafka reports the new assignment on a task of its own.
         wait_for(lambda: consumer.events.count("assigned") >= 2, SECONDS)
     (fired,) = conductor.trace.fired
-    assert (fired.offset, fired.step.offsets, fired.step.group) == (2, range(2), "billing")
+    assert (fired.offset, fired.step.points, fired.step.group) == (2, 2, "billing")
     later = [step.api for step in conductor.trace.steps_since_fault()[1:] if step.api != "Fetch" or step.points]
     assert set(later[: later.index("Fetch")]) & {"Heartbeat", "ConsumerGroupHeartbeat", "SyncGroup", "OffsetFetch"}
 

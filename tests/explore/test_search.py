@@ -35,7 +35,7 @@ WORDING = report.Wording(str, str, str)
 
 def billing_trace(*, topic="orders", fetched=4, committed=4, repeats=0):
     """A consumer that fetches its records in one response and commits each, and a producer of another client."""
-    steps = [Step(0, "Fetch", topic, 0, "billing", group="g", traits=MEMBER, points=fetched, offsets=range(fetched))]
+    steps = [Step(0, "Fetch", topic, 0, "billing", group="g", traits=MEMBER, points=fetched)]
     for number in range(1, committed + 1):
         commit = Step(number, "OffsetCommit", "g", None, "billing", group="g", traits=MEMBER, points=1)
         steps.append(dataclasses.replace(commit, commits={(topic, 0): number}, is_served=True))

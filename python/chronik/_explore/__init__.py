@@ -17,6 +17,6 @@ These modules do no I/O:
 
 ``known`` reads and writes the baseline file.
 
-``messages``, ``conductor``, ``changes`` and ``contents`` connect them to running clusters. The callers are
+``messages``, ``conductor`` and ``changes`` connect them to running clusters. The callers are
 ``_plugin.explore`` and ``_cli.run_explore``, which start the runs.
 """

@@ -1,6 +1,7 @@
 """Runs a schedule against running clusters: feeds their held requests to an ``Injector``, and does what it returns."""
 
 import contextlib
+import hashlib
 import sys
 import threading
 from collections.abc import Callable
@@ -9,10 +10,13 @@ from .. import _chronik
 from .._cluster.base import runtime_of
 from .._cluster.holding import HolderThread
 from .._cluster.members import groups_with_members
+from .._cluster.summaries import offset_ranges
 from .._common import clock
+from .._kafka.client.reader import TopicReader
 from ..cluster import Cluster
 from ..errors import ChronikError
-from . import contents, limits, report
+from ..record import Record
+from . import limits, report
 from .changes import Changes
 from .counting import Progress
 from .groups import Groups, Member
@@ -20,7 +24,7 @@ from .injection import Action, Inject, Injector, drop_oldest_if_full
 from .messages import HELD_AFTER, HELD_BEFORE, Release, read_message
 from .roles import ERRORS
 from .tokens import Schedule
-from .trace import Failure, Outcome, Trace
+from .trace import Contents, Failure, Outcome
 
 
 class Conductor:
@@ -32,17 +36,14 @@ class Conductor:
         """``on_fault`` is called just before each fault happens. Without ``is_exact``, the trace may lack a fetch."""
         self.schedule, self._is_exact = schedule, is_exact
         self._progress = Progress(schedule)
+        self.trace = self._progress.trace
+        """What the clients have done. It changes until :meth:`close`."""
         self._on_fault = on_fault
         self.lock = threading.RLock()
         """Keeps the trace from changing."""
         self._clusters: list[_ConductedCluster] = []
         self._began = clock.monotonic()
         self._is_closed = False
-
-    @property
-    def trace(self) -> Trace:
-        """What the clients have done. It changes until :meth:`close`."""
-        return self._progress.trace
 
     @property
     def clusters(self) -> list[Cluster]:
@@ -108,7 +109,7 @@ class _ConductedCluster:
         self._held: dict[int, _chronik.HeldRequest] = {}
         # The library and the application of each connection.
         self._senders: dict[tuple[int, int], tuple[str, int | None]] = {}
-        self._saved_topics: contents.Contents = {}
+        self._saved_topics: Contents = {}
         self._is_closed = False
         stats = cluster.stats()
         self.had_clients, self._appended = stats["connections_open"] > 0, stats["records_appended"]
@@ -138,9 +139,17 @@ class _ConductedCluster:
         """Whether the cluster has stored records since the faults ended, or since the start of the run."""
         return self._count_appended() > (self._appended if since_start else self._appended_at_close)
 
-    def read_topics(self) -> contents.Contents:
-        if self._runtime.engine is self._engine:
-            self._saved_topics |= contents.read(self._runtime, self._progress.trace)
+    def read_topics(self) -> Contents:
+        """Returns the committed records of the topics that clients have written to, except those that are too large."""
+        written = list(dict.fromkeys(step.name for step in self._progress.trace.steps if step.api == "Produce"))
+        if written and self._runtime.engine is self._engine:
+            with contextlib.suppress(ChronikError), self._changes.connect() as brokers:
+                names = written[: limits.COMPARED_TOPICS_MAX]
+                for topic, ranges in brokers.retry(lambda: offset_ranges(brokers, brokers.leaders(names))).items():
+                    if sum(map(len, ranges.values())) <= limits.COMPARED_RECORDS_MAX:
+                        reader = TopicReader(brokers, topic)
+                        brokers.retry(reader.read)
+                        self._saved_topics[topic] = [(each.partition, _digest(each)) for each in reader.all_records()]
         return self._saved_topics
 
     def _count_appended(self) -> int:
@@ -223,11 +232,17 @@ class _ConductedCluster:
                 if action.change is not None:
                     action.change()
         except ChronikError:
-            self._progress.retract(action.fired)
+            # The fault has not happened, so it can still fall at its point.
+            self._progress.trace.fired.remove(action.fired)
 
     def _application_of(self, port: int) -> int | None:
         candidates = enumerate(list(self._runtime.applications))
         return next((index for index, running in candidates if running.restart and running.owns_port(port)), None)
+
+
+def _digest(record: Record) -> bytes:
+    """Identifies a record by its key and value. Timestamps and headers usually differ between runs."""
+    return hashlib.blake2b(repr((record.key, record.value)).encode(), digest_size=8).digest()
 
 
 def _guess_library(client_id: str) -> str:

@@ -5,7 +5,7 @@ from collections import Counter
 
 from . import limits
 from .tokens import ANY_PARTITION, Fault, Schedule
-from .trace import Fired, Step, Trace, namespace_of
+from .trace import Fired, Step, Trace
 
 # The API, the name, the partition, and the client or None for all clients.
 type _Subject = tuple[str, str, int | None, str | None]
@@ -16,8 +16,7 @@ class Progress:
 
     def __init__(self, schedule: Schedule) -> None:
         """Starts with an empty trace."""
-        self.trace = Trace()
-        self._pending = list(schedule)
+        self.trace, self._schedule = Trace(), schedule
         self._counts: Counter[_Subject] = Counter()
 
     def due(self, step: Step, points: int, uncounted: int = 0) -> list[tuple[int, Fault]]:
@@ -36,26 +35,13 @@ class Progress:
 
     def pending_at(self, step: Step) -> list[Fault]:
         """Returns the faults that wait for any point of a step's subject."""
-        return [
-            fault
-            for fault in self._pending
-            if fault.point.api == step.api
-            and fault.point.covers(step.partition)
-            and self.trace.is_named(namespace_of(step.api), step.name, fault.point.name)
-            and (fault.point.client is None or self.trace.is_named("client", step.client, fault.point.client))
-        ]
+        return [fault for fault in self.trace.unreached(self._schedule) if self.trace.counts_for(step, fault.point)]
 
     def fire(self, fault: Fault, step: Step, offset: int | None = None) -> Fired:
         """Records a fault. Call it before :meth:`add` for the same step."""
         fired = Fired(fault, step, len(self.trace.steps), offset)
-        self._pending.remove(fault)
         self.trace.fired.append(fired)
         return fired
-
-    def retract(self, fired: Fired) -> None:
-        """Takes back a fault that the cluster could not carry out."""
-        self.trace.fired.remove(fired)
-        self._pending.append(fired.fault)
 
     def add(self, step: Step) -> None:
         """Counts the points of a step, and appends it to the trace."""

@@ -73,7 +73,6 @@ class Injector:
         """Handles a held request. Its ``Release`` is among the returned actions, or those of a later call."""
         self._now, self._newest_request = now, max(self._newest_request, message.id)
         self._trace.has_requests = True
-        self._trace.has_applications |= message.application is not None
         self._trace.has_share_groups |= message.api == "ShareGroupHeartbeat"
         if message.api in ("ApiVersions", "ShareGroupHeartbeat"):
             return [Release(message.id)]
@@ -175,8 +174,6 @@ class Injector:
         for step in served.steps:
             step.is_served, step.is_lost, step.revoked = True, is_lost, revoked
             step.error = message.errors.get(step.partition_key) or message.errors.get(None)
-            if step.api == "Produce" and Trait.RESPONSE in step.traits and step.partition_key is not None:
-                step.offsets = _span(message.partitions.get(step.partition_key, ()))
         if message.api in COMMITS and not message.errors:
             self._committed.update({(message.subject, key): offset for key, offset in message.offsets.items()})
         if revoked and self._pauses:
@@ -243,7 +240,7 @@ class Injector:
         if offsets:
             reader = (step.group or step.client, partition)
             known_end = self._delivered_ends.get(reader, 0)
-            step.points, step.offsets = len(offsets), _span(offsets)
+            step.points = len(offsets)
             step.repeated = range(offsets[0], min(known_end, offsets[-1] + 1))
             self._delivered_ends[reader] = max(known_end, offsets[-1] + 1)
             new = sum(offset >= known_end for offset in offsets)
@@ -314,7 +311,3 @@ def drop_oldest_if_full(table: dict[Any, Any]) -> None:
     """Bounds a table that has an entry per connection or per request in flight."""
     if len(table) >= limits.TRACKED_CONNECTIONS_MAX:
         del table[next(iter(table))]
-
-
-def _span(offsets: Sequence[int]) -> range:
-    return range(offsets[0], offsets[-1] + 1) if offsets else range(0)

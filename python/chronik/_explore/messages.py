@@ -1,14 +1,14 @@
 """Reduces a held request, in any version of its API, to the facts that faults depend on."""
 
 import contextlib
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
 from .. import _chronik
 from .._kafka.protocol.messages import FieldDict
 from ..errors import ChronikError
-from .roles import POINT_APIS, TRANSACTION_APIS, Trait
+from .roles import COMMITS, POINT_APIS, TRANSACTION_APIS, Trait
 from .trace import Partition
 
 # The APIs at which a fault can act before the request is served.
@@ -37,7 +37,7 @@ class Message:
         traits: The traits that the request itself shows.
         subject: The group or the transactional ID.
         members: The member IDs.
-        partitions: The partitions, each with its records: their offsets, or before an append their indexes.
+        partitions: The partitions, each with the offsets of its fetched records, or the indexes of its produced ones.
         sequences: The producer ID, epoch and sequence number of each produced batch, as they are encoded.
         offsets: The offsets to commit, or to fetch from.
         errors: The errors, by partition. The key None stands for the whole request.
@@ -106,8 +106,34 @@ def read_message(held: _chronik.HeldRequest) -> Message:
         message.members = [member]
     message.traits |= Trait.READ_COMMITTED if request.get("isolation_level") else Trait.NONE
     _note_error(message, None, response)
-    if held.api in _READERS:
-        _READERS[held.api](message, request, response, held)
+    match held.api:
+        case "Produce" | "Fetch" | "ListOffsets" | "OffsetCommit" | "TxnOffsetCommit":
+            _read_partitions(message, request, response, held)
+        case "OffsetFetch":
+            _read_offset_fetch(message, request, response)
+        case "FindCoordinator":
+            message.subject = next(iter(request.get("coordinator_keys", ())), request.get("key", ""))
+            for result in response.get("coordinators", ())[:1]:
+                _note_error(message, None, result)
+        case "AddPartitionsToTxn":
+            for topic in response.get("results_by_topic_v3_and_below", ()):
+                for result in topic["results_by_partition"]:
+                    _note_error(message, None, {"error_code": result["partition_error_code"]})
+        case "JoinGroup":
+            message.joins, message.assignor = True, response.get("protocol_name") or ""
+        case "SyncGroup":
+            _read_sync(message, request, response)
+        case "LeaveGroup":
+            message.leaves = True
+            message.members = [member["member_id"] for member in request.get("members", ())] or message.members
+        case "ConsumerGroupHeartbeat":
+            _read_heartbeat(message, request, response, held)
+        case "EndTxn":
+            message.aborts = not request["committed"]
+        case "ApiVersions":
+            message.library = " ".join(
+                request.get(f"client_software_{part}", "") for part in ("name", "version")
+            ).strip()
     return message
 
 
@@ -116,64 +142,47 @@ def _note_error(message: Message, partition: Partition | None, result: FieldDict
         message.errors[partition] = _chronik.error_name(result["error_code"])
 
 
-def _note_leader_epochs(message: Message, request: FieldDict) -> None:
-    if all(entry.get("current_leader_epoch", -1) >= 0 for topic in request["topics"] for entry in topic["partitions"]):
-        message.traits |= Trait.LEADER_EPOCH
+def _by_partition(body: FieldDict, held: _chronik.HeldRequest) -> dict[Partition, FieldDict]:
+    """Returns the entry of each partition in a request or a response. The APIs name the same fields differently."""
 
+    def field_of(entry: FieldDict, *names: str) -> Any:
+        return next((entry[name] for name in names if name in entry), ())
 
-def _partitions(
-    topics: list[FieldDict] | None, key: str, index: str, held: _chronik.HeldRequest
-) -> Iterator[tuple[Partition, FieldDict]]:
-    """Yields the entries of ``key`` in each topic. ``index`` is their field for the partition."""
-    for topic in topics or ():
-        name = _topic_name(topic, held)
-        yield from (((name, entry[index]), entry) for entry in topic[key])
+    return {
+        (_topic_name(topic, held), field_of(entry, "partition_index", "partition", "index")): entry
+        for topic in field_of(body, "topics", "topic_data", "responses")
+        for entry in field_of(topic, "partitions", "partition_data", "partition_responses")
+    }
 
 
 def _topic_name(topic: FieldDict, held: _chronik.HeldRequest) -> str:
     return topic.get("name") or topic.get("topic") or held.topic_name(topic.get("topic_id", "")) or ""
 
 
-def _read_produce(message: Message, request: FieldDict, response: FieldDict, held: _chronik.HeldRequest) -> None:
-    message.traits = {0: Trait.NONE, -1: Trait.RESPONSE | Trait.ACKS_ALL}.get(request["acks"], Trait.RESPONSE)
-    for partition, data in _partitions(request["topic_data"], "partition_data", "index", held):
-        batch = data["records"] or b""
-        message.partitions[partition] = range(int.from_bytes(batch[_RECORD_COUNT], "big"))
-        message.sequences[partition] = batch[_SEQUENCE]
-    for partition, result in _partitions(response.get("responses"), "partition_responses", "index", held):
-        _note_error(message, partition, result)
-        count = 0 if result["error_code"] else len(message.partitions.get(partition, ()))
-        message.partitions[partition] = range(result["base_offset"], result["base_offset"] + count)
-
-
-def _read_fetch(message: Message, request: FieldDict, response: FieldDict, held: _chronik.HeldRequest) -> None:
-    for partition, requested in _partitions(request["topics"], "partitions", "partition", held):
-        message.offsets[partition] = requested["fetch_offset"]
-    _note_leader_epochs(message, request)
-    for partition, result in _partitions(response.get("responses"), "partitions", "partition_index", held):
-        _note_error(message, partition, result)
+def _read_partitions(message: Message, request: FieldDict, response: FieldDict, held: _chronik.HeldRequest) -> None:
+    requested = _by_partition(request, held)
+    if message.api == "Produce":
+        message.traits = {0: Trait.NONE, -1: Trait.RESPONSE | Trait.ACKS_ALL}.get(request["acks"], Trait.RESPONSE)
+    elif all(entry.get("current_leader_epoch", -1) >= 0 for entry in requested.values()):
+        message.traits |= Trait.LEADER_EPOCH
+    for partition, entry in requested.items():
+        if message.api == "Produce":
+            batch = entry["records"] or b""
+            message.partitions[partition] = range(int.from_bytes(batch[_RECORD_COUNT], "big"))
+            message.sequences[partition] = batch[_SEQUENCE]
+        elif message.api == "ListOffsets":
+            message.partitions[partition] = range(1)
+        else:
+            message.offsets[partition] = entry["fetch_offset" if message.api == "Fetch" else "committed_offset"]
+    for partition, result in _by_partition(response, held).items():
+        _note_error(message, None if message.api in COMMITS else partition, result)
         # A batch that cannot be decoded has no points, and the client receives it as it is.
         with contextlib.suppress(ChronikError):
-            if records := _chronik.decode_records(result["records"] or b"", *partition):
+            if message.api == "Fetch" and (records := _chronik.decode_records(result["records"] or b"", *partition)):
                 message.partitions[partition] = [record.offset for record in records if not record.is_control]
 
 
-def _read_list_offsets(message: Message, request: FieldDict, response: FieldDict, held: _chronik.HeldRequest) -> None:
-    for partition, _ in _partitions(request["topics"], "partitions", "partition_index", held):
-        message.partitions[partition] = range(1)
-    _note_leader_epochs(message, request)
-    for partition, result in _partitions(response.get("topics"), "partitions", "partition_index", held):
-        _note_error(message, partition, result)
-
-
-def _read_commit(message: Message, request: FieldDict, response: FieldDict, held: _chronik.HeldRequest) -> None:
-    for partition, requested in _partitions(request["topics"], "partitions", "partition_index", held):
-        message.offsets[partition] = requested["committed_offset"]
-    for _, result in _partitions(response.get("topics"), "partitions", "partition_index", held):
-        _note_error(message, None, result)
-
-
-def _read_offset_fetch(message: Message, request: FieldDict, response: FieldDict, _: object) -> None:
+def _read_offset_fetch(message: Message, request: FieldDict, response: FieldDict) -> None:
     message.traits |= Trait.STABLE_OFFSETS if request.get("require_stable") else Trait.NONE
     for group in request.get("groups", ())[:1]:
         message.subject = group["group_id"]
@@ -183,34 +192,13 @@ def _read_offset_fetch(message: Message, request: FieldDict, response: FieldDict
             _note_error(message, None, entry)
 
 
-def _read_find_coordinator(message: Message, request: FieldDict, response: FieldDict, _: object) -> None:
-    message.subject = next(iter(request.get("coordinator_keys", ())), request.get("key", ""))
-    for result in response.get("coordinators", ())[:1]:
-        _note_error(message, None, result)
-
-
-def _read_add_partitions(message: Message, _: FieldDict, response: FieldDict, __: object) -> None:
-    for topic in response.get("results_by_topic_v3_and_below", ()):
-        for result in topic["results_by_partition"]:
-            _note_error(message, None, {"error_code": result["partition_error_code"]})
-
-
-def _read_join(message: Message, _: FieldDict, response: FieldDict, __: object) -> None:
-    message.joins, message.assignor = True, response.get("protocol_name") or ""
-
-
-def _read_sync(message: Message, request: FieldDict, response: FieldDict, _: object) -> None:
+def _read_sync(message: Message, request: FieldDict, response: FieldDict) -> None:
     message.assigns = bool(request["assignments"])
     if response and not message.errors:
         # Other protocol types, such as Kafka Connect's, have assignments of their own format.
         with contextlib.suppress(ChronikError):
             assigned = _chronik.decode_membership(b"", response["assignment"]).assignment
             message.assignment = frozenset((topic, number) for topic, numbers in assigned for number in numbers)
-
-
-def _read_leave(message: Message, request: FieldDict, *_: object) -> None:
-    message.leaves = True
-    message.members = [member["member_id"] for member in request.get("members", ())] or message.members
 
 
 def _read_heartbeat(message: Message, request: FieldDict, response: FieldDict, held: _chronik.HeldRequest) -> None:
@@ -221,29 +209,3 @@ def _read_heartbeat(message: Message, request: FieldDict, response: FieldDict, h
         message.assignment = frozenset(
             (_topic_name(topic, held), number) for topic in topics for number in topic["partitions"]
         )
-
-
-def _read_end_transaction(message: Message, request: FieldDict, *_: object) -> None:
-    message.aborts = not request["committed"]
-
-
-def _read_api_versions(message: Message, request: FieldDict, *_: object) -> None:
-    message.library = f"{request.get('client_software_name', '')} {request.get('client_software_version', '')}".strip()
-
-
-_READERS: Final[dict[str, Callable[[Message, FieldDict, FieldDict, Any], None]]] = {
-    "Produce": _read_produce,
-    "Fetch": _read_fetch,
-    "ListOffsets": _read_list_offsets,
-    "OffsetCommit": _read_commit,
-    "TxnOffsetCommit": _read_commit,
-    "OffsetFetch": _read_offset_fetch,
-    "FindCoordinator": _read_find_coordinator,
-    "AddPartitionsToTxn": _read_add_partitions,
-    "JoinGroup": _read_join,
-    "SyncGroup": _read_sync,
-    "LeaveGroup": _read_leave,
-    "ConsumerGroupHeartbeat": _read_heartbeat,
-    "EndTxn": _read_end_transaction,
-    "ApiVersions": _read_api_versions,
-}

@@ -15,7 +15,7 @@ from .limits import JOBS_DEFAULT
 from .roles import COMMITS, ERRORS, TRAIT_TEXTS
 from .search import Finding, Phase, Result, Verdict
 from .tokens import ANY_PARTITION, Fault, Schedule, format_token
-from .trace import Fired, Outcome, Step, Trace, namespace_of
+from .trace import Fired, Outcome, Step, Trace
 
 _LISTED_MAX: Final = 4
 _REQUEST_NAMES: Final = {
@@ -239,21 +239,12 @@ def _why_unreached(trace: Trace, fault: Fault) -> str:
     if not trace.has_requests:
         return "no Kafka client sent a request to a chronik cluster of this process"
     steps = [step for step in trace.steps if step.api == point.api and step.points]
-    own = [
-        step
-        for step in steps
-        if trace.is_named(namespace_of(point.api), step.name, point.name)
-        and point.covers(step.partition)
-        and (point.client is None or trace.is_named("client", step.client, point.client))
-    ]
+    own = [step for step in steps if trace.counts_for(step, point)]
     remedy = "explore the test again for a current token"
     if not own:
         subjects = dict.fromkeys(step.name + ("" if step.partition is None else f"/{step.partition}") for step in steps)
-        return (
-            f"the run had {point.api} points only for {_join_some(subjects)}; {remedy}"
-            if subjects
-            else (f"the run had no {point.api} point; {remedy}")
-        )
+        had = f"{point.api} points only for {_join_some(subjects)}" if subjects else f"no {point.api} point"
+        return f"the run had {had}; {remedy}"
     if (count := sum(step.points for step in own)) < point.number:
         return f"the run ended after #{count}; {remedy}"
     needs = " and ".join(text for trait, text in TRAIT_TEXTS.items() if trait in fault.needs)

@@ -444,7 +444,8 @@ class Search:
     def _describe_not_tried(self, trace: Trace, left_out: int) -> list[str]:
         tried = {kind.name for kind in self._selection.kinds}
         applicable = [kind.name for kind in candidates.applicable_kinds(trace)]
-        texts = [] if trace.has_applications else ["kills (no application process)"]
+        has_applications = any(Trait.APPLICATION in step.traits for step in trace.steps)
+        texts = [] if has_applications else ["kills (no application process)"]
         if any(step.api in LEADER_APIS and step.points and Trait.REPLICAS not in step.traits for step in trace.steps):
             texts.append("leader changes (no replicas)")
         texts += [name for name in applicable if name not in tried]

@@ -42,10 +42,6 @@ class Point(NamedTuple):
     client: Name | None
     number: int
 
-    def covers(self, partition: int | None) -> bool:
-        """Whether the point counts what happens in a partition."""
-        return self.partition in (partition, ANY_PARTITION)
-
     def __str__(self) -> str:
         partition = "" if self.partition is None else "/*" if self.partition == ANY_PARTITION else f"/{self.partition}"
         client = "" if self.client is None else f"[{_format_name(self.client)}]"

@@ -7,9 +7,10 @@ from dataclasses import dataclass, field
 from typing import Final, Literal, NamedTuple
 
 from .roles import LEADER_APIS, TRANSACTION_APIS, Trait
-from .tokens import ANY_PARTITION, Fault, Name, Schedule
+from .tokens import ANY_PARTITION, Fault, Name, Point, Schedule
 
 type Partition = tuple[str, int]
+type Contents = dict[str, list[tuple[int, bytes]]]
 type Namespace = Literal["topic", "group", "producer", "client", "coordinator key"]
 
 # Part of a UUID, a random suffix, a process ID or a timestamp. Such a name may be the same in two recordings, if it was
@@ -38,8 +39,7 @@ class Step:
         group: The group of the client, or ``""``.
         traits: What faults can use.
         points: How many points the step has: its records for Produce and Fetch, and otherwise 1 or 0.
-        offsets: From the first to the last record that was stored or delivered.
-        repeated: The part of ``offsets`` that the same group or client had already received.
+        repeated: The delivered offsets that the same group or client had already received.
         sequence: The producer ID, epoch and sequence number of a produced batch, as they are encoded.
         commits: The offsets that a commit requested.
         aborts: Whether an EndTxn request aborts.
@@ -59,7 +59,6 @@ class Step:
     group: str = ""
     traits: Trait = Trait.NONE
     points: int = 0
-    offsets: range = range(0)
     repeated: range = range(0)
     sequence: bytes = b""
     commits: Mapping[Partition, int] = field(default_factory=dict)
@@ -103,7 +102,6 @@ class Trace:
         delivered: The number of records of each topic that a group or client received for the first time.
         skipped: For each reader of each topic's partitions, how many offsets before its position it has not received.
         has_requests: Whether any client has connected.
-        has_applications: Whether any request came from an application that can be killed.
         has_share_groups: Whether a client has used a share group, which has no points.
         is_noticed: Whether the last fault has changed anything that a client receives.
         is_held_back: Whether the run ended while a fault still kept a client waiting.
@@ -115,7 +113,6 @@ class Trace:
     delivered: Counter[str] = field(default_factory=Counter)
     skipped: dict[tuple[str, Partition], int] = field(default_factory=dict)
     has_requests: bool = False
-    has_applications: bool = False
     has_share_groups: bool = False
     is_noticed: bool = False
     is_held_back: bool = False
@@ -126,9 +123,14 @@ class Trace:
         for name in sorted(names):
             known.setdefault(name, len(known) + 1)
 
-    def is_named(self, namespace: Namespace, actual: str, name: Name) -> bool:
-        """Whether a name of this run is the one that a point refers to."""
-        return name in (actual, self.names.get(namespace, {}).get(actual))
+    def counts_for(self, step: Step, point: Point) -> bool:
+        """Whether a step has the API, the subject and the client of a point."""
+        return (
+            point.api == step.api
+            and point.partition in (step.partition, ANY_PARTITION)
+            and point.name in (step.name, self.names.get(namespace_of(step.api), {}).get(step.name))
+            and point.client in (None, step.client, self.names.get("client", {}).get(step.client))
+        )
 
     def unreached(self, schedule: Schedule) -> list[Fault]:
         """Returns the faults of a schedule that have not happened."""
@@ -227,7 +229,7 @@ class Outcome:
     trace: Trace
     seconds: float
     failure: Failure | None = None
-    topics: dict[str, list[tuple[int, bytes]]] = field(default_factory=dict)
+    topics: Contents = field(default_factory=dict)
     topics_read: set[str] = field(default_factory=set)
     has_raised: bool = False
     has_late_write: bool = False
