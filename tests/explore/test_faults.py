@@ -482,7 +482,7 @@ def test_librdkafka_stops_after_not_coordinator_on_offset_fetch(chronik_cluster,
     with committing_consumer(chronik_cluster, "read_uncommitted") as consumer:
         wait_for(lambda: consumer.poll(0.05) or errors(conductor), SECONDS)
         assert consumer.poll(2) is None
-        assert find_defect(conductor.finish(TIMEOUT), "stall") is DEFECTS[0]
+        assert find_defect(conductor.finish(TIMEOUT).trace, TIMEOUT, "stall") is DEFECTS[0]
 
 
 def test_librdkafka_reuses_a_sequence_number_after_an_abort(chronik_cluster, inject, caplog):
@@ -504,7 +504,7 @@ def test_librdkafka_reuses_a_sequence_number_after_an_abort(chronik_cluster, inj
             producer.commit_transaction(SECONDS)
     # On a busy machine, the retry can come before the abort. The defect must then not be reported.
     is_lost = values(chronik_cluster) == ["first"]
-    assert find_defect(conductor.finish(TIMEOUT), "loss") is (DEFECTS[1] if is_lost else None)
+    assert find_defect(conductor.finish(TIMEOUT).trace, TIMEOUT, "loss") is (DEFECTS[1] if is_lost else None)
 
 
 @needs_socket_owners
@@ -544,5 +544,5 @@ def test_aiokafka_does_not_stop_after_its_last_commit_loses_the_coordinator(chro
 
     done, outcome = asyncio.run(consume_and_stop())
     assert not done
-    assert find_defect(outcome, "stall") is DEFECTS[2]
-    assert find_defect(outcome, "duplicates") is None
+    assert find_defect(outcome.trace, TIMEOUT, "stall") is DEFECTS[2]
+    assert find_defect(outcome.trace, TIMEOUT, "duplicates") is None

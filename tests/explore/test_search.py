@@ -13,7 +13,7 @@ from confluent_kafka import KafkaError, KafkaException
 from chronik import ChronikError
 from chronik._explore import limits, report, search
 from chronik._explore.acceptance import Evaluator
-from chronik._explore.candidates import Selection, single_faults
+from chronik._explore.candidates import single_faults
 from chronik._explore.catalogue import KINDS
 from chronik._explore.defects import find_defect
 from chronik._explore.diagnosis import diagnose
@@ -79,7 +79,7 @@ class Model:
 
     def explore(self, earlier=(), share=None, **settings):
         ((_, ordinary),) = self.run_all([()], Terms())
-        explored = Search(self, self, Settings(**{"jobs": 1} | settings), ordinary, share)
+        explored = Search(self.run_all, self, Settings(**{"jobs": 1} | settings), ordinary, share)
         return explored.run([parse_token("", token) for token in earlier])
 
 
@@ -200,7 +200,7 @@ def test_runs_are_concurrent_unless_they_share_a_resource_or_then_fail():
 
 def test_the_points_after_a_seek_come_first():
     trace = billing_trace(repeats=4)
-    schedules = single_faults(trace, StableNames(trace, trace), Selection([KINDS["lag"]], None))
+    schedules = single_faults(trace, StableNames(trace, trace), Settings(without=list(KINDS.keys() - {"lag"})))
     assert [fault.point.number for (fault,) in schedules] == [6, 5, 8, 2, 1]
 
 
@@ -231,8 +231,8 @@ def test_a_name_that_may_differ_between_runs_becomes_its_position(topics):
 def test_records_that_change_their_partition_are_counted_per_topic():
     first, second = billing_trace(), billing_trace()
     second.steps[0].partition = 2
-    selection = Selection([KINDS["lag"], KINDS["slow"]], None)
-    schedules = single_faults(first, StableNames(first, second), selection)
+    settings = Settings(without=list(KINDS.keys() - {"lag", "slow"}))
+    schedules = single_faults(first, StableNames(first, second), settings)
     assert list(map(format_token, schedules[:2])) == ["lag@Fetch:orders/*#2", "slow@Produce:bills/0#2"]
     assert parse_token("", "lag@Fetch:orders/*#2") == schedules[0]
 
@@ -274,13 +274,16 @@ def test_a_name_accepts_only_the_same_direction_at_the_same_assertion():
         return [finding.diagnosis.name for finding in model.explore(**settings).findings]
 
     (name,) = names(at_assertion(20, 10))
-    cause = "duplicates@redelivery:orders"
+    cause, schedule = "duplicates@redelivery:orders", parse_token("", "evict@OffsetCommit:g#2")
     assert name == f"{cause}/more-1f3a9c"
-    for table in ({"accept": [name]}, {"known": [name]}):
+    for table in ({"accept": [name]}, {"known": {name: schedule}}):
         assert names(at_assertion(30, 10), "lose_response", **table) == []
         assert names(at_assertion(0, 10), **table) == [f"{cause}/fewer-1f3a9c"]
         assert names(at_assertion(20, 10, "000000"), **table) == [f"{cause}/more-000000"]
-    assert (names(at_assertion(20, 10), accept=[cause]), names(at_assertion(20, 10), known=[cause])) == ([], [name])
+    assert (names(at_assertion(20, 10), accept=[cause]), names(at_assertion(20, 10), known={cause: schedule})) == (
+        [],
+        [name],
+    )
 
 
 @pytest.mark.parametrize(
@@ -512,8 +515,8 @@ def test_an_earlier_failure_is_tried_first_and_shrunk():
 def explore_with_baseline(path, fails, *, updates=False, **settings):
     model, known = Model(fails), KnownFindings(path, "--update", updates=updates)
     ((_, ordinary),) = model.run_all([()], Terms())
-    explored = Search(model, model, known.extend("test[a b]", Settings(jobs=1, **settings)), ordinary)
-    explored.run(known.schedules_of("test[a b]"))
+    explored = Search(model.run_all, model, known.extend("test[a b]", Settings(jobs=1, **settings)), ordinary)
+    explored.run()
     known.review("test[a b]", explored)
     return tokens(explored.result.findings), known.lines
 
@@ -563,7 +566,7 @@ def test_a_bad_baseline_is_rejected(tmp_path, content, message):
 
 
 def check(actual, expected):
-    return WRONG_TOTAL._replace(operands=(actual, expected))
+    return WRONG_TOTAL._replace(shape=describe_comparison(actual, expected).shape)
 
 
 @pytest.mark.parametrize(
@@ -621,15 +624,15 @@ def test_a_batch_that_librdkafka_never_retries_is_its_defect(changes, kind, is_d
     fields = {"library": "librdkafka 2.16.0", "sequence": bytes(14), "is_lost": True} | changes
     step = Step(0, "Produce", "bills", 0, "writer", **fields)
     (fault,) = parse_token("", f"{kind}@Produce:bills/0#1")
-    outcome = Outcome(Trace([step], [Fired(fault, step, 0, None)]), 1, WRONG_TOTAL)
-    assert (find_defect(outcome, "stall") is not None) == is_defect
+    trace = Trace([step], [Fired(fault, step, 0, None)])
+    assert (find_defect(trace, WRONG_TOTAL, "stall") is not None) == is_defect
 
 
 @pytest.mark.parametrize(("later", "is_defect"), [([], True), (["OffsetCommit"], False), (["LeaveGroup"], False)])
 def test_a_commit_that_librdkafka_never_retries_is_its_defect(later, is_defect):
     failed = Step(0, "OffsetCommit", "g", None, "billing", "librdkafka 2.16.0", "g", error="NOT_COORDINATOR")
     steps = [failed, *(dataclasses.replace(failed, api=api, error=None) for api in later)]
-    assert (find_defect(Outcome(Trace(steps), 1, TIMEOUT), "stall") is not None) == is_defect
+    assert (find_defect(Trace(steps), TIMEOUT, "stall") is not None) == is_defect
 
 
 @pytest.mark.parametrize(
@@ -641,5 +644,5 @@ def test_a_commit_that_librdkafka_never_retries_is_its_defect(later, is_defect):
 )
 def test_a_client_that_continues_is_not_blamed(library, apis, recovery):
     steps = [Step(0, api, "g", None, "billing", library) for api in (*apis, recovery)]
-    assert find_defect(Outcome(Trace(steps[:-1]), 1, TIMEOUT), "stall") is not None
-    assert find_defect(Outcome(Trace(steps), 1, TIMEOUT), "stall") is None
+    assert find_defect(Trace(steps[:-1]), TIMEOUT, "stall") is not None
+    assert find_defect(Trace(steps), TIMEOUT, "stall") is None

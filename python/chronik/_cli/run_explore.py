@@ -160,10 +160,10 @@ def explore_command(options: Namespace, setup: Setup) -> int:
     try:
         ((_, ordinary),) = runner.run_all([()], Terms())
         end = clock.monotonic() + (options.explore_time or math.inf) - limits.ENDING_SECONDS
-        search = Search(runner, progress, known.extend(title, settings), ordinary, Share(end, end))
+        search = Search(runner.run_all, progress, known.extend(title, settings), ordinary, Share(end, end))
         result = search.result
         with contextlib.closing(progress):
-            search.run(known.schedules_of(title))
+            search.run()
             known.review(title, search)
         status = _show_result(result, title, wording)
         serial = report.describe_serial(result, "--explore-jobs")

@@ -5,7 +5,6 @@ The options, the baseline file and chronik's own exceptions only add names to th
 
 import math
 import re
-from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 from . import limits
@@ -15,7 +14,7 @@ from .diagnosis import Diagnosis, diagnose
 from .differences import Baseline
 from .roles import Trait
 from .settings import Settings
-from .trace import Failure, Outcome, Trace
+from .trace import Failure, Fired, Outcome, Trace
 
 # The names that every test accepts, with their reasons. The option `also` takes those that are kinds of faults out.
 _DEFAULTS: Final = {
@@ -43,73 +42,75 @@ class Evaluator(NamedTuple):
     baseline: Baseline
     settings: Settings
 
-    def names(self, outcome: Outcome) -> Iterator[str]:
-        """Yields the names of a run that has failed after a fault, the most specific first."""
-        found = diagnose(self.baseline, outcome)
+    def names(self, outcome: Outcome, found: Diagnosis) -> list[str]:
+        """Returns the names of a run that has failed after a fault, the most specific first."""
+        trace, failure = outcome.trace, found.failure
         # The third is the name of a crash without its error code.
-        yield from (identity(found.name), found.cause, re.sub(r"^(\w+)\.\w+@", r"\1@", found.cause), found.kind)
-        if self._is_unfinished(outcome):
-            yield "unfinished"
-        if self._is_refusal(outcome) and not self._has_abandoned_write(outcome):
-            yield "refuse"
-        if outcome.failure is not None and outcome.failure.awaits_commits and self._lacks_only_commit(outcome.trace):
-            yield "uncommitted"
-        yield from self._repeating_faults(outcome, found)
-        if defect := find_defect(outcome, found.kind):
-            yield defect.text
+        names = [identity(found.name), found.cause, re.sub(r"^(\w+)\.\w+@", r"\1@", found.cause), found.kind]
+        if self._is_unfinished(outcome, failure):
+            names.append("unfinished")
+        if self._is_refusal(trace, failure) and not self._has_abandoned_write(outcome, failure):
+            names.append("refuse")
+        if failure.awaits_commits and self._lacks_only_commit(trace):
+            names.append("uncommitted")
+        names += [fired.fault.kind for fired in trace.fired if _explains_repeat(fired, found)]
+        if defect := find_defect(trace, failure, found.kind):
+            names.append(defect.text)
+        return names
 
-    def reason_to_accept(self, outcome: Outcome) -> str | None:
-        """Returns why a failed run does not count, or None if it does."""
+    def reason_to_accept(self, names: list[str]) -> str | None:
+        """Returns why a failure with these names does not count, or None if it does."""
         settings = self.settings
         table = {name: reason for name, reason in _DEFAULTS.items() if name not in settings.also}
         table |= {identity(name): f"{name} is in the baseline" for name in settings.known}
         table |= {key_of(name): f"{name} is accepted" for name in settings.accept}
         table |= {"duplicates": "duplicates are accepted"} if settings.duplicates else {}
-        return next((table[name] for name in self.names(outcome) if name in table), None)
+        return next((table[name] for name in names if name in table), None)
 
     def has_fatal_crash(self, outcome: Outcome) -> bool:
         """Whether a run that is still in progress has a crash that counts."""
         runs = (Outcome(outcome.trace, 0, crash) for crash in self.baseline.new_crashes(outcome))
-        return bool(outcome.trace.fired) and any(self.reason_to_accept(run) is None for run in runs)
+        names = (self.names(run, diagnose(self.baseline, run)) for run in runs)
+        return bool(outcome.trace.fired) and not all(self.reason_to_accept(each) for each in names)
 
     def idle_seconds_max(self, trace: Trace) -> float:
         """Returns after how long without a request the trace shows that the test waits in vain."""
         if self.baseline.skipped_records(trace):
             return limits.IDLE_SECONDS + self.baseline.seconds
         is_uncommitted = self._lacks_only_commit(trace) and not self.baseline.has_committed_input(trace)
-        if is_uncommitted or find_defect(Outcome(trace, 0, Failure("timeout", "", "")), "stall"):
+        if is_uncommitted or find_defect(trace, Failure("timeout", "", ""), "stall"):
             return limits.IDLE_SECONDS + self.baseline.seconds + limits.AUTO_COMMIT_SECONDS
         return math.inf
 
-    def _is_unfinished(self, outcome: Outcome) -> bool:
+    def _is_unfinished(self, outcome: Outcome, failure: Failure) -> bool:
         """Whether the test ended while a fault held a client back, and the application had not finished its input."""
-        baseline, failure, trace = self.baseline, outcome.failure, outcome.trace
-        if failure is None or failure.kind not in ("check", "timeout") or not trace.is_held_back:
+        baseline, trace = self.baseline, outcome.trace
+        if failure.kind not in ("check", "timeout") or not trace.is_held_back:
             return False
         if outcome.has_late_write:
             return True
-        if baseline.skipped_records(trace) or (failure.kind == "check" and self._has_abandoned_write(outcome)):
+        if baseline.skipped_records(trace) or (failure.kind == "check" and self._has_abandoned_write(outcome, failure)):
             return False
         is_waiting = (
             failure.kind == "timeout" or baseline.has_fewer_writes(trace) or trace.fired[-1].fault.kind == "slow"
         )
         return bool(baseline.fewer_deliveries(trace)) or (is_waiting and not baseline.has_committed_input(trace))
 
-    def _is_refusal(self, outcome: Outcome) -> bool:
+    def _is_refusal(self, trace: Trace, failure: Failure) -> bool:
         """Whether a fault has made a write fail permanently. An application may then give up."""
         # A process that has died has no origin, and its trace ends at the fault.
-        if outcome.failure is not None and outcome.failure.kind == "error" and not outcome.failure.origin:
+        if failure.kind == "error" and not failure.origin:
             return False
-        is_unwritten = self.baseline.has_fewer_writes(outcome.trace)
+        is_unwritten = self.baseline.has_fewer_writes(trace)
         return any(
             fault.kind == "refuse" or (fault.kind in OUTAGES and step.api == "Produce" and is_unwritten)
-            for fault, step, *_ in outcome.trace.fired
+            for fault, step, *_ in trace.fired
         )
 
-    def _has_abandoned_write(self, outcome: Outcome) -> bool:
+    def _has_abandoned_write(self, outcome: Outcome, failure: Failure) -> bool:
         """Whether the application has continued as if a write had succeeded that no broker has acknowledged."""
-        baseline, failure, trace = self.baseline, outcome.failure, outcome.trace
-        if failure is None or not baseline.has_fewer_writes(trace):
+        baseline, trace = self.baseline, outcome.trace
+        if not baseline.has_fewer_writes(trace):
             return False
         if baseline.has_committed_input(trace):
             return True
@@ -135,11 +136,10 @@ class Evaluator(NamedTuple):
         )
         return is_rejected and not (self.baseline.fewer_deliveries(trace) or self.baseline.has_fewer_writes(trace))
 
-    def _repeating_faults(self, outcome: Outcome, found: Diagnosis) -> Iterator[str]:
-        """Yields the faults whose repeated records are enough to explain the failure."""
-        for fault, step, *_ in outcome.trace.fired:
-            is_hidden = fault.kind == "aborted" and Trait.READ_COMMITTED in step.traits
-            directions = ("more",) if is_hidden else ("more", "changed", "")
-            is_explained = found.kind == "duplicates" or (found.kind == "other" and found.direction in directions)
-            if KINDS[fault.kind].repeats_input and is_explained:
-                yield fault.kind
+
+def _explains_repeat(fired: Fired, found: Diagnosis) -> bool:
+    """Whether the records that a fault repeats are enough to explain the failure."""
+    is_hidden = fired.fault.kind == "aborted" and Trait.READ_COMMITTED in fired.step.traits
+    directions = ("more",) if is_hidden else ("more", "changed", "")
+    is_explained = found.kind == "duplicates" or (found.kind == "other" and found.direction in directions)
+    return KINDS[fired.fault.kind].repeats_input and is_explained

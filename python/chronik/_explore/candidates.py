@@ -4,11 +4,11 @@ import itertools
 import random
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
-from fnmatch import fnmatchcase
-from typing import Final, NamedTuple
+from typing import Final
 
 from .catalogue import APPENDS, KINDS, KINDS_WITH_ERROR, Kind
 from .roles import ERRORS, JOINS
+from .settings import Settings
 from .tokens import Fault, Point, Schedule
 from .trace import StableNames, Step, Trace, namespace_of
 
@@ -17,29 +17,6 @@ _AT_A_RECORD: Final = ("evict", "rebalance", "lag", "move_leader", "kill_busy", 
 # How often a client repeats these requests depends on timing.
 _STARTUP_APIS: Final = ("FindCoordinator", "SyncGroup", *JOINS)
 _PAIR_SEED: Final = 0
-
-
-class Selection(NamedTuple):
-    """The faults that a search may try.
-
-    Attributes:
-        kinds: Their kinds, in the order of the search.
-        clients: Shell patterns for the IDs of the clients that they may hit, or None for all clients.
-        without: The kinds whose errors are left out too.
-    """
-
-    kinds: Sequence[Kind]
-    clients: Sequence[str] | None
-    without: Sequence[str] = ()
-
-    def allows(self, fault: Fault) -> bool:
-        """Whether a fault may be tried."""
-        kind, error = KINDS[fault.kind], ERRORS.get(fault.named_error)
-        return kind in self.kinds and {kind.part_of, error and error.part_of}.isdisjoint(self.without)
-
-    def includes(self, client: str) -> bool:
-        """Whether faults may hit a client."""
-        return self.clients is None or any(fnmatchcase(client, pattern) for pattern in self.clients)
 
 
 @dataclass
@@ -62,9 +39,9 @@ class _Subject:
         return next((before for before, step in reversed(self.steps) if step.repeated), 0)
 
 
-def single_faults(trace: Trace, names: StableNames, selection: Selection) -> list[Schedule]:
+def single_faults(trace: Trace, names: StableNames, settings: Settings) -> list[Schedule]:
     """Returns the faults at the second, first and last point of each subject. The kinds take turns."""
-    subjects = _subjects(trace, names, selection)
+    subjects = _subjects(trace, names, settings)
     rounds = [
         [(subject, subject.best_number()) for subject in subjects],
         [(subject, subject.last_start() + 1) for subject in subjects],
@@ -72,11 +49,11 @@ def single_faults(trace: Trace, names: StableNames, selection: Selection) -> lis
         [(subject, min(2, subject.count)) for subject in subjects],
         [(subject, 1) for subject in subjects],
     ]
-    by_kind = [list(filter(selection.allows, _faults_of_kind(kind, rounds))) for kind in selection.kinds]
+    by_kind = [list(filter(settings.allows, _faults_of_kind(kind, rounds))) for kind in KINDS.values()]
     return [(fault,) for fault in _take_turns(by_kind)]
 
 
-def pairs(runs: Iterable[tuple[Schedule, Trace]], names: StableNames, selection: Selection) -> list[Schedule]:
+def pairs(runs: Iterable[tuple[Schedule, Trace]], names: StableNames, settings: Settings) -> list[Schedule]:
     """Extends passing runs with a fault during their recovery. The order is random, but the same every time."""
     shuffler = random.Random(_PAIR_SEED)
     by_run = []
@@ -87,11 +64,11 @@ def pairs(runs: Iterable[tuple[Schedule, Trace]], names: StableNames, selection:
         later = {id(step) for step in recovery if step is not trace.fired[0].step}
         firsts = [
             (subject, before + 1)
-            for subject in _subjects(trace, names, selection)
+            for subject in _subjects(trace, names, settings)
             for before, _ in [entry for entry in subject.steps if id(entry[1]) in later][:2]
         ]
-        faults = [fault for kind in selection.kinds for fault in _faults_of_kind(kind, [firsts])]
-        extended = [(*schedule, fault) for fault in faults if fault not in schedule and selection.allows(fault)]
+        faults = [fault for kind in KINDS.values() for fault in _faults_of_kind(kind, [firsts])]
+        extended = [(*schedule, fault) for fault in faults if fault not in schedule and settings.allows(fault)]
         shuffler.shuffle(extended)
         by_run.append(extended)
     return list(_take_turns(by_run))
@@ -103,13 +80,13 @@ def applicable_kinds(trace: Trace) -> list[Kind]:
     return [kind for kind in KINDS.values() if any(api in kind.apis and kind.needs in traits for api, traits in shapes)]
 
 
-def _subjects(trace: Trace, names: StableNames, selection: Selection) -> list[_Subject]:
+def _subjects(trace: Trace, names: StableNames, settings: Settings) -> list[_Subject]:
     steps = [step for step in trace.steps if step.points]
     clients: dict[tuple[str, str, int | None], set[str]] = {}
     for step in steps:
         clients.setdefault((step.api, step.name, names.partition_of(trace, step)), set()).add(step.client)
     subjects: dict[Point, _Subject] = {}
-    for step in (step for step in steps if selection.includes(step.client)):
+    for step in (step for step in steps if settings.includes(step.client)):
         partition = names.partition_of(trace, step)
         # A lookup may be the first request of a client, whose ID then has no position yet.
         is_shared = step.api != "FindCoordinator" and len(clients[step.api, step.name, partition]) > 1

@@ -5,7 +5,7 @@ from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple
 
 from .catalogue import KINDS
-from .trace import Failure, Outcome, Step
+from .trace import Failure, Step, Trace
 
 
 class Defect(NamedTuple):
@@ -138,14 +138,13 @@ DEFECTS: Final = (
 )
 
 
-def find_defect(outcome: Outcome, kind: str) -> Defect | None:
+def find_defect(trace: Trace, failure: Failure, kind: str) -> Defect | None:
     """Returns the defect that explains a failed run with this diagnosis."""
-    assert outcome.failure is not None, "only a failed run has a defect"
     # A killed client also stops in the middle of its work.
-    if any(KINDS[fired.fault.kind].ends_process for fired in outcome.trace.fired):
+    if any(KINDS[fired.fault.kind].ends_process for fired in trace.fired):
         return None
     for defect in DEFECTS:
-        steps = [step for step in outcome.trace.steps if re.fullmatch(defect.library, step.library)]
-        if kind in defect.kinds and defect.shows(steps, outcome.failure):
+        steps = [step for step in trace.steps if re.fullmatch(defect.library, step.library)]
+        if kind in defect.kinds and defect.shows(steps, failure):
             return defect
     return None

@@ -5,38 +5,42 @@ from typing import Final, NamedTuple
 from urllib.parse import quote
 
 from .catalogue import KINDS as KINDS_OF_FAULTS
-from .differences import Baseline, Difference, compare
+from .differences import Baseline
 from .trace import Failure, Outcome, Step, Trace, namespace_of
 
 # The gravest first. `other` is a failure for which the evidence proves none of the others.
 KINDS: Final = ("loss", "stall", "reordering", "crash", "duplicates", "other")
 NAME: Final = re.compile(r"[\w.]+@[^,#]+")
 _DIRECTIONS: Final = {"missing": "fewer", "repeats": "more", "order": "order"}
+_COMPARISONS: Final = {
+    "order": "the compared lists have the same items in another order",
+    "repeats": "one of the compared lists repeats items of the other",
+}
 
 
 class Diagnosis(NamedTuple):
     """What went wrong in a run.
 
     Attributes:
+        failure: The failure that is explained.
         kind: One of ``KINDS``.
         evidence: The differences from the runs without faults, as sentences without their full stops.
         cause: The kind and what the client saw, or for a crash the exception and its place.
         direction: ``more``, ``fewer``, ``order``, ``changed`` or ``""``.
-        assertion: As in ``Failure``.
     """
 
+    failure: Failure
     kind: str
     evidence: list[str]
     cause: str
     direction: str = ""
-    assertion: str = ""
 
     @property
     def name(self) -> str:
         """The name of the finding, such as ``failure@redelivery:orders/more-1f3a9c``."""
         # Without an assertion, the other kinds already tell the direction.
-        direction = self.direction if self.assertion or self.kind == "other" else ""
-        detail = "-".join(filter(None, (direction, self.assertion)))
+        direction = self.direction if self.failure.assertion or self.kind == "other" else ""
+        detail = "-".join(filter(None, (direction, self.failure.assertion)))
         return f"{self.cause}/{detail}" if detail else self.cause
 
 
@@ -45,10 +49,10 @@ def diagnose(baseline: Baseline, outcome: Outcome) -> Diagnosis:
     failure, trace = outcome.failure, outcome.trace
     assert failure is not None, "only a failed run has a diagnosis"
     if failure.kind == "error":
-        return Diagnosis("crash", [], failure.origin or _name_cause("crash", baseline, trace))
+        return Diagnosis(failure, "crash", [], failure.origin or _name_cause("crash", baseline, trace))
     topics = list(baseline.topic_differences(outcome))
-    differences = [*topics, *_operand_differences(failure)]
-    shapes = {difference.shape for difference in differences}
+    # The failed comparison is the only evidence about results outside Kafka.
+    shapes = {shape for shape, _ in topics} | ({failure.shape} if failure.shape else set())
     missing = [text for shape, text in topics if shape == "missing"]
     behind = baseline.fewer_deliveries(trace) or baseline.fewer_commits(trace)
     if skipped := baseline.skipped_records(trace):
@@ -57,7 +61,7 @@ def diagnose(baseline: Baseline, outcome: Outcome) -> Diagnosis:
         kind, evidence = "loss", [missing[0], "the consumer has committed its whole input"]
     elif failure.kind == "check" and shapes and shapes <= {"order", "repeats"}:
         kind = "reordering" if "order" in shapes else "duplicates"
-        evidence = [next(text for shape, text in differences if shape == min(shapes))]
+        evidence = [next((text for shape, text in topics if shape == min(shapes)), _COMPARISONS[min(shapes)])]
     else:
         kind = "stall" if failure.kind == "hang" or (failure.kind == "timeout" and behind) else "other"
         results = missing if kind == "stall" else [text for _, text in topics]
@@ -65,7 +69,7 @@ def diagnose(baseline: Baseline, outcome: Outcome) -> Diagnosis:
     direction = failure.direction
     if direction in ("", "changed") and kind != "stall":
         direction = "fewer" if skipped else _DIRECTIONS.get(min(shapes - {"other"}, default=""), direction)
-    return Diagnosis(kind, evidence, _name_cause(kind, baseline, trace), direction, failure.assertion)
+    return Diagnosis(failure, kind, evidence, _name_cause(kind, baseline, trace), direction)
 
 
 def find_test_client(trace: Trace) -> tuple[str, str, list[str]] | None:
@@ -105,15 +109,3 @@ def _name_cause(kind: str, baseline: Baseline, trace: Trace) -> str:
     name = baseline.names.of(trace, namespace_of(step.api), step.name)
     subject = f":{quote(name, safe='')}" if isinstance(name, str) and event != "kill" else ""
     return f"{'failure' if kind == 'other' else kind}@{event}{subject}"
-
-
-def _operand_differences(failure: Failure) -> list[Difference]:
-    """Reads the failed comparison, the only evidence about results outside Kafka. Either side may be the result."""
-    if failure.operands is None:
-        return []
-    shape = compare(*sorted(failure.operands, key=len, reverse=True))
-    texts = {
-        "order": "the compared lists have the same items in another order",
-        "repeats": "one of the compared lists repeats items of the other",
-    }
-    return [] if shape is None else [Difference(shape, texts.get(shape, "the compared items differ"))]

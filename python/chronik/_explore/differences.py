@@ -1,23 +1,14 @@
 """Compares a failed run with the recordings without faults. Each difference is a fact that the report can state."""
 
 from collections import Counter
-from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
-from typing import Literal, NamedTuple
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 
 from .._common.counts import format_count
 from .roles import COMMITS
 from .tokens import Name
-from .trace import Failure, Outcome, StableNames, Trace
+from .trace import Failure, Outcome, Shape, StableNames, Trace
 
-type Shape = Literal["missing", "order", "repeats", "other"]
-type _Measure = Callable[[Trace], Mapping[str, int]]
-
-
-class Difference(NamedTuple):
-    """A way in which a run differs, and a sentence about it without its full stop."""
-
-    shape: Shape
-    text: str
+type _Measure = Callable[[Trace], Iterable[tuple[str, int]]]
 
 
 def compare(actual: Sequence[Hashable], expected: Sequence[Hashable]) -> Shape | None:
@@ -48,8 +39,8 @@ class Baseline:
         """Returns the crashes that the recordings do not have."""
         return [crash for crash in outcome.crashes if crash.signature not in self.crashes]
 
-    def topic_differences(self, outcome: Outcome) -> Iterator[Difference]:
-        """Yields how the topics differ that all three runs could read."""
+    def topic_differences(self, outcome: Outcome) -> Iterator[tuple[Shape, str]]:
+        """Yields how the topics differ that all three runs could read, each with a sentence without its full stop."""
         first, second = (
             {self.names.of(each.trace, "topic", topic): records for topic, records in each.topics.items()}
             for each in self._recordings
@@ -61,7 +52,7 @@ class Baseline:
             shape = _compare_topic(records, first[name], second[name])
             if shape is not None and len(records) != len(first[name]):
                 count = format_count(len(records), "record")
-                yield Difference(shape, f"{topic!r} has {count}; without the fault it has {len(first[name]):,}")
+                yield shape, f"{topic!r} has {count}; without the fault it has {len(first[name]):,}"
             elif shape is not None:
                 problem = {
                     "missing": "lacks a record that it has without the fault",
@@ -69,46 +60,38 @@ class Baseline:
                     "repeats": "repeats a record",
                     "other": "has a record that it does not have without the fault",
                 }
-                yield Difference(shape, f"{topic!r} {problem[shape]}")
+                yield shape, f"{topic!r} {problem[shape]}"
 
     def fewer_deliveries(self, trace: Trace) -> list[str]:
         """Returns a sentence for each topic of which the clients have received fewer records."""
         return [
             f"clients received {format_count(count, 'record')} of {topic}; without the fault they receive {usual:,}"
-            for topic, count, usual in self._totals(trace, lambda each: each.delivered)
-            if count < usual
+            for topic, count, usual in self._shortfalls(trace, _delivered)
         ]
 
     def skipped_records(self, trace: Trace) -> list[str]:
         """Returns the topics in which a consumer's position has passed a record that it lacks."""
-        first, second, run = (
-            self._by_stable_name(each, _skipped) for each in (*(outcome.trace for outcome in self._recordings), trace)
-        )
-        delivered, usual = self._by_stable_name(trace, lambda each: each.delivered), self._usual(lambda e: e.delivered)
-        return [
-            topic
-            for topic in trace.names.get("topic", ())
-            if run[name := self.names.of(trace, "topic", topic)] > max(first[name], second[name])
-            and delivered[name] < usual[name]
-        ]
+        first, second = (self._totals(outcome.trace, _skipped) for outcome in self._recordings)
+        passed = self._totals(trace, _skipped) - (first | second)
+        lost = passed & (self._usual(_delivered) - self._totals(trace, _delivered))
+        return [topic for topic in trace.names.get("topic", ()) if self.names.of(trace, "topic", topic) in lost]
 
     def fewer_commits(self, trace: Trace) -> list[str]:
         """Returns a sentence for each topic of which the groups have committed less."""
         return [
             f"the committed offsets of {topic} add up to {count:,}; without the fault to {usual:,}"
-            for topic, count, usual in self._totals(trace, _committed)
-            if count < usual
+            for topic, count, usual in self._shortfalls(trace, _committed)
         ]
 
     def has_fewer_writes(self, trace: Trace) -> bool:
         """Whether the brokers have acknowledged fewer records of a topic."""
-        return any(count < usual for _, count, usual in self._totals(trace, _acknowledged))
+        return bool(self._shortfalls(trace, _acknowledged))
 
     def has_committed_input(self, trace: Trace) -> bool:
         """Whether the recordings commit offsets, and the run has committed as many, and all that it has received."""
-        totals = self._totals(trace, _committed)
-        is_complete = all(offsets >= trace.delivered[topic] for topic, offsets in _committed(trace).items())
-        return bool(totals) and is_complete and all(count >= usual for _, count, usual in totals)
+        committed, delivered = self._totals(trace, _committed), self._totals(trace, _delivered)
+        is_complete = all(offsets >= delivered[topic] for topic, offsets in committed.items())
+        return bool(usual := self._usual(_committed)) and is_complete and committed >= usual
 
     def has_more_redelivery(self, trace: Trace) -> bool:
         """Whether more records were delivered twice than in either recording."""
@@ -117,42 +100,42 @@ class Baseline:
         )
         return run > max(first, second)
 
-    def _totals(self, trace: Trace, measure: _Measure) -> list[tuple[str, int, int]]:
-        """Returns the label of each topic of the recordings, its total in the run, and the smaller of theirs.
-
-        Records without a key go to other partitions in every run, so the partitions of a topic are added up.
-        """
-        run = self._by_stable_name(trace, measure)
+    def _shortfalls(self, trace: Trace, measure: _Measure) -> list[tuple[str, int, int]]:
+        """Returns the label of each topic with a smaller total than usual, that total, and the usual one."""
+        run = self._totals(trace, measure)
         own = {self.names.of(trace, "topic", topic): repr(topic) for topic in trace.names.get("topic", ())}
         return [
             (repr(name) if isinstance(name, str) else own.get(name, "a topic"), run[name], usual)
             for name, usual in self._usual(measure).items()
+            if run[name] < usual
         ]
 
     def _usual(self, measure: _Measure) -> Counter[Name]:
-        first, second = (self._by_stable_name(outcome.trace, measure) for outcome in self._recordings)
+        first, second = (self._totals(outcome.trace, measure) for outcome in self._recordings)
         return first & second
 
-    def _by_stable_name(self, trace: Trace, measure: _Measure) -> Counter[Name]:
-        return Counter({self.names.of(trace, "topic", topic): total for topic, total in measure(trace).items()})
+    def _totals(self, trace: Trace, measure: _Measure) -> Counter[Name]:
+        """Adds up the partitions of each topic, because records without a key go to others in every run."""
+        totals = Counter[Name]()
+        for topic, count in measure(trace):
+            totals[self.names.of(trace, "topic", topic)] += count
+        return totals
 
 
-def _skipped(trace: Trace) -> Counter[str]:
-    totals = Counter[str]()
-    for (_, (topic, _)), count in trace.skipped.items():
-        totals[topic] += count
-    return totals
+def _delivered(trace: Trace) -> Iterable[tuple[str, int]]:
+    return trace.delivered.items()
 
 
-def _acknowledged(trace: Trace) -> Counter[str]:
-    totals = Counter[str]()
-    for step in trace.steps:
-        if step.api == "Produce" and step.is_served and not (step.error or step.is_lost):
-            totals[step.name] += step.points
-    return totals
+def _skipped(trace: Trace) -> Iterable[tuple[str, int]]:
+    return ((topic, count) for (_, (topic, _)), count in trace.skipped.items())
 
 
-def _committed(trace: Trace) -> Counter[str]:
+def _acknowledged(trace: Trace) -> Iterable[tuple[str, int]]:
+    writes = (step for step in trace.steps if step.api == "Produce" and step.is_served)
+    return ((step.name, step.points) for step in writes if not (step.error or step.is_lost))
+
+
+def _committed(trace: Trace) -> Iterable[tuple[str, int]]:
     offsets: dict[tuple[str, str, int], int] = {}
     # The offsets of a transaction count only when it commits.
     pending: dict[str, dict[tuple[str, str, int], int]] = {}
@@ -163,10 +146,7 @@ def _committed(trace: Trace) -> Counter[str]:
         elif step.api in ("EndTxn", "InitProducerId"):
             ended = pending.pop(step.client, {})
             offsets.update(ended if step.api == "EndTxn" and not step.aborts else {})
-    totals = Counter[str]()
-    for (_, topic, _), offset in offsets.items():
-        totals[topic] += offset
-    return totals
+    return ((topic, offset) for (_, topic, _), offset in offsets.items())
 
 
 def _compare_topic(

@@ -38,12 +38,8 @@ class KnownFindings:
         """Returns settings that also accept the known findings of a test. An update needs the whole search."""
         stops_at_first = settings.stops_at_first and not self._updates
         return dataclasses.replace(
-            settings, known=list(self._entries.get(printable(test), ())), stops_at_first=stops_at_first
+            settings, known=dict(self._entries.get(printable(test), {})), stops_at_first=stops_at_first
         )
-
-    def schedules_of(self, test: str) -> list[Schedule]:
-        """Returns the tokens of a test. The search tries them first, to see whether their findings still occur."""
-        return list(self._entries.get(printable(test), {}).values())
 
     def review(self, test: str, search: Search) -> None:
         """Notes the entries that a search has disproved. An update removes them, and adds and accepts the findings."""

@@ -85,10 +85,10 @@ def describe_finding(finding: Finding, title: str, wording: Wording) -> list[str
     faults = format_count(len(finding.schedule), "fault")
     them = "it" if len(finding.schedule) == 1 else "them"
     counts = f"run {finding.run}; failed {finding.failures} of {format_count(finding.attempts, 'time')}"
-    kind, evidence, *_ = finding.diagnosis
+    failure, kind, evidence, *_ = finding.diagnosis
     lines = [
         *describe_faults(finding.outcome.trace),
-        f"{'Crash' if kind == 'crash' else 'Failure'}: {describe_failure(finding)}",
+        f"{'Crash' if kind == 'crash' else 'Failure'}: {failure.summary}",
     ]
     if evidence:
         lines.append(f"{'Difference' if kind == 'other' else kind.capitalize()}: {'; '.join(evidence)}.")
@@ -145,14 +145,11 @@ def summarize(result: Result) -> str:
 
 def describe_uncounted(result: Result, timelines: Callable[[int, Outcome], list[Path]]) -> list[str]:
     """Returns a line for each failure that is not a finding. ``timelines`` takes its number and its run."""
-    runs = [
-        (outcome, f"a run failed without a fault ({_summary(outcome)}); {cause}")
-        for outcome, cause in list(result.failures_without_fault.values())[:_LISTED_MAX]
-    ]
+    runs = list(result.failures_without_fault.values())[:_LISTED_MAX]
     for finding in result.uncounted:
         others = f" and {len(finding.similar)} more" if finding.similar else ""
-        text = f"{format_token(finding.schedule)}{others} failed ({_summary(finding.outcome)}), but {finding.reason}"
-        runs.append((finding.outcome, text))
+        failed = f"{format_token(finding.schedule)}{others} failed ({finding.diagnosis.failure.summary})"
+        runs.append((finding.outcome, f"{failed}, but {finding.reason}"))
     texts = [f"{crash.summary}, but it also does without faults" for crash in result.usual_crashes]
     for number, (outcome, text) in enumerate(runs, start=1):
         texts.append(text + "".join(f"; timeline: {path.as_uri()}" for path in timelines(number, outcome)))
@@ -185,16 +182,6 @@ def describe_serial(result: Result, option: str) -> str | None:
     """Returns a line if the search has chosen to start one run at a time."""
     advice = f"if the runs cannot disturb each other, {option} {JOBS_DEFAULT} is many times as fast"
     return result.shared and printable(f"one run at a time, because {result.shared}; {advice}")
-
-
-def describe_failure(finding: Finding) -> str:
-    """Returns one line about how the run ended."""
-    return _summary(finding.outcome)
-
-
-def _summary(outcome: Outcome) -> str:
-    assert outcome.failure is not None
-    return outcome.failure.summary
 
 
 def _describe_cause(fault: Fault) -> str:

@@ -4,7 +4,6 @@ import contextlib
 import itertools
 import math
 import os
-from collections import deque
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Final, Literal, NamedTuple, Protocol
@@ -13,7 +12,6 @@ from .._common import clock
 from .._common.counts import format_count
 from . import candidates, diagnosis, limits
 from .acceptance import Evaluator, identity
-from .catalogue import KINDS
 from .defects import find_defect
 from .diagnosis import Diagnosis, diagnose
 from .differences import Baseline
@@ -67,11 +65,8 @@ class Terms(NamedTuple):
     is_over: Callable[[], bool] = lambda: False
 
 
-class Runner(Protocol):
-    """Runs the test."""
-
-    def run_all(self, schedules: Iterable[Schedule], terms: Terms) -> Generator[tuple[Schedule, Outcome]]:
-        """Runs each schedule, and yields the outcomes as the runs end."""
+type Runner = Callable[[Iterable[Schedule], Terms], Generator[tuple[Schedule, Outcome]]]
+"""Runs the test under each schedule, and yields the outcomes as the runs end."""
 
 
 class Observer(Protocol):
@@ -93,6 +88,7 @@ class Finding:
         outcome: The failed run.
         diagnosis: What went wrong in it.
         run: Its position among the schedules that were started, from 1.
+        seconds: The time from the start of the search to the failure.
         attempts: How often the schedule has run.
         failures: How many of those runs failed in the same way.
         similar: The other schedules with the same failure.
@@ -103,16 +99,21 @@ class Finding:
     outcome: Outcome
     diagnosis: Diagnosis
     run: int
+    seconds: float
     attempts: int = 1
     failures: int = 1
     similar: list[Schedule] = field(default_factory=list)
     reason: str = ""
 
     @property
+    def signature(self) -> str:
+        """What another run must have to fail in the same way."""
+        return self.diagnosis.failure.signature
+
+    @property
     def runs_needed(self) -> int:
         """How many more runs can decide whether the failure repeats."""
-        is_hang = self.outcome.failure is not None and self.outcome.failure.kind == "hang"
-        enough = limits.HANGS_MAX if is_hang else limits.FAILURES_MAX
+        enough = limits.HANGS_MAX if self.diagnosis.failure.kind == "hang" else limits.FAILURES_MAX
         return max(0, min(enough - self.failures, limits.PASSES_MAX - (self.attempts - self.failures)))
 
 
@@ -128,7 +129,7 @@ class Result:
         suspects: The failures that have not been confirmed or rejected yet.
         findings: The failures that count, the gravest first.
         uncounted: The other failures.
-        failures_without_fault: The runs that failed before any fault and why, by signature or known defect.
+        failures_without_fault: The runs that failed before any fault, with their texts, by signature or known defect.
         names: The names of all failures, whether or not they count.
         usual_crashes: The crashes of the recordings.
         left: How many schedules a time budget has left out.
@@ -166,19 +167,16 @@ class Search:
     ) -> None:
         """``ordinary`` is a run of the test without faults."""
         self.result = Result(ordinary, obstacle_of(ordinary))
-        self._runner, self._observer, self._settings, self._share = runner, observer, settings, share or Share()
+        self._run_all, self._observer, self._settings, self._share = runner, observer, settings, share or Share()
         self._terms = Terms(is_over=self._is_out_of_time)
+        self._began = clock.monotonic()
         self._passed: dict[Schedule, Trace] = {}
-        self._abandoned = deque[Schedule]()
-        kinds = [kind for kind in KINDS.values() if not kind.is_optional or kind.name in settings.also]
-        self._selection = candidates.Selection(
-            [kind for kind in kinds if kind.name not in settings.without], settings.clients, settings.without
-        )
 
     def run(self, earlier_failures: Sequence[Schedule] = (), *, is_recorded: bool = True) -> Result:
         """Records the test, tries the schedules and confirms the failures.
 
-        ``earlier_failures`` are tried first. ``is_recorded`` is whether the ordinary run began in a new process.
+        ``earlier_failures`` are tried first. The tokens of the baseline follow, to see whether their findings still
+        occur. ``is_recorded`` is whether the ordinary run began in a new process.
         """
         result, settings, share = self.result, self._settings, self._share
         recordings = self._record([result.recording] if is_recorded else [])
@@ -186,15 +184,16 @@ class Search:
             return result
         baseline, trace, has_budget = Baseline(*recordings), recordings[0].trace, share.end < math.inf
         self._evaluator, result.usual_crashes = Evaluator(baseline, settings), list(baseline.crashes.values())
-        singles = candidates.single_faults(trace, baseline.names, self._selection)
+        singles = candidates.single_faults(trace, baseline.names, settings)
         if not singles:
             result.skipped = self._why_no_points(trace)
             return result
         self._choose_terms(*recordings)
+        known = [schedule for schedule in settings.known.values() if schedule not in share.earlier]
         earlier = [
             schedule
-            for schedule in earlier_failures
-            if schedule in singles or (settings.clients is None and all(map(self._selection.allows, schedule)))
+            for schedule in (*earlier_failures, *known)
+            if schedule in singles or (settings.clients is None and all(map(settings.allows, schedule)))
         ]
         # Outages take the longest and find the least. They come last if the search may end before them, and otherwise
         # early, so that other runs overlap with them.
@@ -214,7 +213,7 @@ class Search:
             # Pairs get at least a third of the runs and of the time.
             self._try("faults", ordered, runs - runs // 3, (2 * share.deadline + began) / 3)
             passed = [(schedule, self._passed[schedule]) for schedule in singles if schedule in self._passed]
-            pairs = candidates.pairs(passed, baseline.names, self._selection)
+            pairs = candidates.pairs(passed, baseline.names, settings)
             self._try("pairs", iter(pairs), runs, share.deadline)
         result.left = len({*result.started, *ordered} - result.verdicts.keys()) if has_budget else 0
         left_out = 0 if has_budget else len({*singles, *pairs} - result.verdicts.keys())
@@ -245,7 +244,7 @@ class Search:
                 seconds = limits.HANG_SECONDS_BASE + limits.HANG_DURATION_FACTOR * recordings[0].seconds
                 self._terms = self._terms._replace(seconds=seconds)
             self.result.skipped = NO_TIME
-            for _, outcome in self._runner.run_all([()], self._terms):
+            for _, outcome in self._run_all([()], self._terms):
                 recordings.append(outcome)
                 self.result.skipped = obstacle_of(outcome)
                 if outcome.failure is not None:
@@ -261,7 +260,7 @@ class Search:
         if jobs is None and (shared := first.resources & second.resources):
             self.result.shared = f"each run uses {min(shared)}"
         elif jobs is None and clock.monotonic() + 2 * second.seconds < self._share.deadline:
-            probes = self._runner.run_all([()] * limits.CONTROL_RUNS, self._terms._replace(jobs=limits.CONTROL_RUNS))
+            probes = self._run_all([()] * limits.CONTROL_RUNS, self._terms._replace(jobs=limits.CONTROL_RUNS))
             if failures := [outcome.failure for _, outcome in probes if outcome.failure is not None]:
                 self.result.shared = f"concurrent runs fail with {failures[0].summary}"
             else:
@@ -287,19 +286,19 @@ class Search:
             if not is_announced:
                 self._observer.begin_phase(phase)
             is_announced = True
-            runs = self._runner.run_all(itertools.chain([first], batch), self._terms._replace(is_over=is_over))
+            runs = self._run_all(itertools.chain([first], batch), self._terms._replace(is_over=is_over))
             with contextlib.closing(runs):
                 for schedule, outcome in runs:
-                    self._end_run(schedule, outcome)
-            self._abandoned = deque(schedule for schedule in result.started if schedule not in result.verdicts)
+                    result.verdicts[schedule] = self._evaluate(schedule, outcome)
+                    self._observer.end_run(schedule, result.verdicts[schedule])
             if stops_at_first and result.suspects:
                 self._confirm()
                 is_announced = False
 
     def _take(self, schedules: Iterator[Schedule], budget: int, deadline: float) -> Iterator[Schedule]:
         started, verdicts = self.result.started, self.result.verdicts
-        while self._abandoned:
-            yield self._abandoned.popleft()
+        # The runs that an earlier batch has abandoned.
+        yield from [schedule for schedule in started if schedule not in verdicts]
         while len(started) < budget * _RUNS_PER_COUNTED_MAX and not (started and clock.monotonic() >= deadline):
             if sum(verdicts.get(schedule) != "no effect" for schedule in started) >= budget:
                 return
@@ -308,54 +307,51 @@ class Search:
             started[schedule] = len(started) + 1
             yield schedule
 
-    def _end_run(self, schedule: Schedule, outcome: Outcome) -> None:
-        verdict = self.result.verdicts[schedule] = self._evaluate(schedule, outcome)
-        if verdict == "no effect":
-            self._novelty.forget(schedule)
-        self._observer.end_run(schedule, verdict)
-
     def _evaluate(self, schedule: Schedule, outcome: Outcome) -> Verdict:
-        trace, reason = outcome.trace, self._select_failure(outcome)
-        unreached = trace.unreached(schedule)
-        # The first fault of a pair can end a run before the second.
-        if outcome.failure is not None and (reached := tuple(each for each in schedule if each not in unreached)):
-            found = diagnose(self._evaluator.baseline, outcome)
-            failed = Finding(reached, outcome, found, self.result.started[schedule])
+        trace, unreached = outcome.trace, outcome.trace.unreached(schedule)
+        found, reason = self._select_failure(outcome)
+        if found is not None:
+            # The first fault of a pair can end a run before the second.
+            reached = tuple(each for each in schedule if each not in unreached)
+            failed = Finding(reached, outcome, found, self.result.started[schedule], clock.monotonic() - self._began)
             if reason is not None:
                 self._discount(failed, reason)
                 return "accepted"
             self.result.suspects.append(failed)
             return "failed"
         if unreached or outcome.obstacle is not None or not trace.is_noticed:
+            self._novelty.forget(schedule)
             return "no effect"
         self._passed[schedule] = trace
         self._novelty.observe(trace)
         return "passed"
 
-    def _select_failure(self, outcome: Outcome) -> str | None:
-        """Selects the first failure that counts, or else returns why the last does not.
+    def _select_failure(self, outcome: Outcome) -> tuple[Diagnosis | None, str | None]:
+        """Returns the first failure after a fault that counts, or else the last and why it does not count.
 
         Crashes replace the test's own failure, because they explain it.
         """
-        first = self._evaluator.baseline.new_crashes(outcome) or ([outcome.failure] if outcome.failure else [])
-        reason = None
+        evaluator, found, reason = self._evaluator, None, None
+        first = evaluator.baseline.new_crashes(outcome) or ([outcome.failure] if outcome.failure else [])
         for failure in [*first, *outcome.later_failures]:
             outcome.failure = failure
             if not outcome.trace.fired:
                 # A defect of the client does not show that the test is flaky, so it must not match a signature.
-                defect = find_defect(outcome, "crash" if failure.kind == "error" else "other")
+                defect = find_defect(outcome.trace, failure, "crash" if failure.kind == "error" else "other")
                 key, cause = (defect.text, defect.text) if defect else (failure.signature, _FLAKY)
-                self.result.failures_without_fault.setdefault(key, (outcome, cause))
-                return None
-            self.result.names.update(self._evaluator.names(outcome))
-            if (reason := self._evaluator.reason_to_accept(outcome)) is None:
+                text = f"a run failed without a fault ({failure.summary}); {cause}"
+                self.result.failures_without_fault.setdefault(key, (outcome, text))
                 break
-        return reason
+            found = diagnose(evaluator.baseline, outcome)
+            self.result.names.update(names := evaluator.names(outcome, found))
+            if (reason := evaluator.reason_to_accept(names)) is None:
+                break
+        return found, reason
 
     def _discount(self, failed: Finding, reason: str) -> None:
         """Lists a failure that is not a finding, together with those of the same reason and place."""
         for known in self.result.uncounted:
-            if (known.reason, _signature(known.outcome)) == (reason, _signature(failed.outcome)):
+            if (known.reason, known.signature) == (reason, failed.signature):
                 known.similar += [failed.schedule, *failed.similar]
                 return
         failed.reason = reason
@@ -392,7 +388,7 @@ class Search:
         controls = limits.INTERMITTENT_CONTROL_RUNS if is_intermittent else limits.CONTROL_RUNS
         self._run_again([()] * (controls if confirmed else 0))
         for finding in sorted(confirmed, key=lambda each: (diagnosis.KINDS.index(each.diagnosis.kind), each.run)):
-            if _signature(finding.outcome) in result.failures_without_fault:
+            if finding.signature in result.failures_without_fault:
                 self._discount(finding, "the test also fails in this way without faults, so it is flaky")
             else:
                 result.findings.append(finding)
@@ -401,10 +397,9 @@ class Search:
     def _shrink(self, suspect: Finding) -> Finding:
         """Drops a fault of the suspect's schedule, if the failure stays the same without it."""
         shorter = filter(None, itertools.combinations(suspect.schedule, len(suspect.schedule) - 1))
-        for smaller, outcome, counts in self._run_again([each for each in shorter if each not in self._passed]):
-            if counts and _reproduces(outcome, smaller, suspect):
-                suspect.schedule, suspect.outcome = smaller, outcome
-                suspect.diagnosis = diagnose(self._evaluator.baseline, outcome)
+        for smaller, outcome, found in self._run_again([each for each in shorter if each not in self._passed]):
+            if found is not None and found.failure.signature == suspect.signature:
+                suspect.schedule, suspect.outcome, suspect.diagnosis = smaller, outcome, found
                 break
         return suspect
 
@@ -412,24 +407,25 @@ class Search:
         """Returns the suspects whose failure happens a second time, or that the time budget leaves undecided."""
         reached = set[Schedule]()
         while runs := self._run_again([each.schedule for each in suspects for _ in range(each.runs_needed)]):
-            for schedule, outcome, counts in runs:
+            for schedule, outcome, found in runs:
                 reached.update([schedule] if outcome.failure is None or outcome.trace.fired else [])
                 for suspect in (suspect for suspect in suspects if suspect.schedule == schedule):
                     suspect.attempts += 1
-                    suspect.failures += counts and _reproduces(outcome, schedule, suspect)
+                    suspect.failures += found is not None and found.failure.signature == suspect.signature
         for suspect in (suspect for suspect in suspects if suspect.schedule not in reached):
             # The failure may have left state behind with which no run gets as far as the fault.
             suspect.attempts = suspect.failures
         return [suspect for suspect in suspects if suspect.failures > 1 or suspect.runs_needed]
 
-    def _run_again(self, schedules: list[Schedule]) -> list[tuple[Schedule, Outcome, bool]]:
-        """Returns the runs that have ended in time, each with whether it has a failure that counts."""
+    def _run_again(self, schedules: list[Schedule]) -> list[tuple[Schedule, Outcome, Diagnosis | None]]:
+        """Returns the runs that have ended in time, each with its failure if that counts and followed all faults."""
         runs = []
-        for schedule, outcome in self._runner.run_all(schedules, self._terms):
-            is_accepted, has_failed = self._select_failure(outcome) is not None, outcome.failure is not None
-            passed: Verdict = "no effect" if outcome.trace.unreached(schedule) else "passed"
-            self._observer.end_run(schedule, "accepted" if is_accepted else "failed" if has_failed else passed)
-            runs.append((schedule, outcome, has_failed and not is_accepted))
+        for schedule, outcome in self._run_all(schedules, self._terms):
+            found, reason = self._select_failure(outcome)
+            unreached = outcome.trace.unreached(schedule)
+            passed: Verdict = "no effect" if unreached else "passed"
+            self._observer.end_run(schedule, "accepted" if reason else "failed" if outcome.failure else passed)
+            runs.append((schedule, outcome, None if reason or unreached else found))
         return runs
 
     def _why_no_points(self, trace: Trace) -> str:
@@ -437,26 +433,16 @@ class Search:
         if not clients:
             used = "use only share groups, which have no points" if trace.has_share_groups else "neither write nor read"
             return f"its clients {used}"
-        if not any(map(self._selection.includes, clients)):
+        if not any(map(self._settings.includes, clients)):
             return f"no client matches the option clients; its clients are {', '.join(map(repr, clients))}"
         return "the option without excludes every fault that applies to it"
 
     def _describe_not_tried(self, trace: Trace, left_out: int) -> list[str]:
-        tried = {kind.name for kind in self._selection.kinds}
-        applicable = [kind.name for kind in candidates.applicable_kinds(trace)]
         has_applications = any(Trait.APPLICATION in step.traits for step in trace.steps)
         texts = [] if has_applications else ["kills (no application process)"]
         if any(step.api in LEADER_APIS and step.points and Trait.REPLICAS not in step.traits for step in trace.steps):
             texts.append("leader changes (no replicas)")
-        texts += [name for name in applicable if name not in tried]
+        texts += [kind.name for kind in candidates.applicable_kinds(trace) if not self._settings.tries(kind.name)]
         texts += ["share groups"] if trace.has_share_groups else []
         texts += ["pairs"] if self._settings.depth == 1 else []
         return texts + ([format_count(left_out, "more schedule")] if left_out else [])
-
-
-def _reproduces(outcome: Outcome, schedule: Schedule, suspect: Finding) -> bool:
-    return _signature(outcome) == _signature(suspect.outcome) and not outcome.trace.unreached(schedule)
-
-
-def _signature(outcome: Outcome) -> str | None:
-    return None if outcome.failure is None else outcome.failure.signature

@@ -11,6 +11,7 @@ from .tokens import ANY_PARTITION, Fault, Name, Point, Schedule
 
 type Partition = tuple[str, int]
 type Contents = dict[str, list[tuple[int, bytes]]]
+type Shape = Literal["missing", "order", "repeats", "other"]
 type Namespace = Literal["topic", "group", "producer", "client", "coordinator key"]
 
 # Part of a UUID, a random suffix, a process ID or a timestamp. Such a name may be the same in two recordings, if it was
@@ -184,7 +185,7 @@ class Failure(NamedTuple):
         kind: ``check`` is a failed assertion or an exit status, and ``error`` any other exception.
         signature: The exception's type and line, or the exit status. Failures with the same signature are the same.
         summary: One line for the report.
-        operands: The two collections of the comparison that failed, with their items as text.
+        shape: How the two collections of the failed comparison differ. Either may be the result.
         origin: For an error, its type, its Kafka error code and the function that raised it.
         awaits_commits: Whether the test timed out waiting for the commits of a group.
         assertion: A digest of the text of the test's line that failed, or ``""``.
@@ -196,7 +197,7 @@ class Failure(NamedTuple):
     kind: Literal["check", "timeout", "error", "hang"]
     signature: str
     summary: str
-    operands: tuple[list[str], list[str]] | None = None
+    shape: Shape | None = None
     origin: str = ""
     awaits_commits: bool = False
     assertion: str = ""

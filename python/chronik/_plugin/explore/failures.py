@@ -22,7 +22,8 @@ import pytest
 from ..._cluster import group_waits
 from ..._common import stacks
 from ..._explore import limits
-from ..._explore.trace import Failure
+from ..._explore.differences import compare
+from ..._explore.trace import Failure, Shape
 
 _SUMMARY_CHARACTERS_MAX: Final = 120
 
@@ -33,7 +34,7 @@ _ERROR_CODE: Final = re.compile(r"KafkaError\{(?:\w+,)?code=(\w+)")
 class Comparison(NamedTuple):
     """A comparison that has failed. The fields are those of ``Failure``."""
 
-    operands: tuple[list[str], list[str]] | None = None
+    shape: Shape | None = None
     direction: str = ""
 
 
@@ -59,9 +60,7 @@ def describe_report(
     is_in_body = code is not None and code.co_name == getattr(item, "originalname", None)
     is_builtin = type(error).__module__ == "builtins"
     if (is_in_body and is_builtin) or isinstance(error, (AssertionError, pytest.fail.Exception, StopIteration)):
-        return Failure(
-            "check", signature, summary, comparison.operands, assertion=assertion, direction=comparison.direction
-        )
+        return Failure("check", signature, summary, assertion=assertion, **comparison._asdict())
     return describe_crash(error)
 
 
@@ -102,7 +101,8 @@ def describe_comparison(left: object, right: object) -> Comparison:
     first, second, amounts, expected = _items(left), _items(right), _amounts(left), _amounts(right)
     signs = {amounts[key] > expected[key] for key in {*amounts, *expected} if amounts[key] != expected[key]}
     direction = "changed" if len(signs) == 2 else "order" if not signs else "more" if True in signs else "fewer"
-    return Comparison(None if first is None or second is None else (first, second), direction)
+    shape = None if first is None or second is None else compare(*sorted((first, second), key=len, reverse=True))
+    return Comparison(shape, direction)
 
 
 def _amounts(value: object) -> Counter[str]:

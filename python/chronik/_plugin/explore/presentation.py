@@ -80,7 +80,7 @@ class Presentation:
                 replay = self.wording.replay(format_token(finding.schedule))
                 headline = f"The finding {cause} of {tests[0]} also fails this test."
                 accept = self.wording.accept(cause)
-                failure = printable(report.describe_failure(finding))
+                failure = printable(finding.diagnosis.failure.summary)
                 blocks.append(f"{headline}\n  Failure: {failure}\n  Replay: {replay}\n  Accept: {accept}")
         sections: list[Section] = []
         if new:

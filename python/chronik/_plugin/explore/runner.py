@@ -213,17 +213,6 @@ class Launcher:
         return _Child(poll, kill)
 
 
-class ItemRunner(NamedTuple):
-    """The ``Runner`` of one test's search."""
-
-    launcher: Launcher
-    item: pytest.Item
-
-    def run_all(self, schedules: Iterable[Schedule], terms: Terms) -> Generator[tuple[Schedule, Outcome]]:
-        """Yields the outcomes as the runs end."""
-        return self.launcher.run_all(self.item, schedules, terms)
-
-
 class SpawnedPytest:
     """The plugin of a new pytest, which runs the jobs in a file or is a worker."""
 

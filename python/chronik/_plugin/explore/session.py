@@ -1,6 +1,7 @@
 """Replaces pytest's loop: runs all tests once, and then explores those that use Kafka."""
 
 import contextlib
+import functools
 import json
 import warnings
 from collections.abc import Iterator
@@ -12,8 +13,8 @@ from ..._cluster.summaries import printable
 from ..._common import clock
 from ..._common.counts import format_count
 from ..._explore import limits, report
-from ..._explore.search import NO_REQUESTS, NO_TIME, Phase, Result, Search, Share, Verdict, obstacle_of
-from ..._explore.tokens import Schedule, format_token
+from ..._explore.search import NO_REQUESTS, NO_TIME, Phase, Result, Search, Share, obstacle_of
+from ..._explore.tokens import format_token
 from ..._explore.trace import Outcome
 from ...errors import InvalidValueError
 from .. import timelines
@@ -22,7 +23,7 @@ from .jobs import details_of
 from .options import Options, read_baseline, read_settings
 from .presentation import Presentation, title_of, wording_for
 from .replay import ReplayPlugin, schedule_of_marker
-from .runner import ItemRunner, Launcher
+from .runner import Launcher
 
 _CACHED_TOKENS_MAX: Final = 10
 _CACHED_TRIED_MAX: Final = 1000
@@ -32,7 +33,7 @@ _NOTHING_EXPLORED: Final = "--chronik-explore has explored no test; the section 
 
 
 class _Observer(report.ProgressLine):
-    """Shows the progress in pytest's terminal, and notes when each schedule first failed."""
+    """Shows the progress in pytest's terminal."""
 
     def __init__(self, item: pytest.Item, *, is_quiet: bool) -> None:
         """``is_quiet`` discards all other output, because clients in this process log every failed connection."""
@@ -41,8 +42,6 @@ class _Observer(report.ProgressLine):
         self._writer = None if self._terminal is None else item.config.get_terminal_writer()
         self._capture = plugins.getplugin("capturemanager") if is_quiet else None
         super().__init__(self._show, title_of(item), is_verbose=item.config.getoption("verbose") > 0)
-        self.began = clock.monotonic()
-        self.failed_after: dict[Schedule, float] = {}
         if self._capture is not None:
             self._capture.resume_global_capture()
 
@@ -59,11 +58,6 @@ class _Observer(report.ProgressLine):
             # With -q, pytest does not know that its letters have left a line open.
             self._show("\n" if self._writer.width_of_current_line else "")
         super().begin_phase(phase)
-
-    def end_run(self, schedule: Schedule, verdict: Verdict) -> None:
-        if verdict == "failed":
-            self.failed_after.setdefault(schedule, clock.monotonic() - self.began)
-        super().end_run(schedule, verdict)
 
     def _show(self, text: str) -> None:
         if self._terminal is not None:
@@ -164,7 +158,7 @@ class ExplorePlugin:
                 if obstacle is None:
                     explorable.append((item, outcome))
                 else:
-                    self._report(item, Result(outcome, obstacle), _Observer(item, is_quiet=False))
+                    self._report(item, Result(outcome, obstacle))
         return explorable
 
     def _take_turns(
@@ -182,22 +176,17 @@ class ExplorePlugin:
                 deadline = now + (end - now) / (len(explorable) - index)
                 yield item, outcome, Share(deadline, end, self._done.get(item), not self._has_explored)
             else:
-                self._report(item, Result(outcome, NO_TIME), _Observer(item, is_quiet=False))
+                self._report(item, Result(outcome, NO_TIME))
 
     def _explore(
         self, item: pytest.Item, ordinary: Outcome, share: Share | None, launcher: Launcher, *, is_quiet: bool
     ) -> None:
-        observer, runner = _Observer(item, is_quiet=is_quiet), ItemRunner(launcher, item)
-        settings = read_settings(item, self._options)
+        observer, runner = _Observer(item, is_quiet=is_quiet), functools.partial(launcher.run_all, item)
+        settings, began = read_settings(item, self._options), clock.monotonic()
         search = Search(runner, observer, self._known.extend(item.nodeid, settings), ordinary, share)
-        tried = [] if share is None else share.earlier
-        earlier = [
-            *self._failed.get(item),
-            *(each for each in self._known.schedules_of(item.nodeid) if each not in tried),
-        ]
         try:
             with contextlib.closing(observer):
-                result = search.run(earlier, is_recorded=details_of(ordinary).is_first)
+                result = search.run(self._failed.get(item), is_recorded=details_of(ordinary).is_first)
                 with _as_usage_error():
                     self._known.review(item.nodeid, search)
         except KeyboardInterrupt:
@@ -211,11 +200,11 @@ class ExplorePlugin:
         self._failed.set(item, failed[:_CACHED_TOKENS_MAX])
         if share is not None:
             # A run that was cut off counts too. Otherwise one that is longer than the share would come first each time.
-            older = [each for each in tried if each not in result.started]
+            older = [each for each in share.earlier if each not in result.started]
             self._done.set(item, [*older, *result.started][-_CACHED_TRIED_MAX:])
-        self._report(item, result, observer)
+        self._report(item, result, clock.monotonic() - began)
 
-    def _report(self, item: pytest.Item, result: Result, observer: _Observer) -> None:
+    def _report(self, item: pytest.Item, result: Result, seconds: float = 0) -> None:
         presentation = Presentation(item, result, self._tests_by_finding)
         texts = presentation.describe_uncounted()
         item.ihook.pytest_runtest_logstart(nodeid=item.nodeid, location=item.location)
@@ -234,7 +223,7 @@ class ExplorePlugin:
             self._lines += [f"  {line}" for line in [report.describe_serial(result, "--chronik-explore-jobs")] if line]
         for finding in result.findings:
             self._tests_by_finding.setdefault(finding.diagnosis.name, []).append(item.nodeid)
-        self._write_report(json.dumps(_as_json(item, result, observer, texts)) + "\n", "a")
+        self._write_report(json.dumps(_as_json(item, result, seconds, texts)) + "\n", "a")
         if item.session.shouldfail:
             raise item.session.Failed(item.session.shouldfail)
         if item.session.shouldstop:
@@ -271,7 +260,7 @@ def _as_usage_error() -> Iterator[None]:
         raise pytest.UsageError(str(error)) from None
 
 
-def _as_json(item: pytest.Item, result: Result, observer: _Observer, texts: list[str]) -> dict[str, object]:
+def _as_json(item: pytest.Item, result: Result, seconds: float, texts: list[str]) -> dict[str, object]:
     findings = [
         {
             "token": format_token(finding.schedule),
@@ -280,7 +269,7 @@ def _as_json(item: pytest.Item, result: Result, observer: _Observer, texts: list
             "names": [finding.diagnosis.name],
             "same": list(map(format_token, finding.similar)),
             "run": finding.run,
-            "seconds": round(observer.failed_after.get(finding.schedule, 0), 3),
+            "seconds": round(finding.seconds, 3),
         }
         for finding in result.findings
     ]
@@ -288,7 +277,7 @@ def _as_json(item: pytest.Item, result: Result, observer: _Observer, texts: list
         "test": item.nodeid,
         "skipped": result.skipped,
         "runs": len(result.verdicts),
-        "seconds": round(clock.monotonic() - observer.began, 3),
+        "seconds": round(seconds, 3),
         "findings": findings,
         "warnings": texts,
         "left": result.left,
