@@ -118,7 +118,7 @@ def test_accepted(chronik_cluster):
     first, _ = map(json.loads, (pytester.path / "report.jsonl").read_text().splitlines())
     assert first["findings"][0]["token"].endswith("@Produce:$1/0#1")
     cached = json.loads((pytester.path / ".pytest_cache/v/chronik/explore").read_text())
-    assert cached == {"test_shop.py::test_once": [first["findings"][0]["token"]]}
+    assert cached == {"test_shop.py::test_once": [first["findings"][0]["token"]], "test_shop.py::test_accepted": []}
 
     command = re.search(r"Replay: .* -m pytest (.*)", result.stdout.str())[1]
     replay = pytester.runpytest_subprocess(*shlex.split(command))

@@ -3,7 +3,6 @@
 import contextlib
 import math
 import shlex
-import shutil
 import subprocess
 import sys
 import tempfile
@@ -21,7 +20,7 @@ from .._explore.known import KnownFindings
 from .._explore.search import Result, Search, Share, Terms
 from .._explore.settings import Settings
 from .._explore.tokens import Schedule, check_kind, format_token, parse_token
-from .._explore.trace import Failure, Outcome, Trace
+from .._explore.trace import Failure, Outcome
 from .._platform import processes
 from ..cluster import Cluster
 from ..errors import ChronikError, InvalidValueError
@@ -35,15 +34,21 @@ _POLL_SECONDS: Final = 0.02
 _UNCACHED: Final = "; check that it uses the address in its variables, and that no result is cached (go test -count=1)"
 
 
+@contextlib.contextmanager
+def _as_usage_error() -> Iterator[None]:
+    try:
+        yield
+    except InvalidValueError as error:
+        raise UsageError(str(error)) from None
+
+
 class Replay:
     """The faults of ``--replay``."""
 
     def __init__(self, token: str) -> None:
         """Raises ``UsageError`` if the token is malformed."""
-        try:
+        with _as_usage_error():
             self._conductor = Conductor(parse_token("--replay", token))
-        except InvalidValueError as error:
-            raise UsageError(str(error)) from None
 
     def begin(self, cluster: Cluster) -> None:
         """Injects the faults into a running cluster."""
@@ -63,10 +68,6 @@ class _Details(NamedTuple):
 
     lines: list[str]
     timeline: Path
-
-
-class _NotStartedError(Exception):
-    """The command cannot be started. The argument is the exit status."""
 
 
 class _CommandRunner:
@@ -100,7 +101,7 @@ class _CommandRunner:
                 try:
                     process, group = processes.spawn_group(self._words, environment, None, output)
                 except (OSError, ValueError) as error:
-                    raise _NotStartedError(report_start_failure(self._words[0], error)) from None
+                    raise SystemExit(report_start_failure(self._words[0], error)) from None
                 with process, contextlib.closing(group), _terminating(process, group):
                     deadline = clock.wait_time() + seconds
                     while process.poll() is None and clock.wait_time() < deadline:
@@ -139,15 +140,10 @@ def _describe_status(status: int | None, seconds: float) -> Failure | None:
 
 def explore_command(options: Namespace, setup: Setup) -> int:
     """Explores the command. Returns 1 if there is a finding, or if the command cannot be explored."""
-    settings = _read_settings(options, options.explore_jobs or (1 if setup.has_fixed_ports() else None))
-    if setup.has_fixed_ports() and settings.jobs != 1:
-        raise UsageError("concurrent runs cannot share fixed ports; omit --explore-jobs, or use --port auto")
-    try:
-        path = Path(options.baseline) if options.baseline else None
+    path = Path(options.baseline) if options.baseline else None
+    with _as_usage_error():
+        settings = _read_settings(options, setup)
         known = KnownFindings(path, "--baseline-update", updates=options.baseline_update)
-    except InvalidValueError as error:
-        raise UsageError(str(error)) from None
-    directory = Path(tempfile.mkdtemp(prefix="chronik-explore-"))
     title, wording = shlex.join(options.words), _wording(options)
 
     def show(text: str) -> None:
@@ -155,38 +151,33 @@ def explore_command(options: Namespace, setup: Setup) -> int:
             sys.stderr.write(text)
             sys.stderr.flush()
 
-    progress = report.ProgressLine(show, title, is_verbose=False)
-    runner, result = _CommandRunner(options.words, setup, directory), Result(Outcome(Trace(), 0))
-    try:
+    with tempfile.TemporaryDirectory(prefix="chronik-runs-") as directory:
+        runner = _CommandRunner(options.words, setup, Path(directory))
         ((_, ordinary),) = runner.run_all([()], Terms())
         end = clock.monotonic() + (options.explore_time or math.inf) - limits.ENDING_SECONDS
+        progress = report.ProgressLine(show, title, is_verbose=False)
         search = Search(runner.run_all, progress, known.extend(title, settings), ordinary, Share(end, end))
-        result = search.result
-        with contextlib.closing(progress):
-            search.run()
-            known.review(title, search)
-        status = _show_result(result, title, wording)
-        serial = report.describe_serial(result, "--explore-jobs")
-        for line in (*report.describe_unused(settings.accept, result.names), *known.lines, *filter(None, [serial])):
-            print_lines(line)
-        return status
-    except _NotStartedError as error:
-        return int(error.args[0])
-    except KeyboardInterrupt:
-        for line in report.describe_interruption("chronik", result, wording):
-            print_notice(line)
-        raise
-    finally:
-        _remove_unreported(directory, result)
+        try:
+            with contextlib.closing(progress):
+                result = search.run()
+                known.review(title, search)
+        except KeyboardInterrupt:
+            for line in report.describe_interruption("chronik", search.result, wording):
+                print_notice(line)
+            raise
+        _show_result(result, title, wording)
+    serial = report.describe_serial(result, "--explore-jobs")
+    for line in (*report.describe_unused(settings.accept, result.names), *known.lines, *filter(None, [serial])):
+        print_lines(line)
+    return int(bool(result.findings))
 
 
-def _read_settings(options: Namespace, jobs: int | None) -> Settings:
-    try:
-        for name in ("without", "also"):
-            for kind in getattr(options, f"explore_{name}"):
-                check_kind(f"--explore-{name}", kind)
-    except InvalidValueError as error:
-        raise UsageError(str(error)) from None
+def _read_settings(options: Namespace, setup: Setup) -> Settings:
+    for name in ("without", "also"):
+        for kind in getattr(options, f"explore_{name}"):
+            check_kind(f"--explore-{name}", kind)
+    if setup.has_fixed_ports() and (options.explore_jobs or 1) > 1:
+        raise UsageError("concurrent runs cannot share fixed ports; omit --explore-jobs, or use --port auto")
     return Settings(
         options.explore,
         options.explore_runs,
@@ -195,7 +186,7 @@ def _read_settings(options: Namespace, jobs: int | None) -> Settings:
         options.explore_client or None,
         options.explore_duplicates,
         options.explore_accept,
-        jobs=jobs,
+        jobs=1 if setup.has_fixed_ports() else options.explore_jobs,
     )
 
 
@@ -222,7 +213,7 @@ def _wording(options: Namespace) -> report.Wording:
     )
 
 
-def _show_result(result: Result, title: str, wording: report.Wording) -> int:
+def _show_result(result: Result, title: str, wording: report.Wording) -> None:
     if result.skipped is not None:
         if result.recording.failure is not None:
             print_lines(*_details_of(result.recording).lines)
@@ -230,25 +221,19 @@ def _show_result(result: Result, title: str, wording: report.Wording) -> int:
         raise ChronikError(f"{title} was {report.summarize(result)}{remedy}")
     for finding in result.findings:
         print_lines(*report.describe_finding(finding, title, wording))
-        print_lines(f"  Timeline: {_details_of(finding.outcome).timeline.as_uri()}", "")
+        print_lines(f"  Timeline: {_keep_timeline(finding.outcome).as_uri()}", "")
     if result.findings:
         print_lines(
             f"Under {format_token(result.findings[0].schedule)}:", *_details_of(result.findings[0].outcome).lines, ""
         )
-    for text in report.describe_uncounted(result, lambda _, outcome: [_details_of(outcome).timeline]):
+    for text in report.describe_uncounted(result, lambda _, outcome: [_keep_timeline(outcome)]):
         print_lines(f"not counted: {text}")
     print_lines(report.summarize(result))
-    return int(bool(result.findings))
 
 
-def _remove_unreported(directory: Path, result: Result) -> None:
-    failed = [finding.outcome for finding in (*result.findings, *result.uncounted)]
-    failed += [outcome for outcome, _ in result.failures_without_fault.values()]
-    reported = {_details_of(outcome).timeline for outcome in failed}
-    for path in set(directory.iterdir()) - reported:
-        path.unlink()
-    if not reported:
-        shutil.rmtree(directory)
+def _keep_timeline(outcome: Outcome) -> Path:
+    """Only the timelines that the report links to outlast the exploration."""
+    return _details_of(outcome).timeline.copy_into(tempfile.mkdtemp(prefix="chronik-explore-"))
 
 
 def _details_of(outcome: Outcome) -> _Details:

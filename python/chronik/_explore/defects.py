@@ -51,7 +51,7 @@ def _reuses_sequence_after_abort(steps: Sequence[Step], _: Failure) -> bool:
 def _stops_after_last_commit(steps: Sequence[Step], failure: Failure) -> bool:
     """Whether a failed commit was neither retried nor followed by the member's leaving."""
     # The trace ends before the teardown of the fixtures, in which many tests stop their consumer.
-    if _AIOKAFKA_CLOSING.search(failure.stacks):
+    if _AIOKAFKA_CLOSING.search(failure.section[1]):
         return any(step.is_lost or step.error in _NO_COORDINATOR for step in steps)
     if failure.kind == "check":
         return False

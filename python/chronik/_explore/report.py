@@ -1,6 +1,6 @@
 """The texts of an exploration. They state only what the trace shows."""
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterable, Sequence
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -206,18 +206,14 @@ def _describe_event(fired: Fired) -> str:
 
 
 def _describe_redelivery(steps: Sequence[Step]) -> list[str]:
-    spans: dict[str, range] = {}
-    for step in steps:
-        if step.repeated:
-            known = spans.setdefault(f"{step.name}/{step.partition}", step.repeated)
-            spans[f"{step.name}/{step.partition}"] = range(
-                min(known.start, step.repeated.start), max(known.stop, step.repeated.stop)
-            )
+    repeated = defaultdict[str, set[int]](set)
+    for step in (step for step in steps if step.repeated):
+        repeated[f"{step.name}/{step.partition}"].update(step.repeated)
     return [
-        f"{name} offset {span.start} was delivered again"
-        if len(span) == 1
-        else f"{name} offsets {span.start} to {span[-1]} were delivered again"
-        for name, span in sorted(spans.items(), key=lambda entry: -len(entry[1]))
+        f"{name} offset {min(offsets)} was delivered again"
+        if len(offsets) == 1
+        else f"{name} offsets {min(offsets)} to {max(offsets)} were delivered again"
+        for name, offsets in sorted(repeated.items(), key=lambda entry: -len(entry[1]))
     ]
 
 

@@ -6,7 +6,7 @@ import math
 import os
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
-from typing import Final, Literal, NamedTuple, Protocol
+from typing import Final, Literal, NamedTuple
 
 from .._common import clock
 from .._common.counts import format_count
@@ -20,6 +20,9 @@ from .roles import LEADER_APIS, Trait
 from .settings import Settings
 from .tokens import Schedule
 from .trace import Failure, Outcome, Trace
+
+# Lazy, because that module builds on this one.
+lazy from .report import ProgressLine
 
 type Phase = Literal["faults", "pairs", "confirming"]
 type Verdict = Literal["passed", "failed", "accepted", "no effect"]
@@ -67,16 +70,6 @@ class Terms(NamedTuple):
 
 type Runner = Callable[[Iterable[Schedule], Terms], Generator[tuple[Schedule, Outcome]]]
 """Runs the test under each schedule, and yields the outcomes as the runs end."""
-
-
-class Observer(Protocol):
-    """Shows the progress of a search."""
-
-    def begin_phase(self, phase: Phase) -> None:
-        """Announces a phase."""
-
-    def end_run(self, schedule: Schedule, verdict: Verdict) -> None:
-        """Reports a run."""
 
 
 @dataclass
@@ -163,11 +156,11 @@ class Search:
     """Explores one test. ``result`` is meaningful even if :meth:`run` is interrupted."""
 
     def __init__(
-        self, runner: Runner, observer: Observer, settings: Settings, ordinary: Outcome, share: Share | None = None
+        self, runner: Runner, progress: ProgressLine, settings: Settings, ordinary: Outcome, share: Share | None = None
     ) -> None:
         """``ordinary`` is a run of the test without faults."""
         self.result = Result(ordinary, obstacle_of(ordinary))
-        self._run_all, self._observer, self._settings, self._share = runner, observer, settings, share or Share()
+        self._run_all, self._progress, self._settings, self._share = runner, progress, settings, share or Share()
         self._terms = Terms(is_over=self._is_out_of_time)
         self._began = clock.monotonic()
         self._passed: dict[Schedule, Trace] = {}
@@ -227,7 +220,7 @@ class Search:
 
     def recurs(self, name: str, schedule: Schedule) -> bool:
         """Whether further runs of a schedule have the finding of this name, or the time is too short to tell."""
-        self._observer.begin_phase("confirming")
+        self._progress.begin_phase("confirming")
         outcomes = self._run_again([schedule] * limits.PASSES_MAX)
         return identity(name) in self.result.names or len(outcomes) < limits.PASSES_MAX
 
@@ -284,13 +277,13 @@ class Search:
             first := next(batch := self._take(schedules, budget, deadline), None)
         ):
             if not is_announced:
-                self._observer.begin_phase(phase)
+                self._progress.begin_phase(phase)
             is_announced = True
             runs = self._run_all(itertools.chain([first], batch), self._terms._replace(is_over=is_over))
             with contextlib.closing(runs):
                 for schedule, outcome in runs:
                     result.verdicts[schedule] = self._evaluate(schedule, outcome)
-                    self._observer.end_run(schedule, result.verdicts[schedule])
+                    self._progress.end_run(schedule, result.verdicts[schedule])
             if stops_at_first and result.suspects:
                 self._confirm()
                 is_announced = False
@@ -366,7 +359,7 @@ class Search:
         if not result.suspects:
             return
         if not self._is_out_of_time():
-            self._observer.begin_phase("confirming")
+            self._progress.begin_phase("confirming")
         by_identity: dict[str, list[Finding]] = {}
         for suspect in sorted(result.suspects, key=lambda suspect: (len(suspect.schedule), suspect.run)):
             by_identity.setdefault(identity(suspect.diagnosis.name), []).append(suspect)
@@ -424,7 +417,7 @@ class Search:
             found, reason = self._select_failure(outcome)
             unreached = outcome.trace.unreached(schedule)
             passed: Verdict = "no effect" if unreached else "passed"
-            self._observer.end_run(schedule, "accepted" if reason else "failed" if outcome.failure else passed)
+            self._progress.end_run(schedule, "accepted" if reason else "failed" if outcome.failure else passed)
             runs.append((schedule, outcome, None if reason or unreached else found))
         return runs
 

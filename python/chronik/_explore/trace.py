@@ -191,7 +191,7 @@ class Failure(NamedTuple):
         assertion: A digest of the text of the test's line that failed, or ``""``.
         direction: How the left side of the failed comparison differs from the right, or ``""``.
         is_unhandled: Whether the exception ended a thread, a task or a future, and so reached no caller.
-        stacks: Where the threads and tasks of a run were when it hung.
+        section: A title, and the traceback of a crash or the stacks of a hang. pytest's own report has neither.
     """
 
     kind: Literal["check", "timeout", "error", "hang"]
@@ -203,7 +203,7 @@ class Failure(NamedTuple):
     assertion: str = ""
     direction: str = ""
     is_unhandled: bool = False
-    stacks: str = ""
+    section: tuple[str, str] = ("", "")
 
 
 @dataclass

@@ -18,7 +18,7 @@ import pytest
 
 from ...cluster import Cluster
 from . import jobs, options
-from .replay import HangPlugin, PhasePlugin, ReplayPlugin
+from .replay import HangPlugin, ReplayPlugin
 from .runner import SpawnedPytest
 from .session import ExplorePlugin
 
@@ -29,13 +29,13 @@ def register(config: pytest.Config, is_left_behind: Callable[[Cluster], bool]) -
     """Registers the plugins that the options need, once. Faults spare the clusters that are ``is_left_behind``."""
     if config.pluginmanager.has_plugin(_NAME):
         return
-    chosen = options.read_options(config)
-    replay = ReplayPlugin(chosen.replay, is_left_behind)
+    schedule = options.check_options(config)
+    replay = ReplayPlugin(schedule, is_left_behind)
     config.pluginmanager.register(replay, _NAME)
-    config.pluginmanager.register(PhasePlugin(replay))
-    if chosen.replay:
+    config.pluginmanager.register(replay.watch)
+    if schedule:
         config.pluginmanager.register(HangPlugin(config))
     if (jobs_file := jobs.take_jobs_file()) is not None:
         config.pluginmanager.register(SpawnedPytest(jobs_file, replay), "chronik-explore-run")
-    elif chosen.depth is not None:
-        config.pluginmanager.register(ExplorePlugin(config, chosen, replay), "chronik-explore")
+    elif config.getoption("chronik_explore") and not schedule:
+        config.pluginmanager.register(ExplorePlugin(config, replay), "chronik-explore")

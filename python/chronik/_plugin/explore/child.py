@@ -50,7 +50,7 @@ def run_and_exit(
         coverage_data.isolate(batch[0].coverage)
         prepare()
         items = {item.nodeid: item for item in session.items}
-        plugins, interrupter = session.config.pluginmanager, Interrupter()
+        plugins, interrupter = session.config.pluginmanager, Interrupter(replay.watch)
         plugins.register(interrupter)
         _withhold_reports(session.config)
         for job, following in zip(batch, [*(items.get(job.nodeid) for job in batch[1:]), None], strict=True):
@@ -131,7 +131,7 @@ class _Run:
         elif stop_file.exists():
             self._details.is_last = True
             self._interrupter.tear_down(self._item)
-        self._finish(self._outcome or self._conductor.finish(None), *self._replay.watch.take())
+        self._finish(self._outcome or self._conductor.finish(None), self._replay.watch.take())
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_protocol(self, item: pytest.Item, nextitem: pytest.Item | None) -> bool | None:
@@ -168,7 +168,7 @@ class _Run:
             if raised is not None and raised is not call.excinfo:
                 self._failures.append(failures.describe_report(item, report, raised, self._comparison))
         first = next(iter(self._failures), None)
-        if self._replay.is_in_phase:
+        if self._replay.watch.is_in_phase:
             return
         if self._outcome is None and (call.when == "call" or not report.passed):
             self._outcome = self._conductor.finish(first)
@@ -196,7 +196,7 @@ class _Run:
             return
         hang = None if has_crashed else failures.describe_hang(self._item, self._job.seconds)
         self._details.is_last = True
-        self._details.sections += [] if hang is None else [("chronik threads and tasks", hang.stacks)]
+        self._details.sections += [] if hang is None else [hang.section]
         # A test that hangs in its teardown may have failed before.
         self._outcome = outcome = self._outcome or self._conductor.finish(hang)
         outcome.failure = outcome.failure or hang
@@ -205,7 +205,7 @@ class _Run:
         self._interrupter.end_test(self._item)
         # What the interruption has caused is no evidence.
         self._details.reports = []
-        self._finish(outcome, *crashes)
+        self._finish(outcome, crashes)
 
     def _wait_for_end(self, stop_file: Path) -> bool:
         """Returns whether a crash ends the run. Makes chronik's waits time out when the test waits in vain."""
@@ -237,12 +237,12 @@ class _Run:
         # Only the timelines directly in the run's directory are reported.
         self._item.config.option.chronik_timeline_dir = str(self._job.directory / "later")
 
-    def _finish(self, outcome: Outcome, crashes: list[Failure], sections: list[tuple[str, str]]) -> None:
+    def _finish(self, outcome: Outcome, crashes: list[Failure]) -> None:
         outcome.seconds, outcome.crashes = clock.monotonic() - self._began, crashes
         outcome.cpu_seconds = clock.cpu_seconds()
         outcome.resources = self._resources.outside(self._conductor.clusters) if self._resources else set()
         outcome.details = details = self._details
-        details.sections += sections
+        details.sections += [crash.section for crash in crashes]
         if details.is_last and self._job.is_ordinary:
             details.coverage = coverage_data.collect()
         jobs.write(self._job.outcome_file, outcome)

@@ -5,8 +5,10 @@ import contextlib
 import logging
 import threading
 import traceback
-from collections.abc import Iterator
+from collections.abc import Callable, Generator
 from typing import Any, Final
+
+import pytest
 
 from ..._explore.trace import Failure
 from . import failures
@@ -16,13 +18,17 @@ _TASK_MESSAGE: Final = "Task exception was never retrieved"
 
 
 class CrashWatch:
-    """The crashes during one test: one for each place at which an exception was raised, with its traceback."""
+    """A pytest plugin that follows the phases of a test. Its wrappers run inside pytest's.
 
-    def __init__(self) -> None:
-        """Watches nothing yet."""
+    Attributes:
+        is_in_phase: Whether a setup, a test's body or a teardown is running. A report is then that of a subtest.
+        crashes: One for each place that has raised, without the tasks whose exceptions may still be retrieved.
+    """
+
+    def __init__(self, is_watched: Callable[[pytest.Item], bool]) -> None:
+        """Only the tests that are watched have crashes."""
+        self._is_watched, self.is_in_phase = is_watched, False
         self.crashes: list[Failure] = []
-        """The crashes so far, without the tasks whose exceptions the application may still retrieve."""
-        self._sections: list[tuple[str, str]] = []
         self._failed_tasks: list[Any] = []
 
     def check(self) -> list[Failure]:
@@ -31,14 +37,23 @@ class CrashWatch:
             self._check_task(self._failed_tasks.pop(0))
         return self.crashes
 
-    def take(self) -> tuple[list[Failure], list[tuple[str, str]]]:
-        """Returns the crashes and their sections, and forgets them."""
-        taken = self.check(), self._sections
-        self.crashes, self._sections = [], []
+    def take(self) -> list[Failure]:
+        """Returns the crashes, and forgets them."""
+        taken, self.crashes = self.check(), []
         return taken
 
+    @pytest.hookimpl(hookwrapper=True, trylast=True)
+    def pytest_runtest_call(self, item: pytest.Item) -> Generator[None]:
+        """Encloses a phase."""
+        with self._watching() if self._is_watched(item) else contextlib.nullcontext():
+            self.is_in_phase = True
+            yield
+            self.is_in_phase = False
+
+    pytest_runtest_setup = pytest_runtest_teardown = pytest_runtest_call
+
     @contextlib.contextmanager
-    def watching(self) -> Iterator[None]:
+    def _watching(self) -> Generator[None]:
         """Installs the hooks for one phase, because older versions of pytest replace theirs in each."""
         earlier, logger = threading.excepthook, logging.getLogger("asyncio")
         loop_type: Any = asyncio.BaseEventLoop
@@ -89,8 +104,9 @@ class CrashWatch:
         if isinstance(error, Exception) and len(self.crashes) < _CRASHES_MAX:
             crash = failures.describe_crash(error)
             if all(known.signature != crash.signature for known in self.crashes):
-                self.crashes.append(crash._replace(summary=f"a {what} ended with {crash.summary}", is_unhandled=True))
-                self._sections.append((f"chronik exception in a {what}", "".join(traceback.format_exception(error))))
+                summary = f"a {what} ended with {crash.summary}"
+                section = f"chronik exception in a {what}", "".join(traceback.format_exception(error))
+                self.crashes.append(crash._replace(summary=summary, is_unhandled=True, section=section))
 
 
 def _has_unretrieved_exception(task: object) -> bool:

@@ -4,14 +4,14 @@ The exploring process has imported the tests, and an import may have started a c
 ports that this client knows, the client would write its records there and join the groups of the run.
 """
 
-from functools import partial
+from functools import lru_cache, partial
 from typing import Final
 
 from ... import _chronik
 from ..._cluster.base import runtime_of
 from ..._cluster.holding import HolderThread
 from ..._common import hooks
-from ..._explore.injection import drop_oldest_if_full
+from ..._explore.limits import TRACKED_CONNECTIONS_MAX
 from ..._explore.messages import HELD_AFTER
 from ..._platform import processes
 from ...cluster import Cluster
@@ -29,15 +29,12 @@ def _guard(pid: int, cluster: Cluster) -> None:
     runtime = runtime_of(cluster)
     if not any(runtime.options.ports or ()):
         return
-    admitted: dict[tuple[int, int], None] = {}
+    is_excluded = lru_cache(TRACKED_CONNECTIONS_MAX)(lambda _connection, port: port in processes.local_ports(pid))
 
     def on_request(held: _chronik.HeldRequest) -> None:
-        if held.connection not in admitted:
-            if held.client_port in processes.local_ports(pid):
-                held.release(error=(_NETWORK_EXCEPTION, False, None, None), drops_response=True)
-                return
-            drop_oldest_if_full(admitted)
-            admitted[held.connection] = None
-        held.release()
+        if is_excluded(held.connection, held.client_port):
+            held.release(error=(_NETWORK_EXCEPTION, False, None, None), drops_response=True)
+        else:
+            held.release()
 
     runtime.before_stop.append(HolderThread(runtime.running_engine(), HELD_AFTER, (), on_request).close)

@@ -87,7 +87,7 @@ def describe_hang(item: pytest.Item, seconds: float) -> Failure:
     calls = threads.get(threading.main_thread().ident or 0) or next(iter(threads.values()))
     location, _ = _location(item, [(code, line) for code, line, _ in reversed(calls)])
     summary = f"the test hung at {location}, and was ended after {seconds:.0f} s"
-    return Failure("hang", f"hang at {location}", summary, stacks=dump_stacks())
+    return Failure("hang", f"hang at {location}", summary, section=("chronik threads and tasks", dump_stacks()))
 
 
 def summarize(text: str) -> str:
@@ -168,13 +168,7 @@ def _awaiting(task: object) -> list[tuple[FrameType, int]]:
 
 
 def _items(value: object) -> list[str] | None:
-    if (
-        isinstance(value, bytes)
-        or not isinstance(value, Collection)
-        or not isinstance(value, (list, tuple, Set, Mapping))
-    ):
-        return None
-    if len(value) > limits.COMPARED_RECORDS_MAX:
+    if not isinstance(value, (list, tuple, Set, Mapping)) or len(value) > limits.COMPARED_RECORDS_MAX:
         return None
     texts = [repr(item) for item in (value.items() if isinstance(value, Mapping) else value)]
     return texts if isinstance(value, (list, tuple)) else sorted(texts)

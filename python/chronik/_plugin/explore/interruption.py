@@ -6,13 +6,13 @@ import os
 import signal
 import sys
 import threading
-from collections.abc import Generator
 from typing import Final
 
 import pytest
 
 from ..._common import clock
 from ..._explore import limits
+from .crashes import CrashWatch
 
 # A `finally` block may wait again, and an event loop may swallow the exception.
 _INTERRUPTS_MAX: Final = 4
@@ -22,11 +22,11 @@ _FIXTURE_SECONDS_MAX: Final = 10.0
 
 
 class Interrupter:
-    """A pytest plugin that knows the phase of the current test."""
+    """A pytest plugin that interrupts the current test."""
 
-    def __init__(self) -> None:
+    def __init__(self, watch: CrashWatch) -> None:
         """Must be called on the main thread."""
-        self._is_in_phase = self._is_signal_pending = False
+        self._watch, self._is_signal_pending = watch, False
         self._tearing_down, self._torn_down = threading.Event(), threading.Event()
         if sys.platform != "win32":
             # Applications and pytest-timeout install handlers for the more common signals.
@@ -48,7 +48,7 @@ class Interrupter:
         if sys.platform != "win32" and self._is_signal_pending:
             # The main thread waits in native code, where only a native signal handler runs. Fixtures such as SQLite
             # connections work on no other thread. Such a handler is unsafe in general, but this process is ending.
-            self._is_in_phase = False
+            self._watch.is_in_phase = False
             self._native_handler = ctypes.CFUNCTYPE(None, ctypes.c_int)(lambda _: self.tear_down(item))
             ctypes.CDLL(None).signal(signal.SIGVTALRM, self._native_handler)
             self._interrupt()
@@ -63,24 +63,15 @@ class Interrupter:
             state.teardown_exact(None)
         self._torn_down.set()
 
-    @pytest.hookimpl(hookwrapper=True, trylast=True)
-    def pytest_runtest_call(self) -> Generator[None]:
-        """Allows interrupts, which pytest handles only inside a phase."""
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_runtest_setup(self) -> None:
+        """Notes that a test begins."""
         self._tearing_down.clear()
-        yield from self._phase()
 
-    pytest_runtest_setup = pytest_runtest_call
-
-    @pytest.hookimpl(hookwrapper=True, trylast=True)
-    def pytest_runtest_teardown(self) -> Generator[None]:
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_runtest_teardown(self) -> None:
         """Notes that the test's body has ended."""
         self._tearing_down.set()
-        yield from self._phase()
-
-    def _phase(self) -> Generator[None]:
-        self._is_in_phase = True
-        yield
-        self._is_in_phase = False
 
     def _interrupt(self) -> None:
         if sys.platform != "win32":
@@ -90,5 +81,6 @@ class Interrupter:
 
     def _on_signal(self, *_: object) -> None:
         self._is_signal_pending = False
-        if self._is_in_phase:
+        # pytest handles an exception only inside a phase.
+        if self._watch.is_in_phase:
             pytest.fail("chronik has interrupted the test")

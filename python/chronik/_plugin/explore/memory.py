@@ -12,7 +12,6 @@ from ...errors import ChronikError
 # The schedules that have failed, and those that searches with a time budget have tried, the most recent last.
 FAILED: Final = "chronik/explore"
 DONE: Final = "chronik/explore-done"
-_TURNS: Final = "chronik/explore-turns"
 
 
 class Memory:
@@ -33,28 +32,12 @@ class Memory:
         return schedules
 
     def set(self, item: pytest.Item, schedules: Iterable[Schedule]) -> None:
-        """Replaces the schedules of a test."""
-        tokens, earlier = list(map(format_token, schedules)), self._tokens.pop(item.nodeid, None)
-        self._tokens |= {item.nodeid: tokens} if tokens else {}
-        if self._cache is not None and (tokens or earlier):
+        """Replaces the schedules of a test, and makes it the most recent one."""
+        self._tokens.pop(item.nodeid, None)
+        self._tokens[item.nodeid] = list(map(format_token, schedules))
+        if self._cache is not None:
             self._cache.set(self._key, self._tokens)
-
-
-class Turns:
-    """The order in which tests have had a share of a time budget."""
-
-    def __init__(self, config: pytest.Config) -> None:
-        """Reads the cache."""
-        self._cache = getattr(config, "cache", None)
-        tests = None if self._cache is None else self._cache.get(_TURNS, None)
-        self._tests = list(map(str, tests)) if isinstance(tests, list) else []
 
     def position(self, item: pytest.Item) -> int:
         """Returns a number that is lowest for the test that has waited longest."""
-        return self._tests.index(item.nodeid) if item.nodeid in self._tests else -1
-
-    def take(self, item: pytest.Item) -> None:
-        """Moves a test to the end."""
-        self._tests = [*(test for test in self._tests if test != item.nodeid), item.nodeid]
-        if self._cache is not None:
-            self._cache.set(_TURNS, self._tests)
+        return list(self._tokens).index(item.nodeid) if item.nodeid in self._tokens else -1

@@ -1,6 +1,8 @@
 """Validates the command-line options of an exploration, and the marker ``chronik_explore``."""
 
-from typing import Any, Final, NamedTuple
+import contextlib
+from collections.abc import Iterator
+from typing import Any, Final
 
 import pytest
 
@@ -16,19 +18,17 @@ _LISTS: Final = ("without", "also", "clients", "accept")
 _KEYWORDS: Final = (*_LISTS, "duplicates")
 
 
-class Options(NamedTuple):
-    """The command-line options. ``depth`` is None without ``--chronik-explore``."""
-
-    depth: int | None
-    runs: int | None
-    jobs: int | None
-    seconds: int | None
-    report: str | None
-    replay: Schedule | None
+@contextlib.contextmanager
+def as_usage_error() -> Iterator[None]:
+    """Lets pytest report the errors of a ``with`` block without a traceback."""
+    try:
+        yield
+    except ChronikError as error:
+        raise pytest.UsageError(str(error)) from None
 
 
-def read_options(config: pytest.Config) -> Options:
-    """Returns the options, or raises ``pytest.UsageError``."""
+def check_options(config: pytest.Config) -> Schedule | None:
+    """Returns the schedule of ``--chronik-replay``, if there is one. Raises ``pytest.UsageError``."""
     depth, token = config.getoption("chronik_explore"), config.getoption("chronik_replay")
     for name in ("explore-runs", "explore-jobs", "explore-time", "explore-report", "baseline", "baseline-update"):
         if depth is None and token is None and config.getoption(f"--chronik-{name}") is not None:
@@ -44,15 +44,23 @@ def read_options(config: pytest.Config) -> Options:
         )
     if depth and (config.getoption("usepdb", False) or config.getoption("trace", False)):
         raise pytest.UsageError("--chronik-explore runs tests in other processes; use --pdb with --chronik-replay")
-    try:
-        replay = None if token is None else parse_token("--chronik-replay", token)
-    except ChronikError as error:
-        raise pytest.UsageError(str(error)) from None
-    runs = _count(config, "runs", limits.RUNS_MAX)
-    jobs = _count(config, "jobs", limits.JOBS_MAX)
-    return Options(
-        depth, runs, jobs, _read_seconds(config) if depth else None, config.getoption("chronik_explore_report"), replay
-    )
+    for name, most in (("runs", limits.RUNS_MAX), ("jobs", limits.JOBS_MAX), ("time", limits.BUDGET_SECONDS_MAX)):
+        if (value := config.getoption(f"chronik_explore_{name}")) is not None and not 1 <= value <= most:
+            raise pytest.UsageError(f"--chronik-explore-{name} {value} is out of range; expected 1 to {most:,}")
+    with as_usage_error():
+        return None if token is None else parse_token("--chronik-replay", token)
+
+
+def read_budget(config: pytest.Config) -> int | None:
+    """Returns the seconds of the time budget, if there is one."""
+    flag: int | None = config.getoption("chronik_explore_time")
+    if flag is not None or not (key := str(config.getini("chronik_explore_time"))):
+        return flag
+    if not (key.isdecimal() and 1 <= int(key) <= limits.BUDGET_SECONDS_MAX):
+        raise pytest.UsageError(
+            f"chronik_explore_time = {key} is invalid; expected seconds from 1 to {limits.BUDGET_SECONDS_MAX:,}"
+        )
+    return int(key)
 
 
 def read_baseline(config: pytest.Config) -> KnownFindings:
@@ -62,7 +70,7 @@ def read_baseline(config: pytest.Config) -> KnownFindings:
     return KnownFindings(path, "--chronik-baseline-update", updates=bool(config.getoption("chronik_baseline_update")))
 
 
-def read_settings(item: pytest.Item, options: Options) -> Settings:
+def read_settings(item: pytest.Item) -> Settings:
     """Combines the options, the ini keys and the markers. The closest has precedence, but all of ``accept`` apply."""
     keywords: dict[str, Any] = {}
 
@@ -85,8 +93,9 @@ def read_settings(item: pytest.Item, options: Options) -> Settings:
                 remedy = did_you_mean(name, _KEYWORDS) or f"; expected one of {', '.join(_KEYWORDS)}"
                 raise pytest.UsageError(f"{item.nodeid}: {_MARKER} has no option {name!r}{remedy}")
             add(f"{item.nodeid}: {_MARKER}({name}=...)", name, value)
-    stops_at_first = item.config.getoption("maxfail") == 1
-    return Settings(options.depth or 1, options.runs, jobs=options.jobs, stops_at_first=stops_at_first, **keywords)
+    option = item.config.option
+    depth, runs, jobs = option.chronik_explore, option.chronik_explore_runs, option.chronik_explore_jobs
+    return Settings(depth, runs, jobs=jobs, stops_at_first=option.maxfail == 1, **keywords)
 
 
 def _validate(origin: str, name: str, value: Any) -> None:
@@ -99,26 +108,6 @@ def _validate(origin: str, name: str, value: Any) -> None:
             raise pytest.UsageError(
                 f"{origin}: {entry!r} is not the name of one finding, such as duplicates@Produce:bills"
             )
-    try:
+    with as_usage_error():
         for kind in value if name in ("without", "also") else ():
             check_kind(origin, kind)
-    except ChronikError as error:
-        raise pytest.UsageError(str(error)) from None
-
-
-def _count(config: pytest.Config, name: str, most: int) -> int | None:
-    value: int | None = config.getoption(f"chronik_explore_{name}")
-    if value is not None and not 1 <= value <= most:
-        raise pytest.UsageError(f"--chronik-explore-{name} {value} is out of range; expected 1 to {most:,}")
-    return value
-
-
-def _read_seconds(config: pytest.Config) -> int | None:
-    flag, key = _count(config, "time", limits.BUDGET_SECONDS_MAX), str(config.getini("chronik_explore_time"))
-    if flag is not None or not key:
-        return flag
-    if not (key.isdecimal() and 1 <= int(key) <= limits.BUDGET_SECONDS_MAX):
-        raise pytest.UsageError(
-            f"chronik_explore_time = {key} is invalid; expected seconds from 1 to {limits.BUDGET_SECONDS_MAX:,}"
-        )
-    return int(key)

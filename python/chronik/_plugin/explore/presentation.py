@@ -9,8 +9,9 @@ import shutil
 import subprocess
 import sys
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
 import pytest
 
@@ -143,26 +144,23 @@ class Presentation:
         return pytest.TestReport(item.nodeid, item.location, keywords, outcome, text, when, list(sections))  # type: ignore[arg-type]
 
 
-class _Message(NamedTuple):
-    message: str
-
-    def __str__(self) -> str:
-        return self.message
-
-
+@dataclass
 class _Explanation:
     """The text of a failure, in the form in which pytest and its JUnit report look for a message of one line."""
 
-    def __init__(self, text: str, message: str) -> None:
-        self._text = text
-        self.reprcrash = _Message(message)
+    text: str
+    message: str
+
+    @property
+    def reprcrash(self) -> _Explanation:
+        return _Explanation(self.message, self.message)
 
     def toterminal(self, writer: Any) -> None:
-        for line in self._text.splitlines():
+        for line in self.text.splitlines():
             writer.line(line, red=line.startswith(("FAILED ", "E  ")), bold=line.startswith("FAILED "))
 
     def __str__(self) -> str:
-        return self._text
+        return self.text
 
 
 def wording_for(item: pytest.Item) -> report.Wording:

@@ -1,6 +1,5 @@
 """Runs a test under a schedule, from the setup of its fixtures to the end of its body."""
 
-import contextlib
 import os
 import threading
 from collections.abc import Callable, Generator
@@ -15,10 +14,10 @@ from ..._explore import limits, report
 from ..._explore.conductor import Conductor
 from ..._explore.tokens import Schedule, parse_token
 from ...cluster import Cluster
-from ...errors import ChronikError
 from ..marker import combine_markers
 from . import failures
 from .crashes import CrashWatch
+from .options import as_usage_error
 
 _POLL_SECONDS: Final = 0.1
 
@@ -27,10 +26,8 @@ def schedule_of_marker(item: pytest.Item) -> Schedule | None:
     """Returns the schedule of the marker's ``faults=``. Raises ``pytest.UsageError`` if the token is malformed."""
     if item.get_closest_marker("chronik") is None or (token := combine_markers(item).options.get("faults")) is None:
         return None
-    try:
-        return parse_token("@pytest.mark.chronik(faults=...)", token)
-    except ChronikError as error:
-        raise pytest.UsageError(f"{item.nodeid}: {error}") from None
+    with as_usage_error():
+        return parse_token(f"{item.nodeid}: @pytest.mark.chronik(faults=...)", token)
 
 
 class ReplayPlugin:
@@ -38,8 +35,7 @@ class ReplayPlugin:
 
     Attributes:
         run: The conductor of the next test, if the process belongs to an exploration.
-        watch: The crashes of the current test.
-        is_in_phase: Whether a setup, a test's body or a teardown is running. A report is then that of a subtest.
+        watch: The phase and the crashes of the current test.
     """
 
     def __init__(self, schedule: Schedule | None, is_left_behind: Callable[[Cluster], bool]) -> None:
@@ -47,7 +43,7 @@ class ReplayPlugin:
         self.run: Conductor | None = None
         self._schedule, self._is_left_behind = schedule, is_left_behind
         self._conductor: Conductor | None = None
-        self.watch, self.is_in_phase = CrashWatch(), False
+        self.watch = CrashWatch(lambda item: bool(self.run or self.schedule_of(item)))
 
     def schedule_of(self, item: pytest.Item) -> Schedule | None:
         """Returns the faults that are replayed in a test."""
@@ -95,7 +91,7 @@ class ReplayPlugin:
     ) -> "Generator[None, pluggy.Result[pytest.TestReport]]":
         """Ends the faults after the test's body, and describes them if it has failed."""
         conductor = self._conductor
-        is_over = not self.is_in_phase and (call.when == "call" or call.excinfo is not None)
+        is_over = not self.watch.is_in_phase and (call.when == "call" or call.excinfo is not None)
         if is_over:
             self._end()
         outcome = yield
@@ -103,8 +99,8 @@ class ReplayPlugin:
             return
         result = outcome.get_result()
         if is_over or call.when == "teardown":
-            crashes, sections = self.watch.take()
-            result.sections += sections
+            crashes = self.watch.take()
+            result.sections += [crash.section for crash in crashes]
             if crashes and result.passed:
                 result.outcome, result.longrepr = "failed", crashes[0].summary
         if conductor is None:
@@ -123,25 +119,6 @@ class ReplayPlugin:
         if conductor is not None:
             hooks.on_start.remove(conductor.attach)
             conductor.close()
-
-
-class PhasePlugin:
-    """Follows the phases of a test, and watches for crashes if it has faults. Its wrappers run inside pytest's."""
-
-    def __init__(self, replay: ReplayPlugin) -> None:
-        """The crashes go to the watch of ``replay``."""
-        self._replay = replay
-
-    @pytest.hookimpl(hookwrapper=True, trylast=True)
-    def pytest_runtest_call(self, item: pytest.Item) -> Generator[None]:
-        """Installs the hooks."""
-        replay = self._replay
-        with replay.watch.watching() if replay.run or replay.schedule_of(item) else contextlib.nullcontext():
-            replay.is_in_phase = True
-            yield
-            replay.is_in_phase = False
-
-    pytest_runtest_setup = pytest_runtest_teardown = pytest_runtest_call
 
 
 class HangPlugin:

@@ -63,6 +63,11 @@ class _Batch:
             self.close()
         return outcome
 
+    def wait(self) -> Outcome:
+        while (outcome := self.poll()) is None:
+            clock.sleep(_POLL_SECONDS)
+        return outcome
+
     def close(self) -> None:
         if not self.is_closed:
             self.is_closed = True
@@ -106,10 +111,7 @@ class Launcher:
             batch = self.start(list(waiting))
             try:
                 while not batch.is_closed:
-                    if (outcome := batch.poll()) is None:
-                        clock.sleep(_POLL_SECONDS)
-                    else:
-                        yield outcome
+                    yield batch.wait()
             finally:
                 _stop([batch])
             waiting = batch.waiting
@@ -241,6 +243,4 @@ class SpawnedPytest:
                 self._file.unlink()
                 # The exploring process must not see the outcome before the fork has released its ports.
                 batch = launcher.start([job._replace(outcome_name="outcome-for-worker")])
-                while (outcome := batch.poll()) is None:
-                    clock.sleep(_POLL_SECONDS)
-                jobs.write(job.outcome_file, outcome)
+                jobs.write(job.outcome_file, batch.wait())

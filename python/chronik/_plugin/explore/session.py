@@ -16,11 +16,10 @@ from ..._explore import limits, report
 from ..._explore.search import NO_REQUESTS, NO_TIME, Phase, Result, Search, Share, obstacle_of
 from ..._explore.tokens import format_token
 from ..._explore.trace import Outcome
-from ...errors import InvalidValueError
 from .. import timelines
 from . import coverage_data, forking, memory
 from .jobs import details_of
-from .options import Options, read_baseline, read_settings
+from .options import as_usage_error, read_baseline, read_budget, read_settings
 from .presentation import Presentation, title_of, wording_for
 from .replay import ReplayPlugin, schedule_of_marker
 from .runner import Launcher
@@ -71,9 +70,9 @@ class _Observer(report.ProgressLine):
 class ExplorePlugin:
     """Explores the selected tests, and lists the results."""
 
-    def __init__(self, config: pytest.Config, options: Options, replay: ReplayPlugin) -> None:
+    def __init__(self, config: pytest.Config, replay: ReplayPlugin) -> None:
         """``replay`` injects the faults in runs that are forks."""
-        self._config, self._options, self._replay = config, options, replay
+        self._config, self._replay, self._budget = config, replay, read_budget(config)
         self._lines: list[str] = []
         self._without_kafka: list[str] = []
         self._tests_by_finding: dict[str, list[str]] = {}
@@ -81,9 +80,8 @@ class ExplorePlugin:
         self._names: set[str] = set()
         self._has_explored = False
         self._collected: set[str] = set()
-        with _as_usage_error():
+        with as_usage_error():
             self._known = read_baseline(config)
-        self._report_file = None if options.report is None else config.invocation_params.dir / options.report
 
     def pytest_itemcollected(self, item: pytest.Item) -> None:
         """Notes a test, which may still be deselected."""
@@ -98,24 +96,24 @@ class ExplorePlugin:
         # pytest's cache does not exist yet when the plugin is registered.
         self._failed, self._done = (memory.Memory(self._config, key) for key in (memory.FAILED, memory.DONE))
         for item in session.items:
-            read_settings(item, self._options)
+            read_settings(item)
         self._write_report("", "w")
         directory = timelines.temporary_directory(self._config) / "chronik-explore"
         with contextlib.ExitStack() as stack:
             how = stack.enter_context(forking.suspend_clusters(self._config))
-            if how.fixed_ports and (self._options.jobs or 1) > 1:
+            if how.fixed_ports and (option.chronik_explore_jobs or 1) > 1:
                 raise pytest.UsageError(
                     f"concurrent runs cannot share the fixed ports {how.fixed_ports}; omit --chronik-explore-jobs, or "
                     "use auto ports with chronik_env"
                 )
             if how.fixed_ports:
-                self._options = self._options._replace(jobs=1)
+                option.chronik_explore_jobs = 1
             if how.obstacle is not None:
                 self._lines.append(f"each run starts a new pytest, which is slower than a fork: {how.obstacle}")
             launcher = stack.enter_context(contextlib.closing(Launcher(session, self._replay, how, directory)))
             for item, outcome, share in self._take_turns(self._run_ordinarily(session, launcher, stack)):
                 self._explore(item, outcome, share, launcher, is_quiet=bool(how.fixed_ports and how.obstacle))
-        with _as_usage_error():
+        with as_usage_error():
             self._known.review_tests(self._is_deleted)
         if session.items and not self._has_explored:
             session.shouldfail = _NOTHING_EXPLORED
@@ -165,14 +163,13 @@ class ExplorePlugin:
         self, explorable: list[tuple[pytest.Item, Outcome]]
     ) -> Iterator[tuple[pytest.Item, Outcome, Share | None]]:
         """Gives each test an equal share of the time that is left. The tests that failed before come first."""
-        if self._options.seconds is None:
+        if self._budget is None:
             yield from ((item, outcome, None) for item, outcome in explorable)
             return
-        turns, end = memory.Turns(self._config), clock.monotonic() + self._options.seconds - limits.ENDING_SECONDS
-        explorable.sort(key=lambda entry: (not self._failed.get(entry[0]), turns.position(entry[0])))
+        end = clock.monotonic() + self._budget - limits.ENDING_SECONDS
+        explorable.sort(key=lambda entry: (not self._failed.get(entry[0]), self._done.position(entry[0])))
         for index, (item, outcome) in enumerate(explorable):
             if (now := clock.monotonic()) < end or not self._has_explored:
-                turns.take(item)
                 deadline = now + (end - now) / (len(explorable) - index)
                 yield item, outcome, Share(deadline, end, self._done.get(item), not self._has_explored)
             else:
@@ -182,12 +179,12 @@ class ExplorePlugin:
         self, item: pytest.Item, ordinary: Outcome, share: Share | None, launcher: Launcher, *, is_quiet: bool
     ) -> None:
         observer, runner = _Observer(item, is_quiet=is_quiet), functools.partial(launcher.run_all, item)
-        settings, began = read_settings(item, self._options), clock.monotonic()
+        settings, began = read_settings(item), clock.monotonic()
         search = Search(runner, observer, self._known.extend(item.nodeid, settings), ordinary, share)
         try:
             with contextlib.closing(observer):
                 result = search.run(self._failed.get(item), is_recorded=details_of(ordinary).is_first)
-                with _as_usage_error():
+                with as_usage_error():
                     self._known.review(item.nodeid, search)
         except KeyboardInterrupt:
             self._note_interruption(item, search.result)
@@ -242,22 +239,14 @@ class ExplorePlugin:
             item.ihook.pytest_warning_recorded.call_historic(kwargs=arguments)
 
     def _write_report(self, text: str, mode: str) -> None:
-        if self._report_file is not None:
+        if (name := self._config.getoption("chronik_explore_report")) is not None:
             try:
-                with self._report_file.open(mode, encoding="utf-8") as file:
+                with (self._config.invocation_params.dir / name).open(mode, encoding="utf-8") as file:
                     file.write(text)
             except OSError as error:
                 raise pytest.UsageError(
-                    f"cannot write --chronik-explore-report {self._report_file}: {error.strerror}; choose another file"
+                    f"cannot write --chronik-explore-report {name}: {error.strerror}; choose another file"
                 ) from None
-
-
-@contextlib.contextmanager
-def _as_usage_error() -> Iterator[None]:
-    try:
-        yield
-    except InvalidValueError as error:
-        raise pytest.UsageError(str(error)) from None
 
 
 def _as_json(item: pytest.Item, result: Result, seconds: float, texts: list[str]) -> dict[str, object]:
