@@ -198,6 +198,18 @@ def test_a_client_is_held_back_only_while_it_asks_for_its_records(ended_at, is_h
     assert trace.is_held_back == is_held_back
 
 
+@pytest.mark.parametrize(("later", "is_late"), [(b"rejected", True), (b"next", False)])
+def test_only_the_record_that_a_fault_hit_is_a_late_write(chronik_cluster, inject, monkeypatch, later, is_late):
+    monkeypatch.setattr(limits, "LATE_WRITE_SECONDS", 0)
+    conductor = inject("outage.NOT_ENOUGH_REPLICAS@Produce:orders/0#1")
+    with connect(chronik_cluster) as connection:
+        assert connection.produce("orders", [b"rejected"]).error_code
+        conductor.close()
+        conductor.trace.is_held_back = True
+        assert connection.produce("orders", [later]).error_code == 0
+    assert conductor.finish(TIMEOUT).has_late_write == is_late
+
+
 def test_a_lost_response_makes_a_producer_without_idempotence_write_twice(chronik_cluster, inject):
     conductor = inject("lose_response@Produce:orders/0[app]#2")
     for client_id, value in (("other", "other"), ("app", "a"), ("app", "b")):

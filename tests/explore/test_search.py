@@ -305,6 +305,17 @@ def test_a_position_beyond_an_undelivered_record_is_a_loss_and_ends_the_wait():
     assert (diagnose(evaluator.baseline, run).name, evaluator.idle_seconds_max(run.trace)) == ("loss@skip:orders", 2)
 
 
+@pytest.mark.parametrize(("skipped", "verdict"), [(0, "accepted"), (1, "failed")])
+def test_a_late_write_does_not_excuse_a_skipped_record(skipped, verdict):
+    def hold_back(token, outcome):
+        if token:
+            outcome.trace.delivered["orders"], outcome.trace.skipped["g", ("orders", 0)] = 3, skipped
+            outcome.trace.is_held_back = outcome.has_late_write = True
+
+    model = Model(lambda token: TIMEOUT if token else None, edit=hold_back)
+    assert list(model.explore(runs=1).verdicts.values()) == [verdict]
+
+
 @pytest.mark.parametrize(("has_raised", "verdict"), [(True, "accepted"), (False, "failed")])
 def test_an_error_excuses_a_lost_write_only_if_it_has_reached_the_caller(has_raised, verdict):
     (fault,) = parse_token("", "refuse@Produce:bills/0#2")

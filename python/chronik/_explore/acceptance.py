@@ -85,11 +85,11 @@ class Evaluator(NamedTuple):
     def _is_unfinished(self, outcome: Outcome, failure: Failure) -> bool:
         """Whether the test ended while a fault held a client back, and the application had not finished its input."""
         baseline, trace = self.baseline, outcome.trace
-        if failure.kind not in ("check", "timeout") or not trace.is_held_back:
+        if failure.kind not in ("check", "timeout") or not trace.is_held_back or baseline.skipped_records(trace):
             return False
         if outcome.has_late_write:
             return True
-        if baseline.skipped_records(trace) or (failure.kind == "check" and self._has_abandoned_write(outcome, failure)):
+        if failure.kind == "check" and self._has_abandoned_write(outcome, failure):
             return False
         is_waiting = (
             failure.kind == "timeout" or baseline.has_fewer_writes(trace) or trace.fired[-1].fault.kind == "slow"

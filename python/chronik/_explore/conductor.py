@@ -72,7 +72,7 @@ class Conductor:
             runtime = runtime_of(conducted.cluster)
             outcome.topics_read.update(runtime.topics_read)
             # A fetch from before the run may have delivered records.
-            self.trace.has_requests |= conducted.had_clients and conducted.has_appended(since_start=True)
+            self.trace.has_requests |= conducted.had_clients and conducted.has_appended()
             # Passing runs with faults are compared with nothing.
             if failure is not None or not self.schedule:
                 outcome.topics |= conducted.read_topics()
@@ -89,7 +89,7 @@ class Conductor:
 
     def _wait_for_late_write(self) -> bool:
         deadline = clock.monotonic() + limits.LATE_WRITE_SECONDS
-        while not any(conducted.has_appended() for conducted in self._clusters):
+        while not any(conducted.has_late_write() for conducted in self._clusters):
             if clock.monotonic() > deadline:
                 return False
             clock.sleep(limits.DENIAL_SECONDS)
@@ -114,6 +114,7 @@ class _ConductedCluster:
         stats = cluster.stats()
         self.had_clients, self._appended = stats["connections_open"] > 0, stats["records_appended"]
         self._appended_at_close = 0
+        self._hit_records: list[Record] = []
         self._changes = Changes(self._runtime, Groups(self._current_members() if self.had_clients else []))
         self._injector = Injector(progress, self._changes)
         self._thread = HolderThread(
@@ -135,9 +136,15 @@ class _ConductedCluster:
         with contextlib.suppress(ValueError):
             self._runtime.before_stop.remove(self._before_stop)
 
-    def has_appended(self, *, since_start: bool = False) -> bool:
-        """Whether the cluster has stored records since the faults ended, or since the start of the run."""
-        return self._count_appended() > (self._appended if since_start else self._appended_at_close)
+    def has_appended(self) -> bool:
+        return self._count_appended() > self._appended
+
+    def has_late_write(self) -> bool:
+        """Whether writes continued after the faults, and stored what those had hit. Other records prove nothing."""
+        if not self._hit_records or self._count_appended() <= self._appended_at_close:
+            return False
+        stored = {topic: {digest for _, digest in records} for topic, records in self.read_topics().items()}
+        return all(_digest(hit) in stored[hit.topic] for hit in self._hit_records if hit.topic in stored)
 
     def read_topics(self) -> Contents:
         """Returns the committed records of the topics that clients have written to, except those that are too large."""
@@ -224,6 +231,10 @@ class _ConductedCluster:
 
     def _inject(self, action: Inject) -> None:
         self._on_fault()
+        if (step := action.fired.step).api == "Produce" and (partition := step.partition_key):
+            with contextlib.suppress(ChronikError):
+                batch = read_message(self._held[step.request]).batches[partition]
+                self._hit_records += _chronik.decode_records(batch, *partition)
         text = f"{action.fired.fault}: {report.describe_effect(action.fired)}"
         # The clients may remain affected, so the pytest plugin must not reuse the cluster.
         self._runtime.had_faults = True

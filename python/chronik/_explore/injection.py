@@ -15,7 +15,7 @@ from .catalogue import APPENDS
 from .changes import Change, Changes
 from .counting import Progress
 from .effects import Effect, effect_of
-from .messages import Message, Release
+from .messages import SEQUENCE, Message, Release
 from .pauses import Pause, Restart
 from .roles import COMMITS, HEARTBEATS, LEADER_APIS, Trait
 from .tokens import Fault
@@ -145,8 +145,8 @@ class Injector:
     def _steps_at_arrival(self, message: Message) -> Iterator[Step]:
         if message.api in LEADER_APIS:
             for partition, records in message.partitions.items():
-                step = self._step(message, partition)
-                yield dataclasses.replace(step, points=len(records), sequence=message.sequences.get(partition, b""))
+                sequence = message.batches.get(partition, b"")[SEQUENCE]
+                yield dataclasses.replace(self._step(message, partition), points=len(records), sequence=sequence)
         elif message.api in COMMITS:
             # Clients commit on a timer, so only the commits that change an offset are the same in every run.
             changes = any(self._committed.get((message.subject, key)) != at for key, at in message.offsets.items())

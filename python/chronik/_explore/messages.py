@@ -16,7 +16,7 @@ HELD_BEFORE: Final = (*POINT_APIS, "Heartbeat")
 HELD_AFTER: Final = (*HELD_BEFORE, "LeaveGroup", "ApiVersions", "ShareGroupHeartbeat")
 
 # Fields of the header of a batch.
-_SEQUENCE: Final = slice(43, 57)
+SEQUENCE: Final = slice(43, 57)
 _RECORD_COUNT: Final = slice(57, 61)
 # The first response to a JoinGroup request without a member ID. It is part of every join.
 _MEMBER_ID_REQUIRED: Final = 79
@@ -38,7 +38,7 @@ class Message:
         subject: The group or the transactional ID.
         members: The member IDs.
         partitions: The partitions, each with the offsets of its fetched records, or the indexes of its produced ones.
-        sequences: The producer ID, epoch and sequence number of each produced batch, as they are encoded.
+        batches: The produced batches, as they are encoded.
         offsets: The offsets to commit, or to fetch from.
         errors: The errors, by partition. The key None stands for the whole request.
         assignment: The partitions that the response assigns to the member.
@@ -61,7 +61,7 @@ class Message:
     subject: str = ""
     members: Sequence[str] = ()
     partitions: dict[Partition, Sequence[int]] = field(default_factory=dict)
-    sequences: dict[Partition, bytes] = field(default_factory=dict)
+    batches: dict[Partition, bytes] = field(default_factory=dict)
     offsets: dict[Partition, int] = field(default_factory=dict)
     errors: dict[Partition | None, str] = field(default_factory=dict)
     assignment: frozenset[Partition] | None = None
@@ -167,9 +167,8 @@ def _read_partitions(message: Message, request: FieldDict, response: FieldDict, 
         message.traits |= Trait.LEADER_EPOCH
     for partition, entry in requested.items():
         if message.api == "Produce":
-            batch = entry["records"] or b""
+            message.batches[partition] = batch = entry["records"] or b""
             message.partitions[partition] = range(int.from_bytes(batch[_RECORD_COUNT], "big"))
-            message.sequences[partition] = batch[_SEQUENCE]
         elif message.api == "ListOffsets":
             message.partitions[partition] = range(1)
         else:
