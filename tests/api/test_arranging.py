@@ -1,6 +1,7 @@
 """A test arranges offsets, partitions, transactions and a lagging follower without a Kafka client."""
 
 import asyncio
+import contextlib
 import select
 
 import pytest
@@ -62,6 +63,16 @@ def test_an_open_transaction_hides_later_records_until_it_ends(chronik_cluster, 
     assert texts(chronik_cluster.records("orders")) == visible
     with pytest.raises(chronik.InvalidValueError, match="no open transaction"):
         chronik_cluster.produce_many("orders", [], transaction="committed")
+
+
+@pytest.mark.parametrize("values", [["new"], []])
+def test_a_transaction_that_has_timed_out_is_not_continued(chronik_cluster, values):
+    chronik_cluster.produce_many("orders", ["expired"], transaction="open")
+    chronik_cluster.advance(16 * 60)
+    with contextlib.nullcontext() if values else pytest.raises(chronik.InvalidValueError, match="no open transaction"):
+        chronik_cluster.produce_many("orders", values, transaction="committed")
+    chronik_cluster.produce("orders", "plain")
+    assert texts(chronik_cluster.records("orders")) == [*values, "plain"]
 
 
 def test_aborted_records_at_the_end_are_no_lag(chronik_cluster):

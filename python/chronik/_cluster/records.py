@@ -561,11 +561,13 @@ class Records:
         with self._open_client() as brokers:
             if (writer := self._open_transactions.pop(topic, None)) is not None:
                 writer.resume(brokers)
-            elif values or state == "aborted":
+            if writer is None or not writer.is_open():
+                if not values and state != "aborted":
+                    raise InvalidValueError(
+                        f"values is empty, and topic {topic!r} has no open transaction; pass values"
+                    )
                 self._before_first_write(brokers, topic)
                 writer = TransactionWriter(brokers, topic)
-            else:
-                raise InvalidValueError(f"values is empty, and topic {topic!r} has no open transaction; pass values")
             try:
                 yield writer
             except KafkaError:

@@ -3,8 +3,9 @@
 from collections.abc import Iterable
 from typing import Final
 
+from ...errors import KafkaError
 from ...record import Record
-from ..exceptions import raise_for_error
+from ..exceptions import kafka_error_name, raise_for_error
 from ..protocol.messages import FieldDict
 from .brokers import Brokers
 from .producer import NewRecord
@@ -13,6 +14,8 @@ from .writer import TopicWriter
 _TRANSACTION_KEY: Final = 1
 # The default of `transaction.max.timeout.ms`.
 _TIMEOUT_MS: Final = 900_000
+# The last error follows once the transactional ID has expired too.
+_FENCED: Final = ("PRODUCER_FENCED", "INVALID_PRODUCER_EPOCH", "INVALID_PRODUCER_ID_MAPPING")
 
 
 class TransactionWriter(TopicWriter):
@@ -38,6 +41,16 @@ class TransactionWriter(TopicWriter):
         if new := sorted(set(partitions) - self._added):
             self._brokers.retry(lambda: self._add_partitions(new))
             self._added.update(new)
+
+    def is_open(self) -> bool:
+        """Whether the coordinator still accepts this transaction. It fences the producer when the timeout expires."""
+        try:
+            self._brokers.retry(lambda: self._add_partitions(sorted(self._added)))
+        except KafkaError as error:
+            if kafka_error_name(error) not in _FENCED:
+                raise
+            return False
+        return True
 
     def flush(self) -> None:
         """Adds the new partitions to the transaction first."""
